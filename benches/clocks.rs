@@ -28,9 +28,16 @@ const OPERATIONS: [&str; 7] = [
 async fn main() -> peer::Result {
     let (mut table, program) = (Table::new(), priv_dir()?.join("clocks"));
     let source = support::root().join("benches/clocks.c");
-    support::run(support::command("cc").args(["-O2", "-Wall", "-Wextra", "-Werror", "-o"]).args([&program, &source]))
-        .passed();
-    let options = StartOptions::new().program(program).input(peer::Input::Fed).ready(Ready::Spawned);
+    support::run(
+        support::command("cc")
+            .args(["-O2", "-Wall", "-Wextra", "-Werror", "-o"])
+            .args([&program, &source]),
+    )
+    .passed();
+    let options = StartOptions::new()
+        .program(program)
+        .input(peer::Input::Fed)
+        .ready(Ready::Spawned);
     let mut peers = Vec::new();
     for side in SIDES {
         peers.push(start(options.clone(), side).await?);
@@ -43,29 +50,69 @@ async fn main() -> peer::Result {
         }
     }
     for (name, times) in OPERATIONS.iter().zip(&times) {
-        let ((scale, unit), mut floor) = (if name.starts_with("read") { (1.0, "ns") } else { (1e-3, "us") }, None);
+        let ((scale, unit), mut floor) = (
+            if name.starts_with("read") {
+                (1.0, "ns")
+            } else {
+                (1e-3, "us")
+            },
+            None,
+        );
         for (side, times) in SIDES.iter().zip(times) {
-            floor = floor.or(Some(table.median(format!("{name}, {side}"), times, scale, unit, floor)));
+            floor = floor.or(Some(table.median(
+                format!("{name}, {side}"),
+                times,
+                scale,
+                unit,
+                floor,
+            )));
         }
     }
     for peer in peers {
         peer.stop().await?;
     }
     let port = free_port()?;
-    let redis = StartOptions::new().program("redis-server").args(["--bind", "127.0.0.1", "--port", &port.to_string()]);
-    let redis = redis.arg("--logfile").arg("log").own_dir(true).ready(Ready::Tcp(port));
-    for (name, options) in [("an idle redis", &redis), ("200 waiting threads", &options.args(["200"]))] {
+    let redis = StartOptions::new().program("redis-server").args([
+        "--bind",
+        "127.0.0.1",
+        "--port",
+        &port.to_string(),
+    ]);
+    let redis = redis
+        .arg("--logfile")
+        .arg("log")
+        .own_dir(true)
+        .ready(Ready::Tcp(port));
+    for (name, options) in [
+        ("an idle redis", &redis),
+        ("200 waiting threads", &options.args(["200"])),
+    ] {
         for side in SIDES {
             let share = idle_share(start(options.clone(), side).await?).await?;
-            table.figure(format!("processor for {name}, {side}"), 100.0 * share, "%", None);
+            table.figure(
+                format!("processor for {name}, {side}"),
+                100.0 * share,
+                "%",
+                None,
+            );
         }
     }
     let (clock, begun) = (start(redis, "no fault").await?.clock(), Instant::now());
     clock.skip(HOUR).await?;
     let skipped = Instant::now();
     clock.run_for(HOUR).await?;
-    table.figure("skip an hour of redis", 1e3 * (skipped - begun).as_secs_f64(), "ms", None);
-    table.figure("run redis for an hour", 1e3 * skipped.elapsed().as_secs_f64(), "ms", None);
+    table.figure(
+        "skip an hour of redis",
+        1e3 * (skipped - begun).as_secs_f64(),
+        "ms",
+        None,
+    );
+    table.figure(
+        "run redis for an hour",
+        1e3 * skipped.elapsed().as_secs_f64(),
+        "ms",
+        None,
+    );
     Ok(())
 }
 
@@ -81,7 +128,12 @@ async fn start(options: StartOptions, side: &str) -> peer::Result<Peer> {
 
 /// Returns the share of a processor that the peer and this process use together.
 async fn idle_share(peer: Peer) -> peer::Result<f64> {
-    let own = || Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime)).unwrap();
+    let own = || {
+        Duration::try_from(rustix::time::clock_gettime(
+            rustix::time::ClockId::ProcessCPUTime,
+        ))
+        .unwrap()
+    };
     let used = || processor_time(peer.os_pid().unwrap()) + own();
     tokio::time::sleep_until((Instant::now() + IDLE / 10).into()).await; // The start does not count.
     let before = used();
@@ -92,7 +144,12 @@ async fn idle_share(peer: Peer) -> peer::Result<f64> {
 }
 
 fn processor_time(pid: u32) -> Duration {
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
-    let counters = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
-    counters.map(|text| Duration::from_nanos(text.split(' ').next().unwrap().parse().unwrap())).sum()
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task"))
+        .unwrap()
+        .flatten();
+    let counters =
+        threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
+    counters
+        .map(|text| Duration::from_nanos(text.split(' ').next().unwrap().parse().unwrap()))
+        .sum()
 }

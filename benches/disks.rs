@@ -23,7 +23,9 @@ async fn main() -> peer::Result {
         return std::future::pending().await;
     }
     let mut table = Table::new();
-    for part in parts::chosen(&["commits", "names", "holes", "states"]).map_err(|error| error.to_string())? {
+    for part in parts::chosen(&["commits", "names", "holes", "states"])
+        .map_err(|error| error.to_string())?
+    {
         match part {
             "commits" => commits(&mut table).await?,
             "names" => names(&mut table).await?,
@@ -43,7 +45,14 @@ fn incremental() -> StartOptions {
 }
 
 async fn sqlite(options: StartOptions) -> peer::Result<Peer> {
-    Ok(ct_peer!(options.program("sqlite3").args(["-bail", "db"]).input(Input::Fed).own_dir(true)).await?)
+    Ok(ct_peer!(
+        options
+            .program("sqlite3")
+            .args(["-bail", "db"])
+            .input(Input::Fed)
+            .own_dir(true)
+    )
+    .await?)
 }
 
 /// Runs statements that print nothing, and waits for their end.
@@ -68,11 +77,21 @@ async fn commits(table: &mut Table) -> peer::Result {
                 &format!("{TABLE} INSERT INTO log SELECT value, randomblob(4000) FROM generate_series(1, {rows});"),
             )
             .await?;
-            let update = |n| format!("UPDATE log SET padding = randomblob(4000) WHERE n = {};\n", n * 7919 % rows + 1);
+            let update = |n| {
+                format!(
+                    "UPDATE log SET padding = randomblob(4000) WHERE n = {};\n",
+                    n * 7919 % rows + 1
+                )
+            };
             let (updates, began) = (String::from_iter((0..commits).map(update)), Instant::now());
             execute(&shell, &updates).await?;
             let each = began.elapsed().as_secs_f64() * 1e3 / f64::from(commits);
-            real = real.or(Some(table.figure(format!("commit, {megabytes} MB, {name}"), each, "ms", real)));
+            real = real.or(Some(table.figure(
+                format!("commit, {megabytes} MB, {name}"),
+                each,
+                "ms",
+                real,
+            )));
             shell.kill().await?;
             fs::remove_file(shell.priv_dir()?.join("db"))?;
         }
@@ -100,9 +119,22 @@ async fn names(table: &mut Table) -> peer::Result {
     let mut smaller = [None; 2];
     for files in [1000, 10_000] {
         let node = ct_peer!(incremental()).await?;
-        let [created, linked] = node.call(create_and_link, (files,)).timeout(UNLIMITED).await?;
-        smaller[0] = Some(table.figure(format!("create and sync {files} files"), created, "ms", smaller[0]));
-        smaller[1] = Some(table.figure(format!("one sync of {files} hard links"), linked, "ms", smaller[1]));
+        let [created, linked] = node
+            .call(create_and_link, (files,))
+            .timeout(UNLIMITED)
+            .await?;
+        smaller[0] = Some(table.figure(
+            format!("create and sync {files} files"),
+            created,
+            "ms",
+            smaller[0],
+        ));
+        smaller[1] = Some(table.figure(
+            format!("one sync of {files} hard links"),
+            linked,
+            "ms",
+            smaller[1],
+        ));
         // This fails if the disk has lost track of the node.
         node.power_off().await?;
     }
@@ -114,7 +146,10 @@ async fn names(table: &mut Table) -> peer::Result {
 fn fill_holes(commits: u64) -> peer::Result {
     let file = File::create("sparse")?;
     file.set_len(1 << 30)?;
-    let commit = |n| file.write_all_at(b"x", n * 7919 % 65_536 * 16_384).and_then(|()| file.sync_data());
+    let commit = |n| {
+        file.write_all_at(b"x", n * 7919 % 65_536 * 16_384)
+            .and_then(|()| file.sync_data())
+    };
     Ok((0..commits).try_for_each(commit)?)
 }
 
@@ -145,12 +180,22 @@ async fn states(table: &mut Table) -> peer::Result {
     };
     let check = async |state: CrashState<u32>| {
         let shell = state.start().await?;
-        shell.input(format!("{TABLE} PRAGMA integrity_check; SELECT count(*) FROM log;\n"))?;
+        shell.input(format!(
+            "{TABLE} PRAGMA integrity_check; SELECT count(*) FROM log;\n"
+        ))?;
         assert_eq!(shell.next_line().await?.text(), "ok");
         assert!(shell.next_line().await?.text().parse::<usize>()? >= state.acknowledged().len());
         Ok(())
     };
-    let coverage = Exploration::new(&shell).seed(1).run(workload, check).await?;
-    table.figure("crash states of SQLite", coverage.checked() as f64 / began.elapsed().as_secs_f64(), "/s", None);
+    let coverage = Exploration::new(&shell)
+        .seed(1)
+        .run(workload, check)
+        .await?;
+    table.figure(
+        "crash states of SQLite",
+        coverage.checked() as f64 / began.elapsed().as_secs_f64(),
+        "/s",
+        None,
+    );
     Ok(())
 }

@@ -16,13 +16,35 @@ use support::sshd::Sshd;
 const ROUNDS: usize = 50;
 
 const fn most(text: &'static str, figure: &'static str, factor: f64, unit: &'static str) -> Mark {
-    Mark { text, figure, against: None, factor, unit, at_least: false }
+    Mark {
+        text,
+        figure,
+        against: None,
+        factor,
+        unit,
+        at_least: false,
+    }
 }
 
 const MARKS: [Mark; 3] = [
-    most("a node on a bare host, the copy included: at most 2.5 s", "ssh_bare_host", 2500.0, " ms"),
-    most("the first node of a later run: at most 0.7 s", "ssh_first", 700.0, " ms"),
-    most("the next node: at most 30 ms over one on this machine", "ssh_next_over_here", 30.0, " ms"),
+    most(
+        "a node on a bare host, the copy included: at most 2.5 s",
+        "ssh_bare_host",
+        2500.0,
+        " ms",
+    ),
+    most(
+        "the first node of a later run: at most 0.7 s",
+        "ssh_first",
+        700.0,
+        " ms",
+    ),
+    most(
+        "the next node: at most 30 ms over one on this machine",
+        "ssh_next_over_here",
+        30.0,
+        " ms",
+    ),
 ];
 
 #[remote]
@@ -59,7 +81,10 @@ async fn calls(peer: &Peer) -> peer::Result<Vec<f64>> {
 async fn main() -> peer::Result {
     let sshd = Sshd::start()?;
     let size = std::fs::metadata(std::env::current_exe()?)?.len();
-    println!("the executable has {:.1} MB", f64::from(u32::try_from(size)?) / 1e6);
+    println!(
+        "the executable has {:.1} MB",
+        f64::from(u32::try_from(size)?) / 1e6
+    );
     let mut table = Table::new();
 
     let here = table.median("here", &next(&Host::here()).await?, 1.0, "ms", None);
@@ -77,15 +102,26 @@ async fn main() -> peer::Result {
     for started in all {
         started.await??;
     }
-    table.figure("ssh_64_at_once", begin.elapsed().as_secs_f64() * 1e3, "ms", None);
+    table.figure(
+        "ssh_64_at_once",
+        begin.elapsed().as_secs_f64() * 1e3,
+        "ms",
+        None,
+    );
     let rows = [
-        ("a node on a bare host: connect, copy the executable, start", "ssh_bare_host"),
+        (
+            "a node on a bare host: connect, copy the executable, start",
+            "ssh_bare_host",
+        ),
         ("the first node of a later run", "ssh_first"),
         ("the next node", "ssh_next"),
         ("64 nodes at once", "ssh_64_at_once"),
         ("call", "ssh_call"),
     ];
-    table.markdown(&["what", "time"], rows.map(|(label, figure)| (label.to_owned(), vec![figure.to_owned()])));
+    table.markdown(
+        &["what", "time"],
+        rows.map(|(label, figure)| (label.to_owned(), vec![figure.to_owned()])),
+    );
     marks::print(&table, &MARKS);
     Ok(())
 }

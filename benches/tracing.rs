@@ -14,7 +14,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The kinds of request. The first byte of each name is the request itself.
-const KINDS: [&str; 5] = ["echo", "new connection", "thread", "signal", "child process"];
+const KINDS: [&str; 5] = [
+    "echo",
+    "new connection",
+    "thread",
+    "signal",
+    "child process",
+];
 const REQUESTS: usize = 3000;
 
 #[tokio::main(flavor = "current_thread")]
@@ -31,9 +37,24 @@ async fn main() -> peer::Result {
     measure(&mut table, "network", None).await?;
     let row = |kind: &str| {
         let ratio = |setting| format!("{setting} {kind}/untraced {kind}");
-        (kind.to_owned(), vec![format!("untraced {kind}"), ratio("traced"), ratio("network")])
+        (
+            kind.to_owned(),
+            vec![
+                format!("untraced {kind}"),
+                ratio("traced"),
+                ratio("network"),
+            ],
+        )
     };
-    table.markdown(&["request", "with `PEER_TRACE=0`", "ratio, traced", "ratio, with `network`"], KINDS.map(row));
+    table.markdown(
+        &[
+            "request",
+            "with `PEER_TRACE=0`",
+            "ratio, traced",
+            "ratio, with `network`",
+        ],
+        KINDS.map(row),
+    );
     Ok(())
 }
 
@@ -59,7 +80,13 @@ async fn measure(table: &mut Table, setting: &str, trace: Option<&str>) -> peer:
             begun.elapsed().as_secs_f64()
         };
         let times: Vec<_> = (0..REQUESTS).map(|_| request()).collect();
-        table.median(format!("{setting} {kind}"), &times, 1e6, "us", table.get(&format!("untraced {kind}")));
+        table.median(
+            format!("{setting} {kind}"),
+            &times,
+            1e6,
+            "us",
+            table.get(&format!("untraced {kind}")),
+        );
     }
     Ok(server.stop().await?)
 }

@@ -16,7 +16,10 @@ async fn main() -> io::Result<()> {
     let way = std::env::args().nth(1).unwrap_or_default();
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on {}", listener.local_addr()?);
-    let plan = std::env::args().nth(2).map(std::fs::File::open).transpose()?;
+    let plan = std::env::args()
+        .nth(2)
+        .map(std::fs::File::open)
+        .transpose()?;
     node.started();
     // busy: main works before it chooses how it ends, until this file has content. A stop arrives in that time. Nothing
     // here waits, since a graceful stop gives main a limited time after its first wait.

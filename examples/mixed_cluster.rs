@@ -15,12 +15,18 @@ use peer::prelude::*;
 /// The time-out for everything that takes milliseconds here.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-static STOCK: LazyLock<Mutex<BTreeMap<String, u32>>> = LazyLock::new(|| Mutex::new([("tea".to_owned(), 10)].into()));
+static STOCK: LazyLock<Mutex<BTreeMap<String, u32>>> =
+    LazyLock::new(|| Mutex::new([("tea".to_owned(), 10)].into()));
 
 /// How many of an item there are. The shop calls `:ledger.stock("tea")` on this node.
 #[remote(erlang = "ledger")]
 fn stock(item: String) -> u32 {
-    let left = STOCK.lock().unwrap_or_else(PoisonError::into_inner).get(&item).copied().unwrap_or(0);
+    let left = STOCK
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .get(&item)
+        .copied()
+        .unwrap_or(0);
     println!("  ledger: {left} {item} in stock");
     left
 }
@@ -28,7 +34,11 @@ fn stock(item: String) -> u32 {
 #[remote(erlang = "ledger")]
 fn record(item: String, sold: u32) {
     println!("  ledger: {sold} {item} sold");
-    *STOCK.lock().unwrap_or_else(PoisonError::into_inner).entry(item).or_default() -= sold;
+    *STOCK
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .entry(item)
+        .or_default() -= sold;
 }
 
 #[tokio::main]
@@ -56,7 +66,9 @@ async fn main() -> peer::Result {
 
     println!("kill the shop");
     shop.kill().await?;
-    let NodeEvent::Down { reason, .. } = events.next(PATIENCE).await? else { panic!("the shop connected again") };
+    let NodeEvent::Down { reason, .. } = events.next(PATIENCE).await? else {
+        panic!("the shop connected again")
+    };
     println!("  ledger: the shop is down: {reason}");
 
     println!("restart the shop, and order 8 tea");
@@ -74,8 +86,14 @@ async fn main() -> peer::Result {
 async fn compile() -> peer::Result<PathBuf> {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/mixed_cluster");
     let ebin = peer::priv_dir()?;
-    let elixirc = ct_peer!({ program: "elixirc", args: ["-o", &ebin, &format!("{source}/shop.ex")] }).await?;
-    assert_eq!(elixirc.gone().await, Reason::Exited(0), "{:?}", elixirc.output());
+    let elixirc =
+        ct_peer!({ program: "elixirc", args: ["-o", &ebin, &format!("{source}/shop.ex")] }).await?;
+    assert_eq!(
+        elixirc.gone().await,
+        Reason::Exited(0),
+        "{:?}",
+        elixirc.output()
+    );
     std::fs::copy(format!("{source}/shop.app"), ebin.join("shop.app"))?;
     Ok(ebin)
 }

@@ -31,7 +31,10 @@ fn divide(key: String, count: i64) -> i64 {
 
 fn main() {
     let _node = peer_node::enter(); // does nothing unless a test started this process
-    println!("mydb serves {:?}", std::env::args().skip(1).collect::<Vec<_>>());
+    println!(
+        "mydb serves {:?}",
+        std::env::args().skip(1).collect::<Vec<_>>()
+    );
     loop {
         std::thread::park(); // a server would serve its clients here
     }

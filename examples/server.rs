@@ -3,7 +3,11 @@
 //! Run `cargo run --example server -- --port 7000`, and send it the lines `set colour blue`, `get colour` and `quit 0`
 //! from another terminal. As a node it also answers the `#[remote]` functions below: `tests/it/boot/exec.rs` starts,
 //! calls and stops it.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a server prints to its terminal")]
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a server prints to its terminal"
+)]
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
@@ -49,7 +53,8 @@ fn arguments() -> Vec<String> {
 fn main() -> ExitCode {
     let node = peer::node::enter_booting();
     let outcome = Options::parse().and_then(|options| {
-        let listener = listen(&options, &node).map_err(|error| format!("cannot listen: {error}"))?;
+        let listener =
+            listen(&options, &node).map_err(|error| format!("cannot listen: {error}"))?;
         Ok(serve(&listener))
     });
     outcome.unwrap_or_else(|error| {
@@ -73,7 +78,11 @@ impl Options {
         while let Some(argument) = arguments.next() {
             let value = arguments.next().ok_or(format!("{argument} has no value"))?;
             match argument.as_str() {
-                "--port" => options.port = value.parse().map_err(|error| format!("--port {value}: {error}"))?,
+                "--port" => {
+                    options.port = value
+                        .parse()
+                        .map_err(|error| format!("--port {value}: {error}"))?
+                }
                 "--load" => options.load = Some(value),
                 _ => return Err(format!("unknown argument {argument}")),
             }
@@ -86,7 +95,11 @@ impl Options {
 fn listen(options: &Options, node: &Node) -> io::Result<TcpListener> {
     if let Some(path) = &options.load {
         let text = std::fs::read_to_string(path)?;
-        table().extend(text.lines().filter_map(|line| line.split_once(' ')).map(|(k, v)| (k.to_owned(), v.to_owned())));
+        table().extend(
+            text.lines()
+                .filter_map(|line| line.split_once(' '))
+                .map(|(k, v)| (k.to_owned(), v.to_owned())),
+        );
     }
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, options.port))?;
     let address = listener.local_addr()?;
@@ -100,7 +113,9 @@ fn listen(options: &Options, node: &Node) -> io::Result<TcpListener> {
 /// Serves until a client sends `quit STATUS`, and returns that status.
 fn serve(listener: &TcpListener) -> ExitCode {
     let (quit, status) = mpsc::channel();
-    let Ok(listener) = listener.try_clone() else { return ExitCode::FAILURE };
+    let Ok(listener) = listener.try_clone() else {
+        return ExitCode::FAILURE;
+    };
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
             let quit = quit.clone();

@@ -17,8 +17,13 @@ const CASES: u32 = 1500;
 
 /// Returns the seeds and the saved corpus of a target. Each input has a name for error messages.
 fn kept(target: &str) -> Vec<(String, Vec<u8>)> {
-    let mut corpora = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().map(|folder| folder.join("fuzz/corpus"));
-    let folder = corpora.find(|corpus| corpus.is_dir()).expect("the corpus").join(target);
+    let mut corpora = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .map(|folder| folder.join("fuzz/corpus"));
+    let folder = corpora
+        .find(|corpus| corpus.is_dir())
+        .expect("the corpus")
+        .join(target);
     let mut inputs = Vec::new();
     for (index, seed) in seeds::of(target).into_iter().enumerate() {
         if std::env::var_os("SEEDS").is_some_and(|what| what == "write") {
@@ -28,7 +33,10 @@ fn kept(target: &str) -> Vec<(String, Vec<u8>)> {
     }
     for entry in fs::read_dir(&folder).expect("the corpus") {
         let path = entry.expect("an entry of the corpus").path();
-        inputs.push((path.display().to_string(), fs::read(&path).expect("a kept input")));
+        inputs.push((
+            path.display().to_string(),
+            fs::read(&path).expect("a kept input"),
+        ));
     }
     inputs
 }
@@ -50,7 +58,11 @@ fn wire_never_panics() {
         let kept = kept(name).into_iter().map(|(_, input)| input).collect();
         let good = Cell::new(0);
         // Proptest shrinks and prints any failing input. Add that input to the corpus.
-        let mut runner = TestRunner::new(Config { cases: CASES, failure_persistence: None, ..Config::default() });
+        let mut runner = TestRunner::new(Config {
+            cases: CASES,
+            failure_persistence: None,
+            ..Config::default()
+        });
         let run = runner.run(&inputs(kept), |input| {
             good.set(good.get() + u32::from(target(&input)));
             Ok(())
@@ -64,20 +76,26 @@ fn wire_never_panics() {
 fn inputs(kept: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
     // A splice almost never has the exact length that some formats require.
     let whole = select(kept.clone());
-    let joined =
-        (select(kept.clone()), any::<Index>(), select(kept), any::<Index>()).prop_map(|(one, to, other, from)| {
+    let joined = (
+        select(kept.clone()),
+        any::<Index>(),
+        select(kept),
+        any::<Index>(),
+    )
+        .prop_map(|(one, to, other, from)| {
             let (to, from) = (to.index(one.len() + 1), from.index(other.len() + 1));
             [&one[..to], &other[from..]].concat()
         });
     let base = prop_oneof![1 => whole, 9 => joined];
-    let changed = (base, vec((any::<Index>(), any::<u8>()), 0..4)).prop_map(|(mut input, changes)| {
-        for (place, byte) in changes {
-            if !input.is_empty() {
-                let place = place.index(input.len());
-                input[place] = byte;
+    let changed =
+        (base, vec((any::<Index>(), any::<u8>()), 0..4)).prop_map(|(mut input, changes)| {
+            for (place, byte) in changes {
+                if !input.is_empty() {
+                    let place = place.index(input.len());
+                    input[place] = byte;
+                }
             }
-        }
-        input
-    });
+            input
+        });
     prop_oneof![1 => vec(any::<u8>(), 0..200), 4 => changed]
 }

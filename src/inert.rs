@@ -5,7 +5,8 @@ pub use peer_node::{Address, Error, Failure, Mailbox, Result, mailbox, remote};
 /// Functions for a program that can run as a node on other platforms.
 pub mod node {
     pub use peer_node::{
-        Node, Origin, addr, args, enter, enter_booting, halt, ip, is_node, name, on_stop, origin, stopping,
+        Node, Origin, addr, args, enter, enter_booting, halt, ip, is_node, name, on_stop, origin,
+        stopping,
     };
 }
 

@@ -74,7 +74,10 @@
 //! other one is a *program*. The process that starts peers is their *origin*. A *scope* is what a test or a group owns,
 //! and a *linked* peer ends with its scope.
 
-#![cfg_attr(not(feature = "harness"), allow(rustdoc::broken_intra_doc_links, reason = "some links need `harness`"))]
+#![cfg_attr(
+    not(feature = "harness"),
+    allow(rustdoc::broken_intra_doc_links, reason = "some links need `harness`")
+)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(doctest)]
@@ -98,11 +101,11 @@ pub use peer_runtime::node;
 pub use peer_runtime::public::erlang;
 #[cfg(unix)]
 pub use peer_runtime::{
-    Barrier, BootNotice, BootNotices, BootNotify, Call, CallAll, Connection, Crashes, Entered, EnvValue, Error, Exec,
-    Failure, Host, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, PeerDown, PeerSlice, PeerState,
-    Ready, Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Signal, Start, Stop, TryCallAll, WaitBoot, Warning,
-    allow, barrier, block_on, cargo_bin, current_scope as scope, eventually, free_port, mailbox, random_name, start,
-    start_link,
+    Barrier, BootNotice, BootNotices, BootNotify, Call, CallAll, Connection, Crashes, Entered,
+    EnvValue, Error, Exec, Failure, Host, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox,
+    Nodes, PeerDown, PeerSlice, PeerState, Ready, Reason, Recipient, RemoteFn, RemotePanic, Result,
+    Scope, Signal, Start, Stop, TryCallAll, WaitBoot, Warning, allow, barrier, block_on, cargo_bin,
+    current_scope as scope, eventually, free_port, mailbox, random_name, start, start_link,
 };
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Clock, Clocks, Disk, Endpoint, FileLoss, PowerLoss};
@@ -118,8 +121,8 @@ pub use peer_macros::remote;
 pub use peer_macros::{__ct_peer, __ct_peer_name};
 #[cfg(feature = "test")]
 pub use peer_macros::{
-    end_per_group, end_per_suite, end_per_testcase, init_per_group, init_per_suite, init_per_testcase,
-    peer_test as test, shared,
+    end_per_group, end_per_suite, end_per_testcase, init_per_group, init_per_suite,
+    init_per_testcase, peer_test as test, shared,
 };
 
 // Rustdoc drops the aliases of an item that it inlines from another crate, but keeps those of the re-export.
@@ -182,13 +185,14 @@ pub mod __private {
 #[cfg(unix)]
 pub mod prelude {
     pub use crate::{
-        Connection, Host, Input, Nodes, Peer, PeerDown, PeerSlice, PeerState, Ready, Reason, Shutdown, Signal,
-        StartOptions, WaitBoot, barrier, ct_peer, ct_peer_name, eventually, free_port, mailbox, priv_dir, remote,
+        Connection, Host, Input, Nodes, Peer, PeerDown, PeerSlice, PeerState, Ready, Reason,
+        Shutdown, Signal, StartOptions, WaitBoot, barrier, ct_peer, ct_peer_name, eventually,
+        free_port, mailbox, priv_dir, remote,
     };
     #[cfg(feature = "test")]
     pub use crate::{
-        Rank, end_per_group, end_per_suite, end_per_testcase, init_per_group, init_per_suite, init_per_testcase,
-        peer_group, peer_test, skip,
+        Rank, end_per_group, end_per_suite, end_per_testcase, init_per_group, init_per_suite,
+        init_per_testcase, peer_group, peer_test, skip,
     };
     #[doc(no_inline)]
     pub use std::time::Duration;

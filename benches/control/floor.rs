@@ -15,12 +15,15 @@ pub(crate) const CHILD: &str = "--floor=";
 /// Runs the child: it writes one byte and ends, or echoes until its input ends.
 pub(crate) fn child(part: &str) -> Outcome {
     match part.split_once('=').unwrap_or((part, "")) {
-        ("hello", _) => Ok(std::io::stdout().write_all(b"x").and_then(|()| std::io::stdout().flush())?),
+        ("hello", _) => Ok(std::io::stdout()
+            .write_all(b"x")
+            .and_then(|()| std::io::stdout().flush())?),
         ("echo", "") => {
             // Uses the descriptors directly, since `std`'s own handles are buffered.
             let (input, output) = (std::io::stdin(), std::io::stdout());
             let read = std::fs::File::from(std::os::fd::AsFd::as_fd(&input).try_clone_to_owned()?);
-            let write = std::fs::File::from(std::os::fd::AsFd::as_fd(&output).try_clone_to_owned()?);
+            let write =
+                std::fs::File::from(std::os::fd::AsFd::as_fd(&output).try_clone_to_owned()?);
             echo(read, write)
         }
         ("echo", address) => {
@@ -47,14 +50,22 @@ fn echo(mut read: impl Read, mut write: impl Write) -> Outcome {
 }
 
 fn start(part: &str, input: Stdio, output: Stdio) -> Outcome<Child> {
-    Ok(Command::new("/proc/self/exe").arg(format!("{CHILD}{part}")).stdin(input).stdout(output).spawn()?)
+    Ok(Command::new("/proc/self/exe")
+        .arg(format!("{CHILD}{part}"))
+        .stdin(input)
+        .stdout(output)
+        .spawn()?)
 }
 
 /// Measures the time from spawn to the first byte, in seconds.
 pub(crate) fn boot() -> Outcome<f64> {
     let begun = Instant::now();
     let mut child = start("hello", Stdio::null(), Stdio::piped())?;
-    child.stdout.as_mut().ok_or("no pipe")?.read_exact(&mut [0])?;
+    child
+        .stdout
+        .as_mut()
+        .ok_or("no pipe")?
+        .read_exact(&mut [0])?;
     let time = begun.elapsed().as_secs_f64();
     child.wait()?;
     Ok(time)
@@ -75,13 +86,27 @@ impl Echo {
             let mut child = start("echo", Stdio::piped(), Stdio::piped())?;
             let read = Box::new(child.stdout.take().ok_or("no pipe")?);
             let write = Box::new(child.stdin.take().ok_or("no pipe")?);
-            return Ok(Self { child, read, write, frame });
+            return Ok(Self {
+                child,
+                read,
+                write,
+                frame,
+            });
         }
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let child = start(&format!("echo={}", listener.local_addr()?), Stdio::null(), Stdio::null())?;
+        let child = start(
+            &format!("echo={}", listener.local_addr()?),
+            Stdio::null(),
+            Stdio::null(),
+        )?;
         let (stream, _) = listener.accept()?;
         stream.set_nodelay(true)?;
-        Ok(Self { child, read: Box::new(stream.try_clone()?), write: Box::new(stream), frame })
+        Ok(Self {
+            child,
+            read: Box::new(stream.try_clone()?),
+            write: Box::new(stream),
+            frame,
+        })
     }
 
     /// Sends `bytes` bytes there and back. Returns the seconds.
@@ -101,7 +126,12 @@ impl Echo {
 
     /// Closes the connection and reaps the child.
     pub(crate) fn end(self) -> Outcome {
-        let Self { mut child, read, write, .. } = self;
+        let Self {
+            mut child,
+            read,
+            write,
+            ..
+        } = self;
         drop((read, write));
         child.wait()?;
         Ok(())
@@ -111,7 +141,9 @@ impl Echo {
 /// Spawns `size` processes, echoes once with each, and reaps all. Returns the seconds.
 pub(crate) fn fleet(size: usize) -> Outcome<f64> {
     let begun = Instant::now();
-    let mut fleet = (0..size).map(|_| Echo::start(Connection::StandardIo)).collect::<Outcome<Vec<_>>>()?;
+    let mut fleet = (0..size)
+        .map(|_| Echo::start(Connection::StandardIo))
+        .collect::<Outcome<Vec<_>>>()?;
     for child in &mut fleet {
         child.echo(2)?;
     }

@@ -5,7 +5,11 @@
 //! `PEER_BENCH=boot,call` runs some parts: any of `boot`, `call`, `throughput`, `echo`, `fleet`, `memory` and
 //! `output`; `otp` adds OTP's figures to them. Latencies are measured twice: with all threads bound to one CPU, and unbound. Values are
 //! medians. Peer and floor take turns, so that other load on the machine affects both.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a bench is read on a terminal")]
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a bench is read on a terminal"
+)]
 
 use std::process::ExitCode;
 
@@ -23,16 +27,26 @@ use otp::Otp;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-const PARTS: [&str; 8] = ["boot", "call", "throughput", "echo", "fleet", "memory", "output", "otp"];
+const PARTS: [&str; 8] = [
+    "boot",
+    "call",
+    "throughput",
+    "echo",
+    "fleet",
+    "memory",
+    "output",
+    "otp",
+];
 
 fn main() -> ExitCode {
     if std::env::var_os(output::PRINTER).is_some() {
         return peer::__private::main();
     }
-    let outcome = match std::env::args().find_map(|arg| Some(arg.strip_prefix(floor::CHILD)?.to_owned())) {
-        Some(part) => floor::child(&part),
-        None => run(),
-    };
+    let outcome =
+        match std::env::args().find_map(|arg| Some(arg.strip_prefix(floor::CHILD)?.to_owned())) {
+            Some(part) => floor::child(&part),
+            None => run(),
+        };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -47,7 +61,9 @@ fn run() -> Outcome {
     let wanted = |part: &str| chosen.contains(&part);
     cpu::allow_many_descriptors()?;
     // Runs the callers only: peer's I/O thread is separate.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).build()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .build()?;
     let otp = if wanted("otp") { Otp::prepare()? } else { None };
     let mut table = Table::new();
     for part in PARTS.into_iter().filter(|part| wanted(part)) {
@@ -58,8 +74,17 @@ fn run() -> Outcome {
             "echo" => echo(&mut table)?,
             "fleet" => fleet(&mut table, &runtime)?,
             "memory" => {
-                for (name, calls) in [("idle_memory", 0), ("idle_memory_1", 1), ("idle_memory_30", 30)] {
-                    table.figure(name, runtime.block_on(peers::idle_memory(calls))? / 1e6, "MB", None);
+                for (name, calls) in [
+                    ("idle_memory", 0),
+                    ("idle_memory_1", 1),
+                    ("idle_memory_30", 30),
+                ] {
+                    table.figure(
+                        name,
+                        runtime.block_on(peers::idle_memory(calls))? / 1e6,
+                        "MB",
+                        None,
+                    );
                 }
             }
             "output" => output::measure(&mut table)?,
@@ -78,7 +103,8 @@ fn run() -> Outcome {
 fn boot(table: &mut Table, runtime: &tokio::runtime::Runtime) -> Outcome {
     // The first boot also starts the I/O thread, so it is not measured.
     runtime.block_on(peers::boot(Connection::StandardIo))?;
-    let (mut floors, mut stdio, mut tcp, mut stops) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let (mut floors, mut stdio, mut tcp, mut stops) =
+        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for _ in 0..60 {
         floors.push(floor::boot()?);
         let (boot, stop) = runtime.block_on(peers::boot(Connection::StandardIo))?;
@@ -95,9 +121,18 @@ fn boot(table: &mut Table, runtime: &tokio::runtime::Runtime) -> Outcome {
 
 fn call(table: &mut Table, otp: Option<&Otp>) -> Outcome {
     for (suffix, bound) in [("1cpu", true), ("", false)] {
-        let name = |name: &str| if suffix.is_empty() { name.to_owned() } else { format!("{name}_{suffix}") };
+        let name = |name: &str| {
+            if suffix.is_empty() {
+                name.to_owned()
+            } else {
+                format!("{name}_{suffix}")
+            }
+        };
         cpu::bind(bound)?;
-        for (kind, connection) in [("stdio", Connection::StandardIo), ("tcp", Connection::Tcp(0))] {
+        for (kind, connection) in [
+            ("stdio", Connection::StandardIo),
+            ("tcp", Connection::Tcp(0)),
+        ] {
             let mut child = floor::Echo::start(connection)?;
             let caller = peers::Caller::start(connection)?;
             let (mut floors, mut calls) = (Vec::new(), Vec::new());
@@ -109,8 +144,20 @@ fn call(table: &mut Table, otp: Option<&Otp>) -> Outcome {
             }
             child.end()?;
             caller.end()?;
-            let floor = table.median(name(&format!("floor_call_{kind}")), &floors, 1e6, "us", None);
-            table.median(name(&format!("call_{kind}")), &calls, 1e6, "us", Some(floor));
+            let floor = table.median(
+                name(&format!("floor_call_{kind}")),
+                &floors,
+                1e6,
+                "us",
+                None,
+            );
+            table.median(
+                name(&format!("call_{kind}")),
+                &calls,
+                1e6,
+                "us",
+                Some(floor),
+            );
         }
         if let Some(otp) = otp.filter(|_| bound) {
             otp.run(table, "call", "_1cpu")?;
@@ -120,7 +167,10 @@ fn call(table: &mut Table, otp: Option<&Otp>) -> Outcome {
 }
 
 fn throughput(table: &mut Table, runtime: &tokio::runtime::Runtime) -> Outcome {
-    for (kind, connection) in [("stdio", Connection::StandardIo), ("tcp", Connection::Tcp(0))] {
+    for (kind, connection) in [
+        ("stdio", Connection::StandardIo),
+        ("tcp", Connection::Tcp(0)),
+    ] {
         let mut child = floor::Echo::start(connection)?;
         child.pings(500)?;
         // Sequential calls: the floor does not batch them.
@@ -129,13 +179,22 @@ fn throughput(table: &mut Table, runtime: &tokio::runtime::Runtime) -> Outcome {
         let rates = runtime.block_on(peers::throughput(connection))?;
         let floor = table.figure(format!("floor_calls_per_s_{kind}"), floor, "1/s", None);
         // The ratio compares rates, so more is better.
-        table.median(format!("calls_per_s_{kind}"), &rates, 1.0, "1/s", Some(floor));
+        table.median(
+            format!("calls_per_s_{kind}"),
+            &rates,
+            1.0,
+            "1/s",
+            Some(floor),
+        );
     }
     Ok(())
 }
 
 fn echo(table: &mut Table) -> Outcome {
-    for (kind, connection) in [("stdio", Connection::StandardIo), ("tcp", Connection::Tcp(0))] {
+    for (kind, connection) in [
+        ("stdio", Connection::StandardIo),
+        ("tcp", Connection::Tcp(0)),
+    ] {
         let mut child = floor::Echo::start(connection)?;
         let caller = peers::Caller::start(connection)?;
         let (mut floors, mut bytes, mut lists) = (Vec::new(), Vec::new(), Vec::new());
@@ -148,7 +207,13 @@ fn echo(table: &mut Table) -> Outcome {
         caller.end()?;
         let floor = table.median(format!("floor_echo_1MiB_{kind}"), &floors, 1e3, "ms", None);
         table.median(format!("echo_1MiB_{kind}"), &bytes, 1e3, "ms", Some(floor));
-        table.median(format!("echo_1MiB_vec_u8_{kind}"), &lists, 1e3, "ms", Some(floor));
+        table.median(
+            format!("echo_1MiB_vec_u8_{kind}"),
+            &lists,
+            1e3,
+            "ms",
+            Some(floor),
+        );
     }
     Ok(())
 }
@@ -163,7 +228,10 @@ fn fleet(table: &mut Table, runtime: &tokio::runtime::Runtime) -> Outcome {
     let floor = table.median("floor_500_processes", &floors, 1e3, "ms", None);
     let totals: Vec<f64> = peers.iter().map(|times| times.iter().sum()).collect();
     table.median("500_peers", &totals, 1e3, "ms", Some(floor));
-    for (step, name) in ["500_peers_started", "500_peers_called", "500_peers_stopped"].into_iter().enumerate() {
+    for (step, name) in ["500_peers_started", "500_peers_called", "500_peers_stopped"]
+        .into_iter()
+        .enumerate()
+    {
         let times: Vec<f64> = peers.iter().map(|times| times[step]).collect();
         table.median(name, &times, 1e3, "ms", None);
     }

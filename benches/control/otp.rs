@@ -20,7 +20,11 @@ impl Otp {
         let otp = Self(std::env::temp_dir().join(format!("peer-bench-{}", std::process::id())));
         std::fs::create_dir_all(&otp.0)?;
         std::fs::write(otp.0.join("otp_figures.erl"), SOURCE)?;
-        match Command::new("erlc").arg("otp_figures.erl").current_dir(&otp.0).status() {
+        match Command::new("erlc")
+            .arg("otp_figures.erl")
+            .current_dir(&otp.0)
+            .status()
+        {
             Ok(status) if status.success() => Ok(Some(otp)),
             Ok(status) => Err(format!("erlc: {status}").into()),
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -37,17 +41,26 @@ impl Otp {
             return Ok(());
         }
         let call = format!("otp_figures:main(['{suffix}', {part}]).");
-        let output = Command::new("erl").args(["-noshell", "-eval", &call]).current_dir(&self.0).output()?;
+        let output = Command::new("erl")
+            .args(["-noshell", "-eval", &call])
+            .current_dir(&self.0)
+            .output()?;
         let text = String::from_utf8_lossy(&output.stdout);
         if !output.status.success() {
             return Err(format!("erl: {}\n{text}", output.status).into());
         }
         for line in text.lines() {
             let words: Vec<&str> = line.split_whitespace().collect();
-            let [name, value, unit] = words[..] else { continue };
+            let [name, value, unit] = words[..] else {
+                continue;
+            };
             let value = value.parse()?;
             // Boot has one floor for every connection.
-            let floor = if name.starts_with("boot_") { "floor_boot".to_owned() } else { format!("floor_{name}") };
+            let floor = if name.starts_with("boot_") {
+                "floor_boot".to_owned()
+            } else {
+                format!("floor_{name}")
+            };
             table.figure(format!("otp_{name}"), value, unit, table.get(&floor));
         }
         Ok(())

@@ -29,7 +29,10 @@ pub(crate) async fn boot(connection: Connection) -> Outcome<(f64, f64)> {
     let peer = start(connection).await?;
     let started = Instant::now();
     peer.stop().await?;
-    Ok(((started - begun).as_secs_f64(), started.elapsed().as_secs_f64()))
+    Ok((
+        (started - begun).as_secs_f64(),
+        started.elapsed().as_secs_f64(),
+    ))
 }
 
 /// One thread with one peer, as in a `#[peer_test]`.
@@ -137,11 +140,18 @@ pub(crate) async fn fleet(size: usize) -> Outcome<[f64; 3]> {
     while let Some(stopped) = stops.join_next().await {
         stopped??;
     }
-    Ok([(started - begun).as_secs_f64(), (called - started).as_secs_f64(), called.elapsed().as_secs_f64()])
+    Ok([
+        (started - begun).as_secs_f64(),
+        (called - started).as_secs_f64(),
+        called.elapsed().as_secs_f64(),
+    ])
 }
 
 /// Returns the resident memory of a peer in bytes, a second after a small call and `large` calls of 1 MiB.
-#[expect(clippy::disallowed_methods, reason = "the idle time is what is measured")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the idle time is what is measured"
+)]
 pub(crate) async fn idle_memory(large: usize) -> Outcome<f64> {
     let peer = start(Connection::StandardIo).await?;
     peer.call(echo, (ByteBuf::from([7; 32]),)).await?;
@@ -149,8 +159,14 @@ pub(crate) async fn idle_memory(large: usize) -> Outcome<f64> {
         peer.call(echo_list, (vec![7; 1 << 20],)).await?;
     }
     std::thread::sleep(Duration::from_secs(1));
-    let status = std::fs::read_to_string(format!("/proc/{}/status", peer.os_pid().expect("it runs here")))?;
+    let status = std::fs::read_to_string(format!(
+        "/proc/{}/status",
+        peer.os_pid().expect("it runs here")
+    ))?;
     peer.stop().await?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).ok_or("no VmRSS")?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))
+        .ok_or("no VmRSS")?;
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? * 1024.0)
 }

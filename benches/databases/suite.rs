@@ -3,12 +3,17 @@
 use sqlx::PgPool;
 
 async fn insert(pool: PgPool) {
-    let insert = sqlx::query_scalar::<_, i32>("INSERT INTO table20 (name) VALUES ('tea') RETURNING id");
+    let insert =
+        sqlx::query_scalar::<_, i32>("INSERT INTO table20 (name) VALUES ('tea') RETURNING id");
     assert_eq!(insert.fetch_one(&pool).await.unwrap(), 1);
 }
 
 async fn with_peer() {
-    let db = peer::servers::postgres().migrations("migrations").database().await.unwrap();
+    let db = peer::servers::postgres()
+        .migrations("migrations")
+        .database()
+        .await
+        .unwrap();
     insert(PgPool::connect(db.url()).await.unwrap()).await;
 }
 

@@ -10,13 +10,24 @@ const ROUNDS: usize = 3;
 
 fn nextest(argument: &str, url: &str) -> f64 {
     let (mut cargo, start) = (Command::new(env!("CARGO")), Instant::now());
-    let output = cargo.args(["nextest", "run", "--test", "suite", argument]).env("DATABASE_URL", url).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = cargo
+        .args(["nextest", "run", "--test", "suite", argument])
+        .env("DATABASE_URL", url)
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     start.elapsed().as_secs_f64()
 }
 
 fn main() -> peer::Result {
-    let (usual, fast) = (block_on(postgres().start())?, block_on(postgres().setting("fsync", "off").start())?);
+    let (usual, fast) = (
+        block_on(postgres().start())?,
+        block_on(postgres().setting("fsync", "off").start())?,
+    );
     let ways = [
         ("peer", "peer_", ""),
         ("sqlx::test", "sqlx_", usual.url()),
@@ -24,7 +35,9 @@ fn main() -> peer::Result {
         ("pgtemp", "pgtemp_", ""),
     ];
     nextest("--no-run", "");
-    let rounds: Vec<_> = (0..ROUNDS).map(|_| ways.map(|(_, filter, url)| nextest(filter, url))).collect();
+    let rounds: Vec<_> = (0..ROUNDS)
+        .map(|_| ways.map(|(_, filter, url)| nextest(filter, url)))
+        .collect();
     let median = |way: usize| {
         let mut times: Vec<_> = rounds.iter().map(|round| round[way]).collect();
         times.sort_by(f64::total_cmp);
@@ -32,7 +45,11 @@ fn main() -> peer::Result {
     };
     println!("{:<24} {:>8} {:>12}", "", "seconds", "peer to it");
     for (way, (name, ..)) in ways.iter().enumerate() {
-        println!("{name:<24} {:>8.1} {:>12.2}", median(way), median(0) / median(way));
+        println!(
+            "{name:<24} {:>8.1} {:>12.2}",
+            median(way),
+            median(0) / median(way)
+        );
     }
     Ok(())
 }

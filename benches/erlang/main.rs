@@ -14,20 +14,60 @@ use support::bench::{cpu, marks};
 type Outcome<T = ()> = peer::Result<T>;
 
 const MARKS: [Mark; 9] = [
-    most("boot on standard I/O: at most a tenth of Erlang's", "rust_standard_io_boot", "erl_standard_io_boot", 0.1),
-    most("boot on TCP: at most a tenth of Erlang's", "rust_tcp_boot", "erl_tcp_boot", 0.1),
-    most("boot on distribution: at most a tenth of Erlang's", "rust_dist_boot", "erl_dist_boot", 0.1),
-    most("call on standard I/O: at most 0.7x of Erlang's", "rust_standard_io_call", "erl_standard_io_call", 0.7),
-    most("call on TCP: at most 0.7x of Erlang's", "rust_tcp_call", "erl_tcp_call", 0.7),
-    most("call on distribution: at most 1.1x of Erlang's", "rust_dist_call", "erl_dist_call", 1.1),
-    most("1 MiB on standard I/O: at most 0.7x of Erlang's", "rust_standard_io_1MiB", "erl_standard_io_1MiB", 0.7),
+    most(
+        "boot on standard I/O: at most a tenth of Erlang's",
+        "rust_standard_io_boot",
+        "erl_standard_io_boot",
+        0.1,
+    ),
+    most(
+        "boot on TCP: at most a tenth of Erlang's",
+        "rust_tcp_boot",
+        "erl_tcp_boot",
+        0.1,
+    ),
+    most(
+        "boot on distribution: at most a tenth of Erlang's",
+        "rust_dist_boot",
+        "erl_dist_boot",
+        0.1,
+    ),
+    most(
+        "call on standard I/O: at most 0.7x of Erlang's",
+        "rust_standard_io_call",
+        "erl_standard_io_call",
+        0.7,
+    ),
+    most(
+        "call on TCP: at most 0.7x of Erlang's",
+        "rust_tcp_call",
+        "erl_tcp_call",
+        0.7,
+    ),
+    most(
+        "call on distribution: at most 1.1x of Erlang's",
+        "rust_dist_call",
+        "erl_dist_call",
+        1.1,
+    ),
+    most(
+        "1 MiB on standard I/O: at most 0.7x of Erlang's",
+        "rust_standard_io_1MiB",
+        "erl_standard_io_1MiB",
+        0.7,
+    ),
     most(
         "call of an Erlang peer on standard I/O: at most 1.1x of OTP's",
         "peer_to_erl_standard_io",
         "otp_to_erl_standard_io",
         1.1,
     ),
-    most("call of an Erlang peer on TCP: at most 1.1x of OTP's", "peer_to_erl_tcp", "otp_to_erl_tcp", 1.1),
+    most(
+        "call of an Erlang peer on TCP: at most 1.1x of OTP's",
+        "peer_to_erl_tcp",
+        "otp_to_erl_tcp",
+        1.1,
+    ),
 ];
 
 #[remote(erlang = "bench")]
@@ -47,7 +87,10 @@ async fn main() -> peer::Result {
         // A peer of the script below.
         return std::future::pending().await;
     }
-    for (is_bound, title) in [(false, "on all CPUs"), (true, "on one CPU, where a latency is work")] {
+    for (is_bound, title) in [
+        (false, "on all CPUs"),
+        (true, "on one CPU, where a latency is work"),
+    ] {
         println!("\n== {title}");
         cpu::bind(is_bound)?;
         measure().await?;
@@ -75,8 +118,17 @@ async fn measure() -> Outcome {
             _ => println!("{}", line.text()),
         }
     }
-    for (kind, connection) in [("standard_io", Connection::StandardIo), ("tcp", Connection::Tcp(0))] {
-        let otp = peer::start(options.clone().args([script, "turns", kind]).input(Input::Fed)).await?;
+    for (kind, connection) in [
+        ("standard_io", Connection::StandardIo),
+        ("tcp", Connection::Tcp(0)),
+    ] {
+        let otp = peer::start(
+            options
+                .clone()
+                .args([script, "turns", kind])
+                .input(Input::Fed),
+        )
+        .await?;
         let node = ct_peer!({ erlang: Erlang::new(), connection: connection }).await?;
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
         for _ in 0..30 {
@@ -106,7 +158,11 @@ fn rows() -> Vec<Row> {
         ("as a peer: 1 MiB echoed", "rust_*_1MiB", "erl_*_1MiB"),
         ("as the origin: call", "peer_to_erl_*", "otp_to_erl_*"),
     ] {
-        for (kind, connection) in [("standard_io", "standard I/O"), ("tcp", "TCP"), ("dist", "distribution")] {
+        for (kind, connection) in [
+            ("standard_io", "standard I/O"),
+            ("tcp", "TCP"),
+            ("dist", "distribution"),
+        ] {
             rows.push(compared(
                 &format!("{label}, {connection}"),
                 &ours.replace('*', kind),

@@ -19,12 +19,17 @@ pub(crate) struct Took {
 /// Runs the loop in its own process: `times` rounds of `nodes` nodes, each of which waits for `wait` milliseconds.
 pub(crate) fn boots_and_bodies(nodes: u32, times: u32, wait: u64) -> Outcome<Took> {
     let (with_stops, said) = Run::role(&Role::Bare { nodes, times, wait })?.output()?;
-    Ok(Took { with_stops, without_stops: said.trim().parse()? })
+    Ok(Took {
+        with_stops,
+        without_stops: said.trim().parse()?,
+    })
 }
 
 /// Runs the loop in this process, and prints how many seconds boots and bodies took.
 pub(crate) fn run(nodes: u32, times: u32, wait: u64) -> Outcome {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
     let mut seconds = 0.0;
     for _ in 0..times {
         runtime.block_on(async {

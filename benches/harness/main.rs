@@ -4,7 +4,11 @@
 //! `cargo bench --bench harness` prints lines `name value unit ratio-to-floor` and, at the end, which marks are met.
 //! `PEER_BENCH=empty,nodes` runs some parts: any of `empty`, `nodes` and `slots`. Each measured run is a process of its
 //! own, compared runs take turns, and values are medians.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a bench is read on a terminal")]
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a bench is read on a terminal"
+)]
 
 use std::process::ExitCode;
 
@@ -33,9 +37,24 @@ const MARKS: [Mark; 4] = [
         unit: " ms",
         at_least: false,
     },
-    most("a test with one node: at most 5 % over a bare loop", "test_1_node", "bare_1_node", 1.05),
-    most("a test with four nodes: at most 5 % over a bare loop", "test_4_nodes", "bare_4_nodes", 1.05),
-    most("40 tests of 4 nodes: at most 15 % over boots and bodies by slots", "slots_40x4", "ideal_40x4", 1.15),
+    most(
+        "a test with one node: at most 5 % over a bare loop",
+        "test_1_node",
+        "bare_1_node",
+        1.05,
+    ),
+    most(
+        "a test with four nodes: at most 5 % over a bare loop",
+        "test_4_nodes",
+        "bare_4_nodes",
+        1.05,
+    ),
+    most(
+        "40 tests of 4 nodes: at most 15 % over boots and bodies by slots",
+        "slots_40x4",
+        "ideal_40x4",
+        1.15,
+    ),
 ];
 
 fn main() -> ExitCode {
@@ -63,11 +82,23 @@ fn run() -> Outcome {
         }
     }
     let rows = [
-        compared("an empty test under `peer::main!()`", "empty", "libtest_empty"),
-        compared("an empty test under stock libtest", "empty_under_libtest", "libtest_empty"),
+        compared(
+            "an empty test under `peer::main!()`",
+            "empty",
+            "libtest_empty",
+        ),
+        compared(
+            "an empty test under stock libtest",
+            "empty_under_libtest",
+            "libtest_empty",
+        ),
         compared("a test with one node", "test_1_node", "bare_1_node"),
         compared("a test with four nodes", "test_4_nodes", "bare_4_nodes"),
-        compared("40 tests of four nodes on eight slots", "slots_40x4", "ideal_40x4"),
+        compared(
+            "40 tests of four nodes on eight slots",
+            "slots_40x4",
+            "ideal_40x4",
+        ),
         compared("peak memory of all their processes", "memory_40x4", ""),
     ];
     table.markdown(&["what", "`#[peer_test]`", "baseline", "ratio"], rows);
@@ -78,7 +109,8 @@ fn run() -> Outcome {
 /// Runs a thousand empty tests under each harness, with the default number of threads.
 fn empty(table: &mut Table) -> Outcome {
     let libtest = libtest()?;
-    let each = |run: Run| Ok::<_, Box<dyn std::error::Error>>(run.seconds()? / f64::from(empties::TESTS));
+    let each =
+        |run: Run| Ok::<_, Box<dyn std::error::Error>>(run.seconds()? / f64::from(empties::TESTS));
     let (mut plain, mut stock, mut own) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..7 {
         plain.push(each(Run::of(&libtest).arg("plain::"))?);
@@ -97,13 +129,23 @@ fn nodes(table: &mut Table) -> Outcome {
     for (nodes, name) in [(1, "1_node"), (4, "4_nodes")] {
         let (mut bare, mut tests) = (Vec::new(), Vec::new());
         for _ in 0..7 {
-            let loops =
-                |times| Ok::<_, Box<dyn std::error::Error>>(bare::boots_and_bodies(nodes, times, 0)?.with_stops);
+            let loops = |times| {
+                Ok::<_, Box<dyn std::error::Error>>(
+                    bare::boots_and_bodies(nodes, times, 0)?.with_stops,
+                )
+            };
             let suite = |filter: &str| {
-                Run::suite()?.arg(filter).arg("--jobs=4").arg(&format!("--test-threads={nodes}")).seconds()
+                Run::suite()?
+                    .arg(filter)
+                    .arg("--jobs=4")
+                    .arg(&format!("--test-threads={nodes}"))
+                    .seconds()
             };
             bare.push((loops(suite::TESTS)? - loops(0)?) / f64::from(suite::TESTS));
-            tests.push((suite(&format!("with_{name}::"))? - suite("no test at all")?) / f64::from(suite::TESTS));
+            tests.push(
+                (suite(&format!("with_{name}::"))? - suite("no test at all")?)
+                    / f64::from(suite::TESTS),
+            );
         }
         let floor = table.median(format!("bare_{name}"), &bare, 1e3, "ms", None);
         table.median(format!("test_{name}"), &tests, 1e3, "ms", Some(floor));
@@ -119,7 +161,11 @@ fn slots(table: &mut Table) -> Outcome {
         let bodies = bare::boots_and_bodies(4, suite::BUSY, suite::WAIT)?.without_stops;
         ideal.push(bodies * 4.0 / f64::from(suite::SLOTS));
         let run = || {
-            Ok::<_, Box<dyn std::error::Error>>(Run::suite()?.arg("busy::").arg(&format!("--jobs={}", suite::SLOTS)))
+            Ok::<_, Box<dyn std::error::Error>>(
+                Run::suite()?
+                    .arg("busy::")
+                    .arg(&format!("--jobs={}", suite::SLOTS)),
+            )
         };
         tests.push(run()?.seconds()?);
         // In a run of its own: the samples take a part of the processors.

@@ -13,7 +13,10 @@ use crate::Outcome;
 const ROLE: &str = "PEER_BENCH_ROLE";
 
 /// The interval between two samples of what a run uses.
-const SAMPLED: Timespec = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
+const SAMPLED: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 5_000_000,
+};
 
 /// What this executable does instead of the bench.
 pub(crate) enum Role {
@@ -26,9 +29,15 @@ pub(crate) enum Role {
 /// Returns the role of this process, or `None` if it is the bench itself.
 pub(crate) fn role() -> Option<Role> {
     let role = std::env::var(ROLE).ok()?;
-    let mut numbers = role.split(' ').filter_map(|number| number.parse::<u32>().ok());
+    let mut numbers = role
+        .split(' ')
+        .filter_map(|number| number.parse::<u32>().ok());
     Some(match (numbers.next(), numbers.next(), numbers.next()) {
-        (Some(nodes), Some(times), Some(wait)) => Role::Bare { nodes, times, wait: wait.into() },
+        (Some(nodes), Some(times), Some(wait)) => Role::Bare {
+            nodes,
+            times,
+            wait: wait.into(),
+        },
         _ => Role::Suite,
     })
 }
@@ -39,7 +48,10 @@ pub(crate) struct Run(Command);
 impl Run {
     pub(crate) fn of(executable: &Path) -> Self {
         let mut command = Command::new(executable);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         // Gives the run a slot budget of its own, so that other test runs do not delay it.
         command.env("XDG_RUNTIME_DIR", env!("CARGO_TARGET_TMPDIR"));
         Self(command)
@@ -99,7 +111,13 @@ impl Run {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
         let text = [output.stdout, output.stderr].concat();
-        Err(format!("{:?}: {}\n{}", self.0, output.status, String::from_utf8_lossy(&text)).into())
+        Err(format!(
+            "{:?}: {}\n{}",
+            self.0,
+            output.status,
+            String::from_utf8_lossy(&text)
+        )
+        .into())
     }
 }
 
@@ -108,13 +126,26 @@ pub(crate) fn libtest() -> Outcome<PathBuf> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let mut command = Command::new(cargo);
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
-    command.args(["test", "--profile", "bench", "--test", "bench_libtest", "--no-run", "--message-format", "json"]);
+    command.args([
+        "test",
+        "--profile",
+        "bench",
+        "--test",
+        "bench_libtest",
+        "--no-run",
+        "--message-format",
+        "json",
+    ]);
     let built = command.stderr(Stdio::inherit()).output()?;
     if !built.status.success() {
         return Err(format!("{command:?}: {}", built.status).into());
     }
     let text = String::from_utf8_lossy(&built.stdout).into_owned();
-    let messages = text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-    let found = messages.filter_map(|message| Some(message["executable"].as_str()?.to_owned())).next_back();
+    let messages = text
+        .lines()
+        .filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
+    let found = messages
+        .filter_map(|message| Some(message["executable"].as_str()?.to_owned()))
+        .next_back();
     Ok(found.ok_or("cargo built no executable")?.into())
 }

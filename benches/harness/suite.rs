@@ -15,7 +15,10 @@ pub(crate) const WAIT: u64 = 50;
 pub(crate) const SLOTS: u32 = 8;
 
 #[remote]
-#[expect(clippy::disallowed_methods, reason = "this wait stands for the work of a test body")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "this wait stands for the work of a test body"
+)]
 async fn wait(milliseconds: u64) {
     // busy: stands for a test body that waits for something else.
     tokio::time::sleep(Duration::from_millis(milliseconds)).await;

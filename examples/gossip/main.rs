@@ -67,7 +67,9 @@ async fn main() -> peer::Result {
     }
     nodes.push(victim);
     for node in &nodes {
-        let is_there = node.os_pid().is_some_and(|pid| Path::new(&format!("/proc/{pid}")).exists());
+        let is_there = node
+            .os_pid()
+            .is_some_and(|pid| Path::new(&format!("/proc/{pid}")).exists());
         assert!(!is_there, "{} is still there", node.node());
     }
     screen.step("stop", "the other three; no process is left");

@@ -5,7 +5,10 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use chitchat::transport::UdpTransport;
-use chitchat::{ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ProtocolVersion, spawn_chitchat};
+use chitchat::{
+    ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ProtocolVersion,
+    spawn_chitchat,
+};
 use peer::prelude::*;
 
 /// The member that runs in this process.
@@ -19,7 +22,10 @@ pub(crate) async fn join(seeds: Vec<SocketAddr>) -> Result<SocketAddr, String> {
 }
 
 /// Does the same at this address.
-pub(crate) async fn join_at(address: SocketAddr, seeds: Vec<SocketAddr>) -> Result<SocketAddr, String> {
+pub(crate) async fn join_at(
+    address: SocketAddr,
+    seeds: Vec<SocketAddr>,
+) -> Result<SocketAddr, String> {
     let config = ChitchatConfig {
         chitchat_id: ChitchatId::new(peer::node::name(), 0, address),
         cluster_id: "example".to_owned(),
@@ -37,7 +43,9 @@ pub(crate) async fn join_at(address: SocketAddr, seeds: Vec<SocketAddr>) -> Resu
         extra_liveness_predicate: None,
         protocol_version: ProtocolVersion::V1,
     };
-    let member = spawn_chitchat(config, Vec::new(), &UdpTransport).await.map_err(|error| format!("{error:#}"))?;
+    let member = spawn_chitchat(config, Vec::new(), &UdpTransport)
+        .await
+        .map_err(|error| format!("{error:#}"))?;
     match MEMBER.set(member) {
         Ok(()) => Ok(address),
         Err(_) => Err("this process is a member already".to_owned()),
@@ -59,12 +67,21 @@ pub(crate) async fn declared_dead(name: String) -> Vec<String> {
 /// Waits until chitchat reports a set of live members that satisfies `wanted`.
 async fn wait_until(wanted: impl Fn(&[String]) -> bool) -> Vec<String> {
     let member = MEMBER.get().expect("`join` was called first");
-    let mut watcher = member.with_chitchat(|chitchat| chitchat.live_nodes_watcher()).await;
+    let mut watcher = member
+        .with_chitchat(|chitchat| chitchat.live_nodes_watcher())
+        .await;
     loop {
-        let live: Vec<String> = watcher.borrow_and_update().keys().map(|id| id.node_id.to_string()).collect();
+        let live: Vec<String> = watcher
+            .borrow_and_update()
+            .keys()
+            .map(|id| id.node_id.to_string())
+            .collect();
         if wanted(&live) {
             return live;
         }
-        watcher.changed().await.expect("chitchat runs as long as this process");
+        watcher
+            .changed()
+            .await
+            .expect("chitchat runs as long as this process");
     }
 }

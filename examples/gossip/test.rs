@@ -22,7 +22,12 @@ async fn a_killed_member_is_declared_dead_by_all_others(nodes: Nodes) -> peer::R
     let mut everybody: Vec<String> = nodes.iter().map(Peer::node).collect();
     everybody.sort();
     for node in &nodes {
-        assert_eq!(node.call(live_members, (4,)).timeout(PATIENCE).await?, everybody, "as {} sees it", node.node());
+        assert_eq!(
+            node.call(live_members, (4,)).timeout(PATIENCE).await?,
+            everybody,
+            "as {} sees it",
+            node.node()
+        );
     }
 
     let victim = &nodes[2];
@@ -31,8 +36,15 @@ async fn a_killed_member_is_declared_dead_by_all_others(nodes: Nodes) -> peer::R
 
     everybody.retain(|name| *name != victim.node());
     for node in nodes.iter().filter(|node| node.node() != victim.node()) {
-        node.call(declared_dead, (victim.node(),)).timeout(PATIENCE).await?;
-        assert_eq!(node.call(live_members, (3,)).timeout(PATIENCE).await?, everybody, "as {} sees it", node.node());
+        node.call(declared_dead, (victim.node(),))
+            .timeout(PATIENCE)
+            .await?;
+        assert_eq!(
+            node.call(live_members, (3,)).timeout(PATIENCE).await?,
+            everybody,
+            "as {} sees it",
+            node.node()
+        );
     }
     Ok(())
 }
@@ -40,7 +52,9 @@ async fn a_killed_member_is_declared_dead_by_all_others(nodes: Nodes) -> peer::R
 #[peer_test(weight = 4, timetrap = "2m")]
 async fn both_sides_see_a_partition_and_its_healing() -> peer::Result {
     let net = match peer::Net::create().await {
-        Err(error) if error.is_not_available() && std::env::var_os("CI").is_none() => skip(error.to_string()),
+        Err(error) if error.is_not_available() && std::env::var_os("CI").is_none() => {
+            skip(error.to_string())
+        }
         net => net?,
     };
     let (mut nodes, mut addresses) = (Vec::new(), Vec::new());

@@ -18,17 +18,39 @@ fn main() -> peer::Result {
 }
 
 fn expect_failure() -> peer::Result {
-    println!("Three raft members have a planted bug. For about 20 s, a nemesis kills, pauses and powers them off.\n");
+    println!(
+        "Three raft members have a planted bug. For about 20 s, a nemesis kills, pauses and powers them off.\n"
+    );
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["test", "--quiet", "--example", "nemesis", "--features", "faults"]);
-    cargo.args((!cfg!(debug_assertions)).then_some("--release")).args(["--", "--ignored"]);
-    let output = cargo.env("STORE", std::env::current_exe()?).current_dir(env!("CARGO_MANIFEST_DIR")).output()?;
+    cargo.args([
+        "test",
+        "--quiet",
+        "--example",
+        "nemesis",
+        "--features",
+        "faults",
+    ]);
+    cargo
+        .args((!cfg!(debug_assertions)).then_some("--release"))
+        .args(["--", "--ignored"]);
+    let output = cargo
+        .env("STORE", std::env::current_exe()?)
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()?;
     let report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let found =
-        report.find("peer test `").zip(report.find("\n3 nodes:")).filter(|_| report.contains("not linearizable"));
+    let found = report
+        .find("peer test `")
+        .zip(report.find("\n3 nodes:"))
+        .filter(|_| report.contains("not linearizable"));
     let (begin, end) = found.ok_or_else(|| format!("the test did not find the bug:\n{report}"))?;
-    println!("{}\nFound the bug: a member acknowledges log entries without `fsync`.", &report[begin..end]);
-    if let Some(page) = report.lines().find_map(|line| line.strip_prefix("its bundle: ")) {
+    println!(
+        "{}\nFound the bug: a member acknowledges log entries without `fsync`.",
+        &report[begin..end]
+    );
+    if let Some(page) = report
+        .lines()
+        .find_map(|line| line.strip_prefix("its bundle: "))
+    {
         println!("Open its page: {page}");
     }
     Ok(())

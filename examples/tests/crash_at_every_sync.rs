@@ -5,7 +5,10 @@ use peer::prelude::*;
 
 fn sql(text: &str) -> StartOptions {
     // With SQLite's default, `full`, a power loss can undo the last commit, and the test fails.
-    StartOptions::new().program("sqlite3").args(["db", "PRAGMA synchronous = extra", text]).disk(true)
+    StartOptions::new()
+        .program("sqlite3")
+        .args(["db", "PRAGMA synchronous = extra", text])
+        .disk(true)
 }
 
 #[peer_test]
@@ -20,7 +23,11 @@ async fn an_insert_survives() -> peer::Result {
         Ok(())
     };
     let check = async |state: CrashState<()>| {
-        let rows = state.start_with(sql("SELECT count(*) FROM t")).await?.next_line().await?;
+        let rows = state
+            .start_with(sql("SELECT count(*) FROM t"))
+            .await?
+            .next_line()
+            .await?;
         assert!(rows.text().parse::<usize>()? >= state.acknowledged().len());
         Ok(())
     };

@@ -9,7 +9,10 @@ use peer::prelude::*;
 async fn etcd(members: usize) -> Result<Nodes, peer::Error> {
     let url = |member: &Member, port| format!("http://{}", member.addr(member.port(port)));
     peer::cluster(members, ["client", "raft"], |member| {
-        let all: Vec<_> = member.all().map(|other| format!("m{}={}", other.rank(), url(&other, "raft"))).collect();
+        let all: Vec<_> = member
+            .all()
+            .map(|other| format!("m{}={}", other.rank(), url(&other, "raft")))
+            .collect();
         let (client, raft) = (url(member, "client"), url(member, "raft"));
         let options = StartOptions::new().program("etcd").args([
             format!("--name=m{}", member.rank()),
@@ -19,7 +22,9 @@ async fn etcd(members: usize) -> Result<Nodes, peer::Error> {
             format!("--listen-peer-urls={raft}"),
             format!("--initial-advertise-peer-urls={raft}"),
         ]);
-        Ok(options.own_dir(true).ready(Ready::Http(format!("{client}/health"))))
+        Ok(options
+            .own_dir(true)
+            .ready(Ready::Http(format!("{client}/health"))))
     })
     .await
 }
@@ -27,7 +32,11 @@ async fn etcd(members: usize) -> Result<Nodes, peer::Error> {
 /// Sends a request to the JSON gateway, whose keys and values are Base64.
 fn post(node: &Peer, method: &str, body: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(node.addr(node.port("client")))?;
-    write!(stream, "POST /v3/kv/{method} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
+    write!(
+        stream,
+        "POST /v3/kv/{method} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    )?;
     io::read_to_string(stream)
 }
 

@@ -20,12 +20,18 @@ async fn it_is_linearizable(nodes: Nodes) -> peer::Result {
         client.read(&key, get(node, &key)).await;
         client.write(&key, value, put(node, &key, value)).await;
     });
-    Nemesis::new(&nodes).role("leader", || leader(&nodes)).run(Duration::from_secs(15), workload).await?;
+    Nemesis::new(&nodes)
+        .role("leader", || leader(&nodes))
+        .run(Duration::from_secs(15), workload)
+        .await?;
     history.check().await
 }
 
 fn arguments(node: &peer::Member) -> Vec<String> {
-    let members: Vec<_> = node.all().map(|member| format!("m{}=http://{}", member.rank(), member.addr(2380))).collect();
+    let members: Vec<_> = node
+        .all()
+        .map(|member| format!("m{}=http://{}", member.rank(), member.addr(2380)))
+        .collect();
     vec![
         format!("--name=m{}", node.rank()),
         format!("--initial-cluster={}", members.join(",")),
@@ -48,7 +54,9 @@ async fn leader(nodes: &Nodes) -> Option<&Peer> {
 
 async fn get(node: &Peer, key: &str) -> peer::Result<Option<u64>> {
     let reply = post(node, "kv/range", json!({ "key": BASE64.encode(key) })).await?;
-    let Some(value) = reply["kvs"][0]["value"].as_str() else { return Ok(None) };
+    let Some(value) = reply["kvs"][0]["value"].as_str() else {
+        return Ok(None);
+    };
     Ok(Some(String::from_utf8(BASE64.decode(value)?)?.parse()?))
 }
 
@@ -60,7 +68,10 @@ async fn put(node: &Peer, key: &str, value: u64) -> io::Result<()> {
 /// Sends a request to the JSON gateway, whose keys and values are Base64.
 async fn post(node: &Peer, method: &str, body: Value) -> io::Result<Value> {
     let (body, mut reply) = (body.to_string(), String::new());
-    let request = format!("POST /v3/{method} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    let request = format!(
+        "POST /v3/{method} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
     let mut stream = tokio::net::TcpStream::connect(node.addr(2379)).await?;
     stream.write_all(request.as_bytes()).await?;
     stream.read_to_string(&mut reply).await?;

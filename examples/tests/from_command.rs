@@ -15,8 +15,13 @@ impl Server {
         let mut command = Command::new("redis-server");
         command.args(["--port", &port.to_string()]);
         // Instead of `command.spawn()` and a sleep: `ct_peer!` starts the server, and waits until it is ready.
-        let options = StartOptions::from(command).own_dir(true).ready(Ready::Tcp(port));
-        Self { peer: peer::block_on(ct_peer!(options)).expect("the server starts"), port }
+        let options = StartOptions::from(command)
+            .own_dir(true)
+            .ready(Ready::Tcp(port));
+        Self {
+            peer: peer::block_on(ct_peer!(options)).expect("the server starts"),
+            port,
+        }
     }
 }
 

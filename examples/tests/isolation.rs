@@ -9,8 +9,11 @@ use peer::servers::Database;
 #[peer_test]
 async fn has_snapshot_isolation() -> peer::Result {
     let db = peer::servers::postgres().database().await?;
-    db.sql("CREATE TABLE lists (key text PRIMARY KEY, list text)").await?;
-    let history = History::<Lists>::new().isolation(Isolation::Snapshot).timeout(Duration::from_secs(10));
+    db.sql("CREATE TABLE lists (key text PRIMARY KEY, list text)")
+        .await?;
+    let history = History::<Lists>::new()
+        .isolation(Isolation::Snapshot)
+        .timeout(Duration::from_secs(10));
     let workload = history.clients(4, async |client| {
         let steps = client.steps(1..=4);
         client.transact(&steps, execute(&db, &steps)).await;
@@ -28,19 +31,34 @@ async fn has_snapshot_isolation() -> peer::Result {
 /// client library is much faster.
 async fn execute(db: &Database, steps: &[Step]) -> Result<Vec<Vec<u64>>, RequestError> {
     let statement = |step: &Step| match step {
-        Step::Read(key) => format!("SELECT concat('list ', (SELECT list FROM lists WHERE key = '{key}'));"),
+        Step::Read(key) => {
+            format!("SELECT concat('list ', (SELECT list FROM lists WHERE key = '{key}'));")
+        }
         Step::Append(key, value) => format!(
             "INSERT INTO lists VALUES ('{key}', '{value}') ON CONFLICT (key) DO UPDATE SET list = lists.list || ' {value}';"
         ),
     };
     // The sleep lets more transactions overlap.
-    let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SET deadlock_timeout = 50; SELECT pg_sleep(0.02);";
-    let rows = match db.sql(format!("{begin} {} COMMIT", String::from_iter(steps.iter().map(statement)))).await {
-        Err(error) if ["could not serialize", "deadlock detected"].iter().any(|it| error.to_string().contains(it)) => {
+    let begin =
+        "BEGIN ISOLATION LEVEL REPEATABLE READ; SET deadlock_timeout = 50; SELECT pg_sleep(0.02);";
+    let rows = match db
+        .sql(format!(
+            "{begin} {} COMMIT",
+            String::from_iter(steps.iter().map(statement))
+        ))
+        .await
+    {
+        Err(error)
+            if ["could not serialize", "deadlock detected"]
+                .iter()
+                .any(|it| error.to_string().contains(it)) =>
+        {
             return Err(RequestError::aborted(error));
         }
         rows => rows?,
     };
     let lists = rows.lines().filter_map(|row| row.strip_prefix("list"));
-    Ok(lists.map(|list| list.split_whitespace().map(str::parse).collect()).collect::<Result<_, _>>()?)
+    Ok(lists
+        .map(|list| list.split_whitespace().map(str::parse).collect())
+        .collect::<Result<_, _>>()?)
 }

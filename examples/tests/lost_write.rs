@@ -16,8 +16,15 @@ async fn no_write_is_lost(nodes: Nodes) -> peer::Result {
         let (key, value) = (client.key(), client.unique());
         client.add(&key, value, add(node, &key, value)).await;
     });
-    Nemesis::new(&nodes).faults([Fault::kill(), Fault::power_off()]).run(Duration::from_secs(5), workload).await?;
-    history.finally(1, async |client, key| client.read(key, members(node, key)).await).await?;
+    Nemesis::new(&nodes)
+        .faults([Fault::kill(), Fault::power_off()])
+        .run(Duration::from_secs(5), workload)
+        .await?;
+    history
+        .finally(1, async |client, key| {
+            client.read(key, members(node, key)).await
+        })
+        .await?;
     history.check().await
 }
 
@@ -33,8 +40,14 @@ async fn members(node: &Peer, key: &str) -> std::io::Result<Vec<u64>> {
 /// Sends one command on a new connection. Anything but a complete, successful reply is an error.
 async fn redis(node: &Peer, command: &str) -> std::io::Result<String> {
     let mut stream = tokio::net::TcpStream::connect(node.addr(node.port("db"))).await?;
-    stream.write_all(format!("{command}\r\nQUIT\r\n").as_bytes()).await?;
+    stream
+        .write_all(format!("{command}\r\nQUIT\r\n").as_bytes())
+        .await?;
     let mut reply = String::new();
     stream.read_to_string(&mut reply).await?;
-    if reply.starts_with('-') || !reply.ends_with("+OK\r\n") { Err(std::io::Error::other(reply)) } else { Ok(reply) }
+    if reply.starts_with('-') || !reply.ends_with("+OK\r\n") {
+        Err(std::io::Error::other(reply))
+    } else {
+        Ok(reply)
+    }
 }

@@ -20,7 +20,11 @@ async fn nats() -> peer::Result<SocketAddr> {
 async fn a_subscriber_gets_a_message() -> peer::Result {
     let mut client = TcpStream::connect(nats().await?)?;
     client.write_all(b"CONNECT {\"verbose\":false}\r\nSUB orders 1\r\nPUB orders 3\r\ntea\r\n")?;
-    let after_greeting: Vec<_> = BufReader::new(client).lines().skip(1).take(2).collect::<Result<_, _>>()?;
+    let after_greeting: Vec<_> = BufReader::new(client)
+        .lines()
+        .skip(1)
+        .take(2)
+        .collect::<Result<_, _>>()?;
     assert_eq!(after_greeting, ["MSG orders 1 3", "tea"]);
     Ok(())
 }

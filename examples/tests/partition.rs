@@ -5,7 +5,10 @@ use std::process::Command;
 use peer::prelude::*;
 
 fn redis(node: &Peer, command: &str) -> std::io::Result<String> {
-    let output = Command::new("redis-cli").args(["-h", &node.ip().to_string()]).args(command.split(' ')).output()?;
+    let output = Command::new("redis-cli")
+        .args(["-h", &node.ip().to_string()])
+        .args(command.split(' '))
+        .output()?;
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
@@ -14,14 +17,19 @@ fn redis(node: &Peer, command: &str) -> std::io::Result<String> {
 async fn a_replica_catches_up(nodes: Nodes, net: peer::Net) -> peer::Result {
     let (primary, replica) = (&nodes[0], &nodes[1]);
     redis(replica, &format!("REPLICAOF {} 6379", primary.ip()))?;
-    primary.wait_for_line("succeeded").timeout(Duration::from_secs(20)).await?;
+    primary
+        .wait_for_line("succeeded")
+        .timeout(Duration::from_secs(20))
+        .await?;
 
     net.isolate(replica).await?; // the test still reaches every node
     assert_eq!(redis(primary, "SET colour red")?, "OK");
     assert_eq!(redis(replica, "GET colour")?, "");
 
     net.heal().await?;
-    eventually(Duration::from_secs(20), || async { redis(replica, "GET colour").map(|colour| colour == "red") })
-        .await?;
+    eventually(Duration::from_secs(20), || async {
+        redis(replica, "GET colour").map(|colour| colour == "red")
+    })
+    .await?;
     Ok(())
 }

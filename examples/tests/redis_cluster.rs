@@ -5,10 +5,15 @@ use peer::prelude::*;
 #[peer_test(nodes = 3, program = "redis-server", own_dirs, ports = ["db", "bus"], ready = Ready::Line("Ready to accept"),
     args = |node| ["--cluster-enabled", "yes", "--port", node.port("db"), "--cluster-port", node.port("bus")])]
 async fn three_members_form_a_cluster(nodes: Nodes) -> peer::Result {
-    let members = nodes.iter().map(|node| format!("127.0.0.1:{}", node.port("db")));
-    ct_peer!({ program: ("redis-cli", ["--cluster-yes", "--cluster", "create"]), args: members }).await?;
+    let members = nodes
+        .iter()
+        .map(|node| format!("127.0.0.1:{}", node.port("db")));
+    ct_peer!({ program: ("redis-cli", ["--cluster-yes", "--cluster", "create"]), args: members })
+        .await?;
     for node in &nodes {
-        node.wait_for_line("Cluster state changed: ok").timeout(Duration::from_secs(30)).await?;
+        node.wait_for_line("Cluster state changed: ok")
+            .timeout(Duration::from_secs(30))
+            .await?;
     }
     Ok(())
 }

@@ -17,32 +17,52 @@ async fn keeps_every_record(nodes: Nodes) -> peer::Result {
     let workload = history.clients_with(3, first_offset, async |client, next: &mut u64| {
         let value = client.unique();
         client.append("orders", value, publish(node, value)).await;
-        let records = client.poll("orders", *next, fetch(node, *next)).await.unwrap_or_default();
+        let records = client
+            .poll("orders", *next, fetch(node, *next))
+            .await
+            .unwrap_or_default();
         *next = records.last().map_or(*next, |(offset, _)| offset + 1);
     });
-    Nemesis::new(&nodes).faults([Fault::kill(), Fault::power_off()]).run(Duration::from_secs(5), workload).await?;
-    history.finally(1, async |client, key| client.read(key, fetch(node, 0)).await).await?;
+    Nemesis::new(&nodes)
+        .faults([Fault::kill(), Fault::power_off()])
+        .run(Duration::from_secs(5), workload)
+        .await?;
+    history
+        .finally(1, async |client, key| {
+            client.read(key, fetch(node, 0)).await
+        })
+        .await?;
     history.check().await
 }
 
 /// Returns the offset of the new record.
 async fn publish(node: &Peer, value: u64) -> io::Result<u64> {
     let reply = redis(node, &format!("RPUSH orders {value}")).await?;
-    let length = reply.lines().find_map(|line| line.strip_prefix(':')?.parse::<u64>().ok());
+    let length = reply
+        .lines()
+        .find_map(|line| line.strip_prefix(':')?.parse::<u64>().ok());
     Ok(length.ok_or(io::ErrorKind::InvalidData)? - 1)
 }
 
 /// Returns the offset and the value of each record from the offset `from` on.
 async fn fetch(node: &Peer, from: u64) -> io::Result<Vec<(u64, u64)>> {
     let reply = redis(node, &format!("LRANGE orders {from} -1")).await?;
-    Ok((from..).zip(reply.lines().filter_map(|line| line.parse().ok())).collect())
+    Ok((from..)
+        .zip(reply.lines().filter_map(|line| line.parse().ok()))
+        .collect())
 }
 
 /// Sends one command on a new connection. Anything but a complete, successful reply is an error.
 async fn redis(node: &Peer, command: &str) -> io::Result<String> {
     let mut stream = tokio::net::TcpStream::connect(node.addr(node.port("db"))).await?;
-    stream.write_all(format!("{command}\r\nQUIT\r\n").as_bytes()).await?;
+    stream
+        .write_all(format!("{command}\r\nQUIT\r\n").as_bytes())
+        .await?;
     let mut reply = String::new();
     stream.read_to_string(&mut reply).await?;
-    if reply.starts_with('-') || !reply.ends_with("+OK\r\n") { Err(io::Error::other(reply)) } else { Ok(reply) }
+    if reply.starts_with('-') || !reply.ends_with("+OK\r\n") {
+        Err(io::Error::other(reply))
+    } else {
+        Ok(reply)
+    }
 }

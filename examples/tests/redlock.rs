@@ -8,7 +8,11 @@ use peer::prelude::*;
 fn acquires(servers: &[Peer], client: &str) -> bool {
     let grants = |server: &&Peer| {
         let request = format!("-p {} SET lock {client} NX GET EX 3600", server.port("db"));
-        let holder = Command::new("redis-cli").args(request.split(' ')).output().expect("redis-cli").stdout;
+        let holder = Command::new("redis-cli")
+            .args(request.split(' '))
+            .output()
+            .expect("redis-cli")
+            .stdout;
         holder == b"\n" || holder.trim_ascii() == client.as_bytes()
     };
     servers.iter().filter(grants).count() >= 3

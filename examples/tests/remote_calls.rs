@@ -9,7 +9,13 @@ fn divide(a: i32, b: i32) -> i32 {
 
 #[peer_test(nodes = 3)]
 async fn nodes_answer_calls(nodes: Nodes) -> peer::Result {
-    assert_eq!(nodes[0].call(divide, (6, 2)).timeout(Duration::from_secs(30)).await?, 3);
+    assert_eq!(
+        nodes[0]
+            .call(divide, (6, 2))
+            .timeout(Duration::from_secs(30))
+            .await?,
+        3
+    );
     assert_eq!(nodes.call_all(divide, (6, 2)).await?, [3, 3, 3]);
 
     let extra = ct_peer!({ env: [("RUST_LOG", "debug")] }).await?;
@@ -26,7 +32,9 @@ fn leader() -> Option<u32> {
 #[peer_test(nodes = 3)]
 async fn the_survivors_know_the_leader(nodes: Nodes) -> peer::Result {
     nodes[0].kill().await?;
-    let elected = nodes[1..].agree(Duration::from_secs(10), leader, ()).await?;
+    let elected = nodes[1..]
+        .agree(Duration::from_secs(10), leader, ())
+        .await?;
     assert_eq!(elected, Some(1));
     Ok(())
 }
@@ -34,7 +42,9 @@ async fn the_survivors_know_the_leader(nodes: Nodes) -> peer::Result {
 #[remote]
 async fn echo() -> peer::Result {
     let text = mailbox::<String>("inbox").recv().await?;
-    peer::node::origin().expect("a test has started this node").send("replies", text);
+    peer::node::origin()
+        .expect("a test has started this node")
+        .send("replies", text);
     Ok(())
 }
 

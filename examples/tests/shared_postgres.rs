@@ -5,18 +5,28 @@
 use peer::servers::{Database, postgres};
 
 async fn database() -> peer::Result<Database> {
-    Ok(postgres().migrations("examples/tests/migrations").database().await?)
+    Ok(postgres()
+        .migrations("examples/tests/migrations")
+        .database()
+        .await?)
 }
 
 #[tokio::test]
 async fn stores_an_order() -> peer::Result {
     let db = database().await?; // your own client connects to `db.url()`
-    assert_eq!(db.sql("INSERT INTO orders (item) VALUES ('tea') RETURNING id, item").await?, "1|tea");
+    assert_eq!(
+        db.sql("INSERT INTO orders (item) VALUES ('tea') RETURNING id, item")
+            .await?,
+        "1|tea"
+    );
     Ok(())
 }
 
 #[tokio::test]
 async fn sees_no_order_of_another_test() -> peer::Result {
-    assert_eq!(database().await?.sql("SELECT count(*) FROM orders").await?, "0");
+    assert_eq!(
+        database().await?.sql("SELECT count(*) FROM orders").await?,
+        "0"
+    );
     Ok(())
 }

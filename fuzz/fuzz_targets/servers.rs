@@ -1,6 +1,9 @@
 //! Fuzzes the parsers of `peer::servers`: URLs, the replies of Redis, and migrations.
 #![no_main]
-#![allow(dead_code, reason = "only the parsers of the included files are called")]
+#![allow(
+    dead_code,
+    reason = "only the parsers of the included files are called"
+)]
 
 // Stands for `peer::Error`.
 use std::io::Error;

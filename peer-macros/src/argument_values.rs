@@ -58,15 +58,30 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
                 .at(second, format!("`{first}` already sets how often the tests run: remove one of the two arguments"))
         });
     }
-    let (options, others): (Vec<_>, Vec<_>) =
-        arguments.0.iter().partition(|argument| START_OPTIONS.contains(&argument.example));
-    let mut fields: TokenStream = others.iter().filter_map(|argument| field(argument, arguments, errors)).collect();
+    let (options, others): (Vec<_>, Vec<_>) = arguments
+        .0
+        .iter()
+        .partition(|argument| START_OPTIONS.contains(&argument.example));
+    let mut fields: TokenStream = others
+        .iter()
+        .filter_map(|argument| field(argument, arguments, errors))
+        .collect();
     let (mut common, mut of_member) = (TokenStream::new(), TokenStream::new());
     // A node with a `peer_down` option would ignore the test's `crashes` setting, so pass `crashes` to the node, too.
     let has_peer_down = options.iter().any(|option| option.name == "peer_down");
-    for option in options.into_iter().chain(others.into_iter().filter(|it| has_peer_down && it.name == "crashes")) {
-        match parse2(if option.name == "own_tmp" { quote!(true) } else { option.value.clone() }) {
-            Ok(Expr::Closure(closure)) => of_member.extend(start_option::for_member(&option.name, &closure, errors)),
+    for option in options.into_iter().chain(
+        others
+            .into_iter()
+            .filter(|it| has_peer_down && it.name == "crashes"),
+    ) {
+        match parse2(if option.name == "own_tmp" {
+            quote!(true)
+        } else {
+            option.value.clone()
+        }) {
+            Ok(Expr::Closure(closure)) => {
+                of_member.extend(start_option::for_member(&option.name, &closure, errors))
+            }
             Ok(value) => common.extend(start_option::call(&option.name, &value)),
             Err(error) => errors.add(error),
         }
@@ -75,7 +90,9 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
         fields.extend(quote!(options: |options| options #common,));
     }
     if !of_member.is_empty() {
-        let configure = some(&quote!(|__options, __member| { #of_member ::core::result::Result::Ok(__options) }));
+        let configure = some(
+            &quote!(|__options, __member| { #of_member ::core::result::Result::Ok(__options) }),
+        );
         fields.extend(quote!(member_options: #configure,));
     }
     fields
@@ -125,8 +142,8 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
         "timetrap" => timetrap(argument, errors)?,
         "versions" => return versions(argument, all.get("nodes"), errors),
         "shuffle" => return shuffle(argument, errors),
-        "clocks" | "disks" | "exclusive" | "network" | "fillable" | "incremental_syncs" | "own_dirs" | "sequence"
-        | "strict" => {
+        "clocks" | "disks" | "exclusive" | "network" | "fillable" | "incremental_syncs"
+        | "own_dirs" | "sequence" | "strict" => {
             quote!(true)
         }
         "everywhere" | "parallel" | "crate" => return None,
@@ -143,7 +160,11 @@ fn repeat(name: &str, argument: &Argument, errors: &mut Errors) -> Option<TokenS
         Some("any_ok") => "AnyOk",
         Some("all_fail") => "AllFail",
         Some(_) => "AllOk",
-        None => return Some(quote!(repeat: #private::Repeat { rounds: #rounds, ..#private::Repeat::ONCE },)),
+        None => {
+            return Some(
+                quote!(repeat: #private::Repeat { rounds: #rounds, ..#private::Repeat::ONCE },),
+            );
+        }
     };
     let until = Ident::new(until, Span::call_site());
     let until = some(&quote!(#private::Until::#until));
@@ -151,14 +172,23 @@ fn repeat(name: &str, argument: &Argument, errors: &mut Errors) -> Option<TokenS
 }
 
 /// Generates the fields for `versions(..)`. Without a `nodes` argument, the test gets one node for each version.
-fn versions(argument: &Argument, nodes: Option<&Argument>, errors: &mut Errors) -> Option<TokenStream> {
-    let list = Punctuated::<LitStr, Token![,]>::parse_terminated.parse2(argument.value.clone()).unwrap_or_default();
+fn versions(
+    argument: &Argument,
+    nodes: Option<&Argument>,
+    errors: &mut Errors,
+) -> Option<TokenStream> {
+    let list = Punctuated::<LitStr, Token![,]>::parse_terminated
+        .parse2(argument.value.clone())
+        .unwrap_or_default();
     let count = u32::try_from(list.len()).ok()?;
     if count == 0 {
         errors.at(argument, format!("write `{}`", argument.example));
     }
-    let Some(nodes) = nodes else { return Some(quote!(versions: &[#list], nodes: #count,)) };
-    if matches!(literal(nodes), Some(Lit::Int(given)) if given.base10_parse().is_ok_and(|given: u32| given < count)) {
+    let Some(nodes) = nodes else {
+        return Some(quote!(versions: &[#list], nodes: #count,));
+    };
+    if matches!(literal(nodes), Some(Lit::Int(given)) if given.base10_parse().is_ok_and(|given: u32| given < count))
+    {
         errors.at(
             nodes,
             format!("{count} versions need at least {count} nodes: raise `nodes`, or remove the argument `nodes`"),
@@ -189,7 +219,13 @@ const WARNINGS: [&str; 16] = [
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.
 fn warnings(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
-    let list = match argument.value.clone().into_iter().collect::<Vec<_>>().as_slice() {
+    let list = match argument
+        .value
+        .clone()
+        .into_iter()
+        .collect::<Vec<_>>()
+        .as_slice()
+    {
         [TokenTree::Group(list)] if list.delimiter() == Delimiter::Bracket => list.stream(),
         _ => argument.value.clone(),
     };
@@ -199,11 +235,19 @@ fn warnings(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
     };
     let (private, mut kinds) = (path::private(), Vec::new());
     for name in names {
-        match WARNINGS.iter().find(|known| known.to_lowercase() == name.value()) {
+        match WARNINGS
+            .iter()
+            .find(|known| known.to_lowercase() == name.value())
+        {
             Some(kind) => kinds.push(Ident::new(kind, Span::call_site())),
             None => {
-                let all = WARNINGS.map(|known| format!("\"{}\"", known.to_lowercase())).join(", ");
-                errors.at(&name, format!("unknown kind of warning: the kinds are {all}"));
+                let all = WARNINGS
+                    .map(|known| format!("\"{}\"", known.to_lowercase()))
+                    .join(", ");
+                errors.at(
+                    &name,
+                    format!("unknown kind of warning: the kinds are {all}"),
+                );
             }
         }
     }
@@ -219,7 +263,10 @@ fn shuffle(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
         _ => None,
     };
     if seed.is_none() {
-        errors.at(&argument.value, "a seed is a whole number: write `shuffle = 42`");
+        errors.at(
+            &argument.value,
+            "a seed is a whole number: write `shuffle = 42`",
+        );
     }
     let seed = some(&quote!(#seed));
     Some(quote!(shuffle: true, seed: #seed,))
@@ -241,7 +288,11 @@ fn text(argument: &Argument) -> Option<String> {
 }
 
 /// Reads a number in the range `allowed`.
-fn number(argument: &Argument, allowed: RangeInclusive<u32>, errors: &mut Errors) -> Option<TokenStream> {
+fn number(
+    argument: &Argument,
+    allowed: RangeInclusive<u32>,
+    errors: &mut Errors,
+) -> Option<TokenStream> {
     let number = match literal(argument) {
         Some(Lit::Int(number)) if number.suffix().is_empty() => number.base10_parse().ok(),
         _ => None,
@@ -253,15 +304,24 @@ fn number(argument: &Argument, allowed: RangeInclusive<u32>, errors: &mut Errors
             (least, &u32::MAX) => format!("of at least {least}"),
             (least, most) => format!("from {least} to {most}"),
         };
-        errors.at(&argument.value, format!("`{name}` takes a number {bounds}: write `{example}`"));
+        errors.at(
+            &argument.value,
+            format!("`{name}` takes a number {bounds}: write `{example}`"),
+        );
     }
     number.map(|number| quote!(#number))
 }
 
 /// Returns the index of the argument's string value in `allowed`, or reports an error if the value is not listed.
-fn one_of<const N: usize>(argument: &Argument, allowed: [&str; N], errors: &mut Errors) -> Option<usize> {
+fn one_of<const N: usize>(
+    argument: &Argument,
+    allowed: [&str; N],
+    errors: &mut Errors,
+) -> Option<usize> {
     let text = text(argument);
-    let found = allowed.iter().position(|allowed| text.as_deref() == Some(allowed));
+    let found = allowed
+        .iter()
+        .position(|allowed| text.as_deref() == Some(allowed));
     if found.is_none() {
         let all = allowed.map(|allowed| format!("`{} = \"{allowed}\"`", argument.name));
         errors.at(&argument.value, format!("write {}", all.join(" or ")));
@@ -274,7 +334,9 @@ fn timetrap(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
         Some(Duration::MAX) => Some(some(&quote!(::core::time::Duration::MAX))),
         Some(duration) => {
             let milliseconds = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-            Some(some(&quote!(::core::time::Duration::from_millis(#milliseconds))))
+            Some(some(
+                &quote!(::core::time::Duration::from_millis(#milliseconds)),
+            ))
         }
         None => {
             errors.at(
@@ -297,7 +359,9 @@ fn duration(text: &str) -> Option<Duration> {
     let duration = match text.parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         // Humantime panics if the sum of the terms overflows.
-        Err(_) => std::panic::catch_unwind(|| humantime::parse_duration(&text).ok()).ok().flatten(),
+        Err(_) => std::panic::catch_unwind(|| humantime::parse_duration(&text).ok())
+            .ok()
+            .flatten(),
     };
     duration.filter(|duration| duration.as_millis() > 0)
 }

@@ -18,7 +18,12 @@ pub(crate) struct Arguments(pub(crate) Vec<Argument>);
 impl Arguments {
     /// Splits and checks the arguments of `attribute`. `known` holds one example for each accepted argument. A one-word
     /// example denotes a flag, and square brackets mark an optional part, as in `shuffle[ = 42]`.
-    pub(crate) fn read(attribute: &str, input: TokenStream, known: &[&'static str], errors: &mut Errors) -> Self {
+    pub(crate) fn read(
+        attribute: &str,
+        input: TokenStream,
+        known: &[&'static str],
+        errors: &mut Errors,
+    ) -> Self {
         let mut found = Self(Vec::new());
         for piece in split(input, errors) {
             let mut tokens = piece.clone().into_iter();
@@ -27,12 +32,19 @@ impl Arguments {
                 _ => {
                     errors.at(
                         piece,
-                        format!("each argument of this attribute must begin with its name, as in `{}`", known[0]),
+                        format!(
+                            "each argument of this attribute must begin with its name, as in `{}`",
+                            known[0]
+                        ),
                     );
                     continue;
                 }
             };
-            let Some(example) = known.iter().copied().find(|example| name == name_in(example)) else {
+            let Some(example) = known
+                .iter()
+                .copied()
+                .find(|example| name == name_in(example))
+            else {
                 errors.at(&name, unknown(attribute, &name, known));
                 continue;
             };
@@ -41,18 +53,28 @@ impl Arguments {
             let form = example[name_in(example).len()..].chars().next();
             let (is_valid, value) = match (form, after_name) {
                 (None | Some('['), None) => (true, rest),
-                (Some(' ' | '['), Some(TokenTree::Punct(sign))) => (sign.as_char() == '=' && !rest.is_empty(), rest),
-                (Some('('), Some(TokenTree::Group(list))) => {
-                    (list.delimiter() == Delimiter::Parenthesis && rest.is_empty(), list.stream())
+                (Some(' ' | '['), Some(TokenTree::Punct(sign))) => {
+                    (sign.as_char() == '=' && !rest.is_empty(), rest)
                 }
+                (Some('('), Some(TokenTree::Group(list))) => (
+                    list.delimiter() == Delimiter::Parenthesis && rest.is_empty(),
+                    list.stream(),
+                ),
                 _ => (false, rest),
             };
             if !is_valid {
-                errors.at(piece, format!("write `{}`", example.replace("[ = 42]", " = 42")));
+                errors.at(
+                    piece,
+                    format!("write `{}`", example.replace("[ = 42]", " = 42")),
+                );
             } else if found.get(&name.to_string()).is_some() {
                 errors.at(&name, format!("duplicate argument `{name}`: remove one"));
             } else {
-                found.0.push(Argument { name, value, example });
+                found.0.push(Argument {
+                    name,
+                    value,
+                    example,
+                });
             }
         }
         found
@@ -74,12 +96,17 @@ fn split(input: TokenStream, errors: &mut Errors) -> Vec<TokenStream> {
         match (&token, pieces.last_mut()) {
             (TokenTree::Punct(comma), Some(piece)) if comma.as_char() == ',' => {
                 if piece.is_empty() {
-                    errors.at(&token, "there is no argument before this comma: remove the comma");
+                    errors.at(
+                        &token,
+                        "there is no argument before this comma: remove the comma",
+                    );
                 } else {
                     pieces.push(TokenStream::new());
                 }
             }
-            (_, piece) => piece.into_iter().for_each(|piece| piece.extend([token.clone()])),
+            (_, piece) => piece
+                .into_iter()
+                .for_each(|piece| piece.extend([token.clone()])),
         }
     }
     pieces.retain(|piece| !piece.is_empty());
@@ -92,8 +119,14 @@ fn unknown(attribute: &str, name: &Ident, known: &[&str]) -> String {
         "should_panic" => "#[should_panic]",
         "cfg" => "#[cfg(..)]",
         _ => {
-            let known: Vec<String> = known.iter().map(|example| format!("`{}`", name_in(example))).collect();
-            return format!("unknown argument `{name}`: `{attribute}` takes {}", known.join(", "));
+            let known: Vec<String> = known
+                .iter()
+                .map(|example| format!("`{}`", name_in(example)))
+                .collect();
+            return format!(
+                "unknown argument `{name}`: `{attribute}` takes {}",
+                known.join(", ")
+            );
         }
     };
     format!("`{name}` is an attribute of its own: write `{other}` below this one")
@@ -102,7 +135,11 @@ fn unknown(attribute: &str, name: &Ident, known: &[&str]) -> String {
 impl ToTokens for Argument {
     fn to_tokens(&self, tokens: &mut TokenStream) {
         let Self { name, value, .. } = self;
-        tokens.extend(if value.is_empty() { quote!(#name) } else { quote!(#name = #value) });
+        tokens.extend(if value.is_empty() {
+            quote!(#name)
+        } else {
+            quote!(#name = #value)
+        });
     }
 }
 
@@ -116,8 +153,11 @@ mod tests {
         let known = ["nodes = 4", "shuffle[ = 42]", "exclusive"];
         let input = input.parse().expect("the test's own input is valid");
         let arguments = Arguments::read("#[test]", input, &known, &mut errors);
-        let arguments: Vec<String> =
-            arguments.0.iter().map(|argument| argument.to_token_stream().to_string()).collect();
+        let arguments: Vec<String> = arguments
+            .0
+            .iter()
+            .map(|argument| argument.to_token_stream().to_string())
+            .collect();
         assert_eq!(arguments, found);
         assert_eq!(errors.messages(), messages);
     }
@@ -125,7 +165,11 @@ mod tests {
     #[test]
     fn arguments_are_split_at_commas() {
         check("", &[], &[]);
-        check("nodes = 3, shuffle, exclusive,", &["nodes = 3", "shuffle", "exclusive"], &[]);
+        check(
+            "nodes = 3, shuffle, exclusive,",
+            &["nodes = 3", "shuffle", "exclusive"],
+            &[],
+        );
         check("shuffle = 1", &["shuffle = 1"], &[]);
     }
 

@@ -44,7 +44,13 @@ impl Attributes {
 
     /// Adds an attribute. `condition` comes from the enclosing `cfg_attr`, if any, and `whole` is the attribute as the
     /// user wrote it.
-    fn add(&mut self, meta: &Meta, condition: Option<&TokenStream>, whole: &Attribute, errors: &mut Errors) {
+    fn add(
+        &mut self,
+        meta: &Meta,
+        condition: Option<&TokenStream>,
+        whole: &Attribute,
+        errors: &mut Errors,
+    ) {
         if meta.path().is_ident("cfg_attr") {
             return self.add_conditional(meta, condition, whole, errors);
         }
@@ -84,9 +90,16 @@ impl Attributes {
         }
     }
 
-    fn add_conditional(&mut self, meta: &Meta, outer: Option<&TokenStream>, whole: &Attribute, errors: &mut Errors) {
-        let parts =
-            meta.require_list().and_then(|list| list.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated));
+    fn add_conditional(
+        &mut self,
+        meta: &Meta,
+        outer: Option<&TokenStream>,
+        whole: &Attribute,
+        errors: &mut Errors,
+    ) {
+        let parts = meta
+            .require_list()
+            .and_then(|list| list.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated));
         match parts {
             Ok(parts) => {
                 let mut parts = parts.iter();
@@ -146,7 +159,10 @@ fn expected_panic(meta: &Meta) -> Option<TokenStream> {
 
 fn text(pair: &MetaNameValue) -> Option<LitStr> {
     match &pair.value {
-        Expr::Lit(ExprLit { lit: Lit::Str(text), .. }) => Some(text.clone()),
+        Expr::Lit(ExprLit {
+            lit: Lit::Str(text),
+            ..
+        }) => Some(text.clone()),
         _ => None,
     }
 }
@@ -172,20 +188,36 @@ mod tests {
             parse_quote!(#[allow(dead_code)]),
         ]);
         assert!(messages.is_empty());
-        assert_eq!((sorted.test.len(), sorted.cfg.len(), sorted.body.len()), (4, 1, 1));
-        assert_eq!(sorted.ignore.to_string(), quote!(::core::option::Option::Some("slow")).to_string());
+        assert_eq!(
+            (sorted.test.len(), sorted.cfg.len(), sorted.body.len()),
+            (4, 1, 1)
+        );
+        assert_eq!(
+            sorted.ignore.to_string(),
+            quote!(::core::option::Option::Some("slow")).to_string()
+        );
         let private = path::private();
-        assert_eq!(sorted.should_panic.to_string(), quote!(#private::ShouldPanic::With("boom")).to_string());
+        assert_eq!(
+            sorted.should_panic.to_string(),
+            quote!(#private::ShouldPanic::With("boom")).to_string()
+        );
     }
 
     #[test]
     fn a_conditional_ignore_stays_conditional() {
         let (sorted, messages) = sort(&[parse_quote!(#[cfg_attr(miri, ignore, allow(dead_code))])]);
         assert!(messages.is_empty());
-        assert_eq!(sorted.test[0].to_string(), quote!(#[cfg_attr(miri, ignore)]).to_string());
-        assert_eq!(sorted.body[0].to_string(), quote!(#[cfg_attr(miri, allow(dead_code))]).to_string());
+        assert_eq!(
+            sorted.test[0].to_string(),
+            quote!(#[cfg_attr(miri, ignore)]).to_string()
+        );
+        assert_eq!(
+            sorted.body[0].to_string(),
+            quote!(#[cfg_attr(miri, allow(dead_code))]).to_string()
+        );
         let none = quote!(::core::option::Option::None);
-        let ignore = quote!(if ::core::cfg!(miri) { ::core::option::Option::Some("") } else { #none });
+        let ignore =
+            quote!(if ::core::cfg!(miri) { ::core::option::Option::Some("") } else { #none });
         assert_eq!(sorted.ignore.to_string(), ignore.to_string());
     }
 }

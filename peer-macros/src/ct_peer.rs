@@ -26,7 +26,10 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         }
         Some((Delimiter::Bracket, list)) if list.is_empty() => default,
         _ if begins_with_key(&input) => {
-            errors.at(input, "put the options in braces: `ct_peer!({ name: \"other\" })`");
+            errors.at(
+                input,
+                "put the options in braces: `ct_peer!({ name: \"other\" })`",
+            );
             default
         }
         _ => match only_expression(USAGE, input, &mut errors) {
@@ -66,7 +69,9 @@ fn split_release(input: TokenStream) -> (TokenStream, TokenStream) {
         input.parse::<Token![,]>()?;
         Ok((options, input.parse()?))
     };
-    parser.parse2(input.clone()).unwrap_or((input, TokenStream::new()))
+    parser
+        .parse2(input.clone())
+        .unwrap_or((input, TokenStream::new()))
 }
 
 pub(crate) fn expand_name(input: TokenStream) -> TokenStream {
@@ -101,7 +106,8 @@ fn block(face: &TokenStream, errors: &Errors, expression: &TokenStream) -> Token
 /// Whether the input begins with `key:` or `key =`.
 fn begins_with_key(input: &TokenStream) -> bool {
     let mut tokens = input.clone().into_iter();
-    let (Some(TokenTree::Ident(_)), Some(TokenTree::Punct(sign))) = (tokens.next(), tokens.next()) else {
+    let (Some(TokenTree::Ident(_)), Some(TokenTree::Punct(sign))) = (tokens.next(), tokens.next())
+    else {
         return false;
     };
     let is_path = matches!(tokens.next(), Some(TokenTree::Punct(next)) if matches!(next.as_char(), ':' | '='));
@@ -132,7 +138,10 @@ fn only_expression(usage: &str, input: TokenStream, errors: &mut Errors) -> Opti
         if rest.is_empty() {
             return Ok(expression);
         }
-        Err(syn::Error::new_spanned(rest, format!("{usage}: remove the others")))
+        Err(syn::Error::new_spanned(
+            rest,
+            format!("{usage}: remove the others"),
+        ))
     };
     parser.parse2(input).map_err(|error| errors.add(error)).ok()
 }
@@ -170,7 +179,10 @@ fn pair(input: ParseStream<'_>) -> syn::Result<(Ident, Expr)> {
     }
     input.parse::<Token![:]>()?;
     if input.is_empty() || input.peek(Token![,]) {
-        return Err(syn::Error::new(key.span(), format!("`{key}` has no value: write `{key}: value`")));
+        return Err(syn::Error::new(
+            key.span(),
+            format!("`{key}` has no value: write `{key}: value`"),
+        ));
     }
     Ok((key, input.parse()?))
 }
@@ -182,15 +194,24 @@ mod tests {
     #[test]
     fn pairs_become_calls_in_their_order() {
         let mut errors = Errors::default();
-        let text = calls(quote!(name: "x", args: f::<u8, u8>(), connection: Connection::Tcp(0),), &mut errors);
+        let text = calls(
+            quote!(name: "x", args: f::<u8, u8>(), connection: Connection::Tcp(0),),
+            &mut errors,
+        );
         assert!(errors.is_empty(), "{:?}", errors.messages());
-        assert_eq!(text.to_string(), quote!(.name("x").args(f::<u8, u8>()).connection(Connection::Tcp(0))).to_string());
+        assert_eq!(
+            text.to_string(),
+            quote!(.name("x").args(f::<u8, u8>()).connection(Connection::Tcp(0))).to_string()
+        );
     }
 
     #[test]
     fn an_error_leaves_an_expression() {
         let text = expand(quote!(peer { host: 1, host: "h" })).to_string();
-        assert!(text.contains("compile_error") && text.contains(". host (\"h\")"), "{text}");
+        assert!(
+            text.contains("compile_error") && text.contains(". host (\"h\")"),
+            "{text}"
+        );
         syn::parse_str::<Expr>(&text).expect("an expression");
     }
 }

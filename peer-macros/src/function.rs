@@ -4,7 +4,10 @@ use proc_macro2::{Ident, Span, TokenStream, TokenTree};
 use quote::{ToTokens, quote, quote_spanned};
 use syn::ext::IdentExt as _;
 use syn::parse::{ParseStream, Parser as _};
-use syn::{Attribute, FnArg, GenericParam, Pat, PatType, ReturnType, Safety, Signature, Token, Type, Visibility};
+use syn::{
+    Attribute, FnArg, GenericParam, Pat, PatType, ReturnType, Safety, Signature, Token, Type,
+    Visibility,
+};
 
 use crate::errors::Errors;
 use crate::path;
@@ -20,7 +23,12 @@ pub(crate) struct Function {
 
 impl ToTokens for Function {
     fn to_tokens(&self, tokens: &mut TokenStream) {
-        let Self { attributes, visibility, signature, body } = self;
+        let Self {
+            attributes,
+            visibility,
+            signature,
+            body,
+        } = self;
         tokens.extend(quote!(#(#attributes)* #visibility #signature #body));
     }
 }
@@ -32,12 +40,20 @@ impl Function {
             let attributes = input.call(Attribute::parse_outer)?;
             let visibility = input.parse()?;
             let signature = input.parse().map_err(|error: syn::Error| {
-                syn::Error::new(error.span(), format!("`{attribute}` goes on a function: move it to a `fn`"))
+                syn::Error::new(
+                    error.span(),
+                    format!("`{attribute}` goes on a function: move it to a `fn`"),
+                )
             })?;
             if input.peek(Token![;]) {
                 return Err(input.error("this function has no body: write one"));
             }
-            Ok(Self { attributes, visibility, signature, body: input.parse()? })
+            Ok(Self {
+                attributes,
+                visibility,
+                signature,
+                body: input.parse()?,
+            })
         };
         parser.parse2(item).map_err(|error| errors.add(error)).ok()
     }
@@ -47,7 +63,12 @@ impl Function {
         fn function(input: ParseStream<'_>) -> syn::Result<Function> {
             let attributes = input.call(Attribute::parse_outer)?;
             let (visibility, signature) = (input.parse()?, input.parse()?);
-            Ok(Function { attributes, visibility, signature, body: input.parse::<TokenTree>()?.into() })
+            Ok(Function {
+                attributes,
+                visibility,
+                signature,
+                body: input.parse::<TokenTree>()?.into(),
+            })
         }
         let parser = |input: ParseStream<'_>| {
             let mut found = Vec::new();
@@ -64,7 +85,13 @@ impl Function {
 
     /// Whether the path of one of its attributes ends in `name`.
     pub(crate) fn has_attribute(&self, name: &str) -> bool {
-        self.attributes.iter().any(|attribute| attribute.path().segments.last().is_some_and(|last| last.ident == name))
+        self.attributes.iter().any(|attribute| {
+            attribute
+                .path()
+                .segments
+                .last()
+                .is_some_and(|last| last.ident == name)
+        })
     }
 
     /// The name without `r#`.
@@ -89,10 +116,13 @@ impl Function {
     }
 
     pub(crate) fn parameters(&self) -> impl Iterator<Item = &PatType> {
-        self.signature.inputs.iter().filter_map(|input| match input {
-            FnArg::Typed(typed) => Some(typed),
-            FnArg::Receiver(_) => None,
-        })
+        self.signature
+            .inputs
+            .iter()
+            .filter_map(|input| match input {
+                FnArg::Typed(typed) => Some(typed),
+                FnArg::Receiver(_) => None,
+            })
     }
 
     /// Returns the name of each parameter, or an empty string for a parameter whose pattern is not an identifier.
@@ -105,7 +135,9 @@ impl Function {
 
     /// The `cfg` attributes of the function, which the generated items need, too.
     pub(crate) fn conditions(&self) -> impl Iterator<Item = &Attribute> {
-        self.attributes.iter().filter(|attribute| attribute.path().is_ident("cfg"))
+        self.attributes
+            .iter()
+            .filter(|attribute| attribute.path().is_ident("cfg"))
     }
 
     /// Rejects features that a registered function cannot have: `self`, generics, `unsafe`, an ABI, and `cfg` on
@@ -113,7 +145,10 @@ impl Function {
     pub(crate) fn check(&self, errors: &mut Errors) {
         let signature = &self.signature;
         if let Safety::Unsafe(word) = &signature.safety {
-            errors.at(word, "this function cannot be unsafe: remove `unsafe`, or wrap it in a safe function");
+            errors.at(
+                word,
+                "this function cannot be unsafe: remove `unsafe`, or wrap it in a safe function",
+            );
         }
         if let Some(abi) = &signature.abi {
             errors.at(abi, "this function cannot be extern: remove `extern`");
@@ -122,13 +157,18 @@ impl Function {
             errors.at(
                 parameter,
                 match parameter {
-                    GenericParam::Lifetime(_) => "this function cannot have lifetimes: remove this one",
+                    GenericParam::Lifetime(_) => {
+                        "this function cannot have lifetimes: remove this one"
+                    }
                     _ => "this function cannot be generic: write a concrete type",
                 },
             );
         }
         if let Some(clause) = &signature.generics.where_clause {
-            errors.at(clause, "this function cannot have a `where` clause: remove it");
+            errors.at(
+                clause,
+                "this function cannot have a `where` clause: remove it",
+            );
         }
         if let Some(receiver) = signature.receiver() {
             errors.at(receiver, "this function cannot be a method: remove `self`");
@@ -138,7 +178,10 @@ impl Function {
         }
         for attribute in self.parameters().flat_map(|parameter| &parameter.attrs) {
             if attribute.path().is_ident("cfg") {
-                errors.at(attribute, "a parameter cannot have a `cfg`: put the `cfg` attribute on the function");
+                errors.at(
+                    attribute,
+                    "a parameter cannot have a `cfg`: put the `cfg` attribute on the function",
+                );
             }
         }
     }
@@ -155,7 +198,12 @@ impl Function {
     /// that `__run` returns.
     ///
     /// Parameters and the return type keep their spans, so that compile errors point to them.
-    pub(crate) fn registered(&self, role: &TokenStream, outcome: &TokenStream, future: &TokenStream) -> Registered {
+    pub(crate) fn registered(
+        &self,
+        role: &TokenStream,
+        outcome: &TokenStream,
+        future: &TokenStream,
+    ) -> Registered {
         let private = path::private();
         let (mut checks, mut inputs, mut arguments) = (Vec::new(), Vec::new(), Vec::new());
         for parameter in self.parameters() {
@@ -199,8 +247,14 @@ pub(crate) struct Registered {
 /// Returns the spans of the first and the last token. Both spans keep their source location, but get the hygiene of the
 /// macro call site, so that lints treat the code as generated.
 pub(crate) fn ends(tokens: &impl ToTokens) -> (Span, Span) {
-    let mut spans = tokens.to_token_stream().into_iter().map(|token| token.span());
+    let mut spans = tokens
+        .to_token_stream()
+        .into_iter()
+        .map(|token| token.span());
     let first = spans.next().unwrap_or_else(Span::call_site);
     let last = spans.last().unwrap_or(first);
-    (first.resolved_at(Span::call_site()), last.resolved_at(Span::call_site()))
+    (
+        first.resolved_at(Span::call_site()),
+        last.resolved_at(Span::call_site()),
+    )
 }

@@ -9,17 +9,28 @@ use crate::function::{Function, ends};
 use crate::path;
 
 /// Expands the hook attribute named `attribute`. `moment` names the `Moment` variant that says when the hook runs.
-pub(crate) fn expand(attribute: &str, moment: &str, arguments: TokenStream, item: TokenStream) -> TokenStream {
+pub(crate) fn expand(
+    attribute: &str,
+    moment: &str,
+    arguments: TokenStream,
+    item: TokenStream,
+) -> TokenStream {
     let mut errors = Errors::default();
     let can_share = matches!(moment, "InitPerSuite" | "InitPerGroup");
     let known = &["shared", path::CRATE][usize::from(!can_share)..];
     let arguments = Arguments::read(&format!("#[{attribute}]"), arguments, known, &mut errors);
     let import = path::import(&path::face(&arguments, &mut errors));
-    let entry = Function::read(&format!("#[{attribute}]"), item.clone(), &mut errors).map(|function| {
-        function.check(&mut errors);
-        function.check_not_const(&mut errors);
-        entry(&function, moment, &import, arguments.get("shared").is_some())
-    });
+    let entry =
+        Function::read(&format!("#[{attribute}]"), item.clone(), &mut errors).map(|function| {
+            function.check(&mut errors);
+            function.check_not_const(&mut errors);
+            entry(
+                &function,
+                moment,
+                &import,
+                arguments.get("shared").is_some(),
+            )
+        });
     if !errors.is_empty() {
         return quote!(#item #errors);
     }
@@ -40,18 +51,31 @@ const OF_GROUPS: [(&str, &str); 4] = [
 
 /// Generates hook entries for the functions of a group that count as hooks because of their name, without a hook
 /// attribute. Such a function is async, has the name of a hook, and has none of this library's attributes.
-pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Errors) -> TokenStream {
+pub(crate) fn by_name(
+    module: TokenStream,
+    import: &TokenStream,
+    errors: &mut Errors,
+) -> TokenStream {
     let functions = Function::all_in(module);
     let is_plain = |function: &Function| {
-        let mut ours = OF_GROUPS.iter().map(|(name, _)| *name).chain(["peer_test", "test", "remote"]);
+        let mut ours =
+            OF_GROUPS
+                .iter()
+                .map(|(name, _)| *name)
+                .chain(["peer_test", "test", "remote"]);
         function.signature.asyncness.is_some() && !ours.any(|name| function.has_attribute(name))
     };
     let mut entries = TokenStream::new();
     // An explicit attribute takes precedence. For example, if a function has `#[init_per_group]`, then another function
     // that is named `init_per_group` is an ordinary function, not a hook.
-    for (name, moment) in OF_GROUPS.iter().filter(|(name, _)| !functions.iter().any(|other| other.has_attribute(name)))
+    for (name, moment) in OF_GROUPS
+        .iter()
+        .filter(|(name, _)| !functions.iter().any(|other| other.has_attribute(name)))
     {
-        for function in functions.iter().filter(|function| function.name() == *name && is_plain(function)) {
+        for function in functions
+            .iter()
+            .filter(|function| function.name() == *name && is_plain(function))
+        {
             function.check(errors);
             entries.extend(entry(function, moment, import, false));
         }
@@ -71,15 +95,25 @@ fn entry(function: &Function, moment: &str, import: &TokenStream, is_shared: boo
     let there = path::private_at(span);
     let returned = quote_spanned!(span=> #there::Returned::<#result>);
     let (outcome, output) = if is_init {
-        (quote_spanned!(span=> #returned::provide), quote_spanned!(span=> #returned::OUTPUT))
+        (
+            quote_spanned!(span=> #returned::provide),
+            quote_spanned!(span=> #returned::OUTPUT),
+        )
     } else {
-        (quote_spanned!(span=> #there::ended), quote!(#private::Kind::of::<()>()))
+        (
+            quote_spanned!(span=> #there::ended),
+            quote!(#private::Kind::of::<()>()),
+        )
     };
     let shared = match is_shared {
         true => quote_spanned!(span=> ::core::option::Option::Some(#returned::codec)),
         false => quote!(::core::option::Option::None),
     };
-    let registered = function.registered(&quote!(#private::Role::Hook(#moment)), &outcome, &quote!(HookFuture));
+    let registered = function.registered(
+        &quote!(#private::Role::Hook(#moment)),
+        &outcome,
+        &quote!(HookFuture),
+    );
     let place = path::place_of(function.signature.ident.span());
     let (checks, requires, run) = (registered.checks, registered.requires, registered.run);
     let entry = path::entry(
@@ -121,8 +155,17 @@ mod tests {
             #[cfg(unix)]
             pub async fn prepare(port: &u16) -> peer::Result<Cluster> {}
         );
-        let text = expand("init_per_group", "InitPerGroup", TokenStream::new(), item.clone()).to_string();
-        assert!(text.contains(&item.to_string()) && text.contains("Moment :: InitPerGroup"), "{text}");
+        let text = expand(
+            "init_per_group",
+            "InitPerGroup",
+            TokenStream::new(),
+            item.clone(),
+        )
+        .to_string();
+        assert!(
+            text.contains(&item.to_string()) && text.contains("Moment :: InitPerGroup"),
+            "{text}"
+        );
         assert_eq!(text.matches("cfg (unix)").count(), 2, "{text}");
     }
 

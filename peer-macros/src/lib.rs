@@ -53,37 +53,73 @@ pub fn shared(arguments: TokenStream, item: TokenStream) -> TokenStream {
 #[doc = include_str!("docs/init_per_group.md")]
 #[proc_macro_attribute]
 pub fn init_per_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand("init_per_group", "InitPerGroup", arguments.into(), item.into()).into()
+    hook::expand(
+        "init_per_group",
+        "InitPerGroup",
+        arguments.into(),
+        item.into(),
+    )
+    .into()
 }
 
 #[doc = include_str!("docs/end_per_group.md")]
 #[proc_macro_attribute]
 pub fn end_per_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand("end_per_group", "EndPerGroup", arguments.into(), item.into()).into()
+    hook::expand(
+        "end_per_group",
+        "EndPerGroup",
+        arguments.into(),
+        item.into(),
+    )
+    .into()
 }
 
 #[doc = include_str!("docs/init_per_testcase.md")]
 #[proc_macro_attribute]
 pub fn init_per_testcase(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand("init_per_testcase", "InitPerTestcase", arguments.into(), item.into()).into()
+    hook::expand(
+        "init_per_testcase",
+        "InitPerTestcase",
+        arguments.into(),
+        item.into(),
+    )
+    .into()
 }
 
 #[doc = include_str!("docs/end_per_testcase.md")]
 #[proc_macro_attribute]
 pub fn end_per_testcase(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand("end_per_testcase", "EndPerTestcase", arguments.into(), item.into()).into()
+    hook::expand(
+        "end_per_testcase",
+        "EndPerTestcase",
+        arguments.into(),
+        item.into(),
+    )
+    .into()
 }
 
 #[doc = include_str!("docs/init_per_suite.md")]
 #[proc_macro_attribute]
 pub fn init_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand("init_per_suite", "InitPerSuite", arguments.into(), item.into()).into()
+    hook::expand(
+        "init_per_suite",
+        "InitPerSuite",
+        arguments.into(),
+        item.into(),
+    )
+    .into()
 }
 
 #[doc = include_str!("docs/end_per_suite.md")]
 #[proc_macro_attribute]
 pub fn end_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand("end_per_suite", "EndPerSuite", arguments.into(), item.into()).into()
+    hook::expand(
+        "end_per_suite",
+        "EndPerSuite",
+        arguments.into(),
+        item.into(),
+    )
+    .into()
 }
 
 /// Expands `peer::ct_peer!`. That wrapper macro passes `$crate` before the user's input.

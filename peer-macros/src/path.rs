@@ -47,7 +47,10 @@ pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors)
     if let Some(argument) = arguments.get("crate") {
         match syn::parse2(argument.value.clone()).and_then(|path: LitStr| path.parse::<Path>()) {
             Ok(path) => return quote!(#path),
-            Err(_) => errors.at(&argument.value, format!("write the path of `{package}`: `{CRATE}`")),
+            Err(_) => errors.at(
+                &argument.value,
+                format!("write the path of `{package}`: `{CRATE}`"),
+            ),
         }
     }
     let rustc: Vec<String> = std::env::args().collect();
@@ -82,7 +85,10 @@ fn dependency<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
     let mut names = externs.filter_map(|(name, file)| {
         // The crate name may have a prefix of options, as in `priv:name`.
         let name = name.rsplit(':').next()?;
-        let is_renamed = file.rsplit('/').next()?.starts_with(&format!("lib{library}-"));
+        let is_renamed = file
+            .rsplit('/')
+            .next()?
+            .starts_with(&format!("lib{library}-"));
         (name == library || is_renamed).then_some(name)
     });
     names.next()
@@ -118,7 +124,11 @@ fn written_at(span: Span) -> (u32, u32) {
 /// in `tests/ui` need these items but are not compiled as tests.
 pub(crate) fn in_tests() -> TokenStream {
     let is_case = std::env::args().any(|argument| argument == "trybuild");
-    if is_case { TokenStream::new() } else { quote!(#[cfg(test)]) }
+    if is_case {
+        TokenStream::new()
+    } else {
+        quote!(#[cfg(test)])
+    }
 }
 
 /// Generates the entry `ty { fields }` in the link-time table `table`.
@@ -140,10 +150,19 @@ mod tests {
     fn a_renamed_dependency_is_found() {
         for (argument, name) in [
             ("peer=/target/debug/deps/libpeer-1f.rmeta", Some("peer")),
-            ("cluster=/target/debug/deps/libpeer-1f.rmeta", Some("cluster")),
-            ("priv:cluster=/target/debug/deps/libpeer-1f.rlib", Some("cluster")),
+            (
+                "cluster=/target/debug/deps/libpeer-1f.rmeta",
+                Some("cluster"),
+            ),
+            (
+                "priv:cluster=/target/debug/deps/libpeer-1f.rlib",
+                Some("cluster"),
+            ),
             ("peer=/elsewhere/peer.rlib", Some("peer")),
-            ("peer_runtime=/target/debug/deps/libpeer_runtime-1f.rmeta", None),
+            (
+                "peer_runtime=/target/debug/deps/libpeer_runtime-1f.rmeta",
+                None,
+            ),
             ("metadata=1f", None),
         ] {
             let rustc = ["rustc", "--extern", argument].map(str::to_owned);
@@ -153,8 +172,16 @@ mod tests {
 
     #[test]
     fn each_package_finds_its_own_dependency() {
-        let rustc = ["--extern", "node=/deps/libpeer_node-1f.rmeta", "--extern", "peer=/deps/libpeer-2e.rmeta"]
-            .map(str::to_owned);
-        assert_eq!([dependency(&rustc, "peer_node"), dependency(&rustc, "peer")], [Some("node"), Some("peer")]);
+        let rustc = [
+            "--extern",
+            "node=/deps/libpeer_node-1f.rmeta",
+            "--extern",
+            "peer=/deps/libpeer-2e.rmeta",
+        ]
+        .map(str::to_owned);
+        assert_eq!(
+            [dependency(&rustc, "peer_node"), dependency(&rustc, "peer")],
+            [Some("node"), Some("peer")]
+        );
     }
 }

@@ -14,17 +14,37 @@ const WARNINGS: [&str; 2] = ["strict", "allow = [\"panic\"]"];
 
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let known = ["parallel", "sequence", "shuffle[ = 42]", "timetrap = \"30s\"", "weight = 3", "network", path::CRATE];
+    let known = [
+        "parallel",
+        "sequence",
+        "shuffle[ = 42]",
+        "timetrap = \"30s\"",
+        "weight = 3",
+        "network",
+        path::CRATE,
+    ];
     let known = [&known[..], &WARNINGS, &argument_values::REPEATS];
     let arguments = Arguments::read("#[peer_group]", arguments, &known.concat(), &mut errors);
     let fields = argument_values::fields(&arguments, &mut errors);
     if let (Some(sequence), Some(_)) = (arguments.get("sequence"), arguments.get("parallel")) {
-        errors.at(sequence, "a group cannot be both `sequence` and `parallel`: remove one");
+        errors.at(
+            sequence,
+            "a group cannot be both `sequence` and `parallel`: remove one",
+        );
     }
     let import = path::import(&path::face(&arguments, &mut errors));
-    let module = module.parse2(item.clone()).map_err(|error| errors.add(error)).ok();
-    let (Some((head, name, content)), true) = (module, errors.is_empty()) else { return quote!(#item #errors) };
-    let (private, in_tests, place) = (path::private(), path::in_tests(), path::place_of(name.span()));
+    let module = module
+        .parse2(item.clone())
+        .map_err(|error| errors.add(error))
+        .ok();
+    let (Some((head, name, content)), true) = (module, errors.is_empty()) else {
+        return quote!(#item #errors);
+    };
+    let (private, in_tests, place) = (
+        path::private(),
+        path::in_tests(),
+        path::place_of(name.span()),
+    );
     let entry = path::entry(
         "GROUPS",
         "Group",
@@ -62,23 +82,37 @@ fn module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
     let keyword: Token![mod] = input.parse()?;
     let name = input.parse()?;
     if input.peek(Token![;]) {
-        return Err(input.error("a group needs its tests in the same file: write `mod name { .. }`"));
+        return Err(
+            input.error("a group needs its tests in the same file: write `mod name { .. }`")
+        );
     }
-    Ok((quote!(#(#attributes)* #visibility #keyword), name, input.parse()?))
+    Ok((
+        quote!(#(#attributes)* #visibility #keyword),
+        name,
+        input.parse()?,
+    ))
 }
 
 /// Expands the arguments of `peer::main!(timetrap = "30s", weight = 3)`, which follow `$crate`.
 pub(crate) fn expand_suite(input: TokenStream) -> TokenStream {
     let (face, arguments) = path::split_face(input);
     let mut errors = Errors::default();
-    let known = [&["timetrap = \"30s\"", "weight = 3", "network"][..], &WARNINGS].concat();
+    let known = [
+        &["timetrap = \"30s\"", "weight = 3", "network"][..],
+        &WARNINGS,
+    ]
+    .concat();
     let arguments = Arguments::read("peer::main!", arguments, &known, &mut errors);
     let fields = argument_values::fields(&arguments, &mut errors);
     if fields.is_empty() {
         return quote!(#errors);
     }
     let (private, in_tests, import) = (path::private(), path::in_tests(), path::import(&face));
-    let entry = path::entry("GROUPS", "Group", &quote!(#fields ..#private::Group::DEFAULT));
+    let entry = path::entry(
+        "GROUPS",
+        "Group",
+        &quote!(#fields ..#private::Group::DEFAULT),
+    );
     quote! {
         #in_tests
         const _: () = { #import #entry };
@@ -98,10 +132,16 @@ mod tests {
                 super fn future(syntax) <- 1;
             }
         };
-        let text =
-            expand(quote!(sequence, shuffle = 7, repeat_until_any_fail = 3, weight = 3), item.clone()).to_string();
+        let text = expand(
+            quote!(sequence, shuffle = 7, repeat_until_any_fail = 3, weight = 3),
+            item.clone(),
+        )
+        .to_string();
         let whole = item.to_string();
-        let unclosed = whole.strip_suffix('}').expect("it ends with a brace").trim_end();
+        let unclosed = whole
+            .strip_suffix('}')
+            .expect("it ends with a brace")
+            .trim_end();
         assert!(text.contains(unclosed) && text.ends_with('}'), "{text}");
         let private = path::private();
         let fields = quote! {
@@ -119,7 +159,11 @@ mod tests {
         let item = quote!(
             mod a;
         );
-        let text = expand(quote!(sequence, parallel, repeat = many, repeat_until_all_ok = 3), item.clone()).to_string();
+        let text = expand(
+            quote!(sequence, parallel, repeat = many, repeat_until_all_ok = 3),
+            item.clone(),
+        )
+        .to_string();
         assert!(text.starts_with(&item.to_string()), "{text}");
         assert_eq!(text.matches("compile_error").count(), 4, "{text}");
     }

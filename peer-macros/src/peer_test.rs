@@ -43,7 +43,12 @@ const KNOWN: [&str; 23] = [
 
 pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let known = [&KNOWN[..], &argument_values::START_OPTIONS, &argument_values::REPEATS].concat();
+    let known = [
+        &KNOWN[..],
+        &argument_values::START_OPTIONS,
+        &argument_values::REPEATS,
+    ]
+    .concat();
     let arguments = Arguments::read("#[peer_test]", written.clone(), &known, &mut errors);
     let fields = argument_values::fields(&arguments, &mut errors);
     check_arguments(&arguments, &mut errors);
@@ -52,7 +57,12 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
         return quote!(#item #errors);
     };
     if function.attributes.iter().any(makes_cases) {
-        let Function { attributes, visibility, signature, body } = function;
+        let Function {
+            attributes,
+            visibility,
+            signature,
+            body,
+        } = function;
         return quote!(#(#attributes)* #[#face::test(#written)] #visibility #signature #body);
     }
     let sorted = Attributes::sort(&function.attributes, &mut errors);
@@ -61,7 +71,9 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
         return test(&function, &sorted, &arguments, &fields, &face);
     }
     // Remove the test-only attributes, which would cause further compile errors on a plain function.
-    function.attributes.retain(|attribute| !needs_a_test(attribute));
+    function
+        .attributes
+        .retain(|attribute| !needs_a_test(attribute));
     quote!(#function #errors)
 }
 
@@ -75,9 +87,14 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
     let has_nodes = nodes(arguments).is_some();
     match (arguments.get("exec"), arguments.get("versions")) {
         (None, Some(versions)) => {
-            errors.at(&versions.name, "`versions` needs a program: add `exec = env!(\"CARGO_BIN_EXE_mydb\")`");
+            errors.at(
+                &versions.name,
+                "`versions` needs a program: add `exec = env!(\"CARGO_BIN_EXE_mydb\")`",
+            );
         }
-        (Some(exec), _) if !has_nodes => errors.at(&exec.name, "`exec` needs nodes: add `nodes = 3`"),
+        (Some(exec), _) if !has_nodes => {
+            errors.at(&exec.name, "`exec` needs nodes: add `nodes = 3`")
+        }
         (Some(exec), _) if arguments.get("everywhere").is_some() => {
             errors.at(
                 &exec.name,
@@ -87,11 +104,17 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         }
         _ => {}
     }
-    for option in
-        ["program", "ready", "ports", "files", "input", "own_tmp", "user"].iter().filter_map(|name| arguments.get(name))
+    for option in [
+        "program", "ready", "ports", "files", "input", "own_tmp", "user",
+    ]
+    .iter()
+    .filter_map(|name| arguments.get(name))
     {
         if !has_nodes {
-            errors.at(&option.name, format!("`{}` needs nodes: add `nodes = 3`", option.name));
+            errors.at(
+                &option.name,
+                format!("`{}` needs nodes: add `nodes = 3`", option.name),
+            );
         } else if option.name == "program" && arguments.get("everywhere").is_some() {
             errors.at(
                 &option.name,
@@ -101,14 +124,25 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         }
     }
     if let Some(everywhere) = arguments.get("everywhere").filter(|_| !has_nodes) {
-        errors.at(everywhere, "`everywhere` needs nodes: write `#[peer_test(nodes = 3, everywhere)]`");
+        errors.at(
+            everywhere,
+            "`everywhere` needs nodes: write `#[peer_test(nodes = 3, everywhere)]`",
+        );
     }
     if let Some(own_dirs) = arguments.get("own_dirs").filter(|_| !has_nodes) {
-        errors.at(own_dirs, "`own_dirs` needs nodes: add `nodes = 4`, or write `ct_peer!({ own_dir: true })`");
+        errors.at(
+            own_dirs,
+            "`own_dirs` needs nodes: add `nodes = 4`, or write `ct_peer!({ own_dir: true })`",
+        );
     }
-    let current_thread = arguments.get("flavor").is_none_or(|flavor| flavor.value.to_string() == "\"current_thread\"");
+    let current_thread = arguments
+        .get("flavor")
+        .is_none_or(|flavor| flavor.value.to_string() == "\"current_thread\"");
     if let Some(threads) = arguments.get("worker_threads").filter(|_| current_thread) {
-        errors.at(threads, "only a multi-threaded runtime has worker threads: add `flavor = \"multi_thread\"`");
+        errors.at(
+            threads,
+            "only a multi-threaded runtime has worker threads: add `flavor = \"multi_thread\"`",
+        );
     }
 }
 
@@ -125,7 +159,12 @@ fn makes_a_test(attribute: &Attribute) -> bool {
 
 /// The last segment of the attribute's path.
 fn name_of(attribute: &Attribute) -> String {
-    attribute.path().segments.last().map(|last| last.ident.to_string()).unwrap_or_default()
+    attribute
+        .path()
+        .segments
+        .last()
+        .map(|last| last.ident.to_string())
+        .unwrap_or_default()
 }
 
 /// Whether another macro generated the function. The check searches the function body for `helper`, an identifier that
@@ -135,14 +174,25 @@ fn was_written_by(function: &Function, helper: &str) -> bool {
 }
 
 fn needs_a_test(attribute: &Attribute) -> bool {
-    makes_a_test(attribute) || ["ignore", "should_panic"].iter().any(|name| attribute.path().is_ident(name))
+    makes_a_test(attribute)
+        || ["ignore", "should_panic"]
+            .iter()
+            .any(|name| attribute.path().is_ident(name))
 }
 
 fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors: &mut Errors) {
     function.check(errors);
-    if let Some(other) = function.attributes.iter().find(|attribute| makes_a_test(attribute)) {
+    if let Some(other) = function
+        .attributes
+        .iter()
+        .find(|attribute| makes_a_test(attribute))
+    {
         // `#[rstest]` adds a `#[test]` to each case, unless the case has an attribute of that name.
-        let is_generated = other.path().span().source_text().is_some_and(|text| text.contains("rstest"));
+        let is_generated = other
+            .path()
+            .span()
+            .source_text()
+            .is_some_and(|text| text.contains("rstest"));
         let remedy = match is_generated {
             true => {
                 "`#[rstest]` does not recognise `#[peer_test]`: keep this attribute, and write `#[peer::test]` below it"
@@ -152,19 +202,36 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
         errors.at(other, remedy);
     }
     function.check_not_const(errors);
-    if let Some(flavor) = arguments.get("flavor").filter(|_| function.signature.asyncness.is_none()) {
-        errors.at(flavor, "a synchronous test has no runtime: remove `flavor`, or write `async fn`");
+    if let Some(flavor) = arguments
+        .get("flavor")
+        .filter(|_| function.signature.asyncness.is_none())
+    {
+        errors.at(
+            flavor,
+            "a synchronous test has no runtime: remove `flavor`, or write `async fn`",
+        );
     }
-    let is_serial = ["local_async_serial_core", "local_serial_core"].iter().any(|name| was_written_by(function, name));
+    let is_serial = ["local_async_serial_core", "local_serial_core"]
+        .iter()
+        .any(|name| was_written_by(function, name));
     let nodes = nodes(arguments).filter(|_| is_serial);
-    let serial = function.attributes.iter().find(|attribute| name_of(attribute) == "serial");
+    let serial = function
+        .attributes
+        .iter()
+        .find(|attribute| name_of(attribute) == "serial");
     let serial = serial.filter(|_| function.parameters().next().is_some());
-    if let Some(place) = nodes.map(|nodes| quote!(#nodes)).or_else(|| serial.map(|serial| quote!(#serial))) {
+    if let Some(place) = nodes
+        .map(|nodes| quote!(#nodes))
+        .or_else(|| serial.map(|serial| quote!(#serial)))
+    {
         errors
             .at(place, "`#[serial]` does not work for tests with parameters: write `#[peer_test(exclusive)]` instead");
     }
     let is_unit = |ty: &&Type| matches!(ty, Type::Tuple(tuple) if tuple.elems.is_empty());
-    if let Some(result) = function.result().filter(|ty| sorted.may_panic && !is_unit(ty)) {
+    if let Some(result) = function
+        .result()
+        .filter(|ty| sorted.may_panic && !is_unit(ty))
+    {
         errors.at(
             result,
             "a test with `#[should_panic]` cannot return a value: remove the return type, or \
@@ -187,23 +254,50 @@ fn test(
         (quote!(#private::Role::Everywhere), quote!(Everywhere))
     } else {
         let has_nodes = nodes.is_some();
-        (quote!(#private::Role::Test { has_nodes: #has_nodes }), quote!(Here))
+        (
+            quote!(#private::Role::Test { has_nodes: #has_nodes }),
+            quote!(Here),
+        )
     };
     // Use the span of the return type, so that the compile error for an invalid return type points to it.
-    let result = function.result().map_or_else(Span::call_site, |result| ends(result).0);
+    let result = function
+        .result()
+        .map_or_else(Span::call_site, |result| ends(result).0);
     let there = path::private_at(result);
     let outcome = quote_spanned!(result=> #there::outcome);
-    let Registered { checks, requires, run } = function.registered(&role, &outcome, &quote!(BodyFuture));
-    let check_nodes = nodes.filter(|_| arguments.get("everywhere").is_none()).map(|nodes| {
-        let (start, end) = ends(nodes);
-        let private = path::private_at(start);
-        let check = quote_spanned!(start=> #private::Requirement::check_nodes);
-        let list = quote_spanned!(end=> (#requires));
-        quote!(const _: () = #check #list;)
-    });
-    let Attributes { test, cfg, body: on_body, ignore, should_panic, .. } = sorted;
-    let Function { visibility, signature, body: block, .. } = function;
-    let (ident, name, place) = (&signature.ident, function.name(), path::place_of(signature.ident.span()));
+    let Registered {
+        checks,
+        requires,
+        run,
+    } = function.registered(&role, &outcome, &quote!(BodyFuture));
+    let check_nodes = nodes
+        .filter(|_| arguments.get("everywhere").is_none())
+        .map(|nodes| {
+            let (start, end) = ends(nodes);
+            let private = path::private_at(start);
+            let check = quote_spanned!(start=> #private::Requirement::check_nodes);
+            let list = quote_spanned!(end=> (#requires));
+            quote!(const _: () = #check #list;)
+        });
+    let Attributes {
+        test,
+        cfg,
+        body: on_body,
+        ignore,
+        should_panic,
+        ..
+    } = sorted;
+    let Function {
+        visibility,
+        signature,
+        body: block,
+        ..
+    } = function;
+    let (ident, name, place) = (
+        &signature.ident,
+        function.name(),
+        path::place_of(signature.ident.span()),
+    );
     let is_synchronous = signature.asyncness.is_none();
     let parameters = function.parameter_names();
     let entry = path::entry(
@@ -284,7 +378,10 @@ mod tests {
             exclusive: true,
             own_dirs: true,
         };
-        assert!(text.contains(&fields.to_string()) && text.contains(&body.to_string()), "{text}");
+        assert!(
+            text.contains(&fields.to_string()) && text.contains(&body.to_string()),
+            "{text}"
+        );
     }
 
     #[test]

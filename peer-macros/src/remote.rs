@@ -16,7 +16,12 @@ const MOST_ARGUMENTS: usize = 12;
 /// Expands `#[remote]`. `package` is the crate through which the user reached the macro: `peer` or `peer-node`.
 pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let arguments = Arguments::read("#[remote]", arguments, &[path::CRATE, "erlang = \"mydb_admin\""], &mut errors);
+    let arguments = Arguments::read(
+        "#[remote]",
+        arguments,
+        &[path::CRATE, "erlang = \"mydb_admin\""],
+        &mut errors,
+    );
     let import = path::import(&path::path_of(package, &arguments, &mut errors));
     let entry = Function::read("#[remote]", item.clone(), &mut errors).map(|function| {
         check(&function, &mut errors);
@@ -39,10 +44,16 @@ fn check(function: &Function, errors: &mut Errors) {
     if let Some(parameter) = function.parameters().nth(MOST_ARGUMENTS) {
         errors.at(
             parameter,
-            format!("a remote function takes at most {MOST_ARGUMENTS} arguments: put some into a struct"),
+            format!(
+                "a remote function takes at most {MOST_ARGUMENTS} arguments: put some into a struct"
+            ),
         );
     }
-    for ty in function.parameters().map(|parameter| &*parameter.ty).chain(function.result()) {
+    for ty in function
+        .parameters()
+        .map(|parameter| &*parameter.ty)
+        .chain(function.result())
+    {
         check_type(ty.to_token_stream(), errors);
     }
 }
@@ -86,7 +97,9 @@ fn entry(function: &Function, arguments: &Arguments, import: &TokenStream) -> To
     let tuple = tuple_of_arguments(function);
     let inferred = inferred_function(function);
     let arity = function.parameters().count();
-    let erlang = arguments.get("erlang").map_or_else(|| quote!(""), |argument| argument.value.clone());
+    let erlang = arguments
+        .get("erlang")
+        .map_or_else(|| quote!(""), |argument| argument.value.clone());
     let (kind, answer) = match function.signature.asyncness {
         Some(_) => (quote!(Async), quote!(answer_async)),
         None => (quote!(Sync), quote!(answer)),
@@ -125,7 +138,9 @@ fn signature(function: &Function) -> String {
     for sign in ["::", "<", ">", ",", ":", ";"] {
         text = text.replace(&format!(" {sign}"), sign);
     }
-    text.replacen(" (", "(", 1).replace("->", " -> ").replace("  ", " ")
+    text.replacen(" (", "(", 1)
+        .replace("->", " -> ")
+        .replace("  ", " ")
 }
 
 /// Generates code that requires serde's traits for the argument and result types, so that the compiler reports each
@@ -153,7 +168,9 @@ fn tuple_of_arguments(function: &Function) -> TokenStream {
 /// Generates the `_` placeholder for the function's type in a list of generic arguments. The placeholder gets the span
 /// of the return type, because only an invalid return type can cause an error there.
 fn inferred_function(function: &Function) -> TokenStream {
-    let span = function.result().map_or(function.callee().span(), Spanned::span);
+    let span = function
+        .result()
+        .map_or(function.callee().span(), Spanned::span);
     quote_spanned!(span=> _)
 }
 

@@ -12,44 +12,88 @@ use crate::{argument_values, path};
 
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let arguments = Arguments::read("#[shared]", arguments, &["timetrap = \"10m\"", path::CRATE], &mut errors);
+    let arguments = Arguments::read(
+        "#[shared]",
+        arguments,
+        &["timetrap = \"10m\"", path::CRATE],
+        &mut errors,
+    );
     let face = path::face(&arguments, &mut errors);
-    let timetrap = Some(argument_values::fields(&arguments, &mut errors)).filter(|field| !field.is_empty());
+    let timetrap =
+        Some(argument_values::fields(&arguments, &mut errors)).filter(|field| !field.is_empty());
     let timetrap = timetrap.unwrap_or_else(|| quote!(timetrap: ::core::option::Option::None,));
     let expanded = Function::read("#[shared]", item.clone(), &mut errors).map(|function| {
         function.check(&mut errors);
         function.check_not_const(&mut errors);
         if let Some(word) = find(function.signature.to_token_stream(), "Self") {
-            errors.at(word, "a shared function cannot use `Self`: write the name of the type");
+            errors.at(
+                word,
+                "a shared function cannot use `Self`: write the name of the type",
+            );
         }
         wrapped(&function, &face, &timetrap, &mut errors)
     });
-    if errors.is_empty() { quote!(#expanded) } else { quote!(#item #errors) }
+    if errors.is_empty() {
+        quote!(#expanded)
+    } else {
+        quote!(#item #errors)
+    }
 }
 
-fn wrapped(function: &Function, face: &TokenStream, timetrap: &TokenStream, errors: &mut Errors) -> TokenStream {
-    let Function { attributes, visibility, signature, body } = function;
+fn wrapped(
+    function: &Function,
+    face: &TokenStream,
+    timetrap: &TokenStream,
+    errors: &mut Errors,
+) -> TokenStream {
+    let Function {
+        attributes,
+        visibility,
+        signature,
+        body,
+    } = function;
     let (private, import) = (path::private(), path::import(face));
-    let (mut outer, inner) = (signature.clone(), Signature { ident: format_ident!("__shared"), ..signature.clone() });
+    let (mut outer, inner) = (
+        signature.clone(),
+        Signature {
+            ident: format_ident!("__shared"),
+            ..signature.clone()
+        },
+    );
     let (mut names, mut decoded) = (Vec::new(), Vec::new());
     for (at, input) in outer.inputs.iter_mut().enumerate() {
-        let FnArg::Typed(parameter) = input else { continue };
-        let name = if let Pat::Ident(it) = &*parameter.pat { it.ident.clone() } else { format_ident!("argument{at}") };
+        let FnArg::Typed(parameter) = input else {
+            continue;
+        };
+        let name = if let Pat::Ident(it) = &*parameter.pat {
+            it.ident.clone()
+        } else {
+            format_ident!("argument{at}")
+        };
         *parameter.pat = parse_quote!(#name);
         names.push(name);
         decoded.push(decode(&parameter.ty, at, errors));
     }
-    let (result, span) = function.result().map_or((quote!(()), Span::call_site()), |ty| (quote!(#ty), ends(ty).0));
+    let (result, span) = function
+        .result()
+        .map_or((quote!(()), Span::call_site()), |ty| {
+            (quote!(#ty), ends(ty).0)
+        });
     let there = path::private_at(span);
     let convert = quote_spanned!(span=> #there::SharedResult::<#result>);
     let call = quote!(#private::call_shared(&__SHARED, ::std::vec![#(#private::encode_argument(&#names)),*]));
     let (run, reply) = match signature.asyncness {
         Some(_) => (quote!(__shared(#(#names),*).await), quote!(#call.await)),
-        None => (quote!(#private::synchronous(move || __shared(#(#names),*)).await), quote!(#face::block_on(#call))),
+        None => (
+            quote!(#private::synchronous(move || __shared(#(#names),*)).await),
+            quote!(#face::block_on(#call)),
+        ),
     };
     let (name, place) = (function.name(), path::place_of(signature.ident.span()));
-    let (run, reply) =
-        (quote_spanned!(span=> #convert::encode(#run)), quote_spanned!(span=> #convert::decode(&__SHARED, #reply)));
+    let (run, reply) = (
+        quote_spanned!(span=> #convert::encode(#run)),
+        quote_spanned!(span=> #convert::decode(&__SHARED, #reply)),
+    );
     quote! {
         #(#attributes)*
         #visibility #outer {
@@ -79,13 +123,19 @@ fn decode(ty: &Type, at: usize, errors: &mut Errors) -> TokenStream {
         _ if find(ty.to_token_stream().into_iter().skip(1).collect(), "&").is_some() => {
             errors.at(ty, "only a whole argument can be a reference: write an owned type inside, as in `&[String]`");
         }
-        Type::ImplTrait(_) => errors.at(ty, "this function cannot be generic: write a concrete type"),
+        Type::ImplTrait(_) => {
+            errors.at(ty, "this function cannot be generic: write a concrete type")
+        }
         Type::Reference(it) if it.mutability.is_some() => {
-            errors.at(ty, "a shared function gets a copy of its arguments: remove `mut`");
+            errors.at(
+                ty,
+                "a shared function gets a copy of its arguments: remove `mut`",
+            );
         }
         // The function runs only once, and serde decodes `str`, `Path` and slices into boxes.
         Type::Reference(syn::TypeReference { elem, .. }) => {
-            let boxed = quote!(#private::decode_argument::<::std::boxed::Box<#elem>>(&__arguments[#at])?);
+            let boxed =
+                quote!(#private::decode_argument::<::std::boxed::Box<#elem>>(&__arguments[#at])?);
             return quote!(&*::std::boxed::Box::leak(#boxed));
         }
         _ => {}

@@ -25,7 +25,10 @@ pub(crate) fn call(key: &Ident, value: &Expr) -> TokenStream {
 /// variable `__member`, and stores the result in `__options`.
 pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors) -> TokenStream {
     if closure.inputs.len() != 1 {
-        errors.at(closure, format!("the closure receives one `&Member`: write `{key} = |node| ..`"));
+        errors.at(
+            closure,
+            format!("the closure receives one `&Member`: write `{key} = |node| ..`"),
+        );
     }
     // Inline the closure's body instead of calling the closure. This allows the elements of an `args` list in the body
     // to have different types. Also, a `?` in the body then returns from the generated code, so that the error fails

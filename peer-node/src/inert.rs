@@ -7,5 +7,8 @@ mod node;
 
 pub use failure::{Failure, Result};
 pub use mailbox::{Address, Error, Mailbox, mailbox};
-pub use node::{Node, Origin, addr, args, enter, enter_booting, halt, ip, is_node, name, on_stop, origin, stopping};
+pub use node::{
+    Node, Origin, addr, args, enter, enter_booting, halt, ip, is_node, name, on_stop, origin,
+    stopping,
+};
 pub use peer_macros::__inert_remote as remote;

@@ -90,27 +90,42 @@ pub mod term;
 
 #[cfg(unix)]
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only `peer-runtime` uses these items")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only `peer-runtime` uses these items"
+)]
 pub mod diag;
 
 #[cfg(all(unix, feature = "erlang"))]
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only `peer-runtime` uses these items")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only `peer-runtime` uses these items"
+)]
 pub mod distribution;
 
 #[cfg(unix)]
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only `peer-runtime` uses these items")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only `peer-runtime` uses these items"
+)]
 pub mod api;
 
 #[cfg(unix)]
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only `peer-runtime` uses these items")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only `peer-runtime` uses these items"
+)]
 pub mod protocol;
 
 #[cfg(unix)]
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only `peer-runtime` uses these items")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only `peer-runtime` uses these items"
+)]
 pub mod node;
 
 #[cfg(unix)]
@@ -133,7 +148,8 @@ pub use {
     diag::panic::RemotePanic,
     node::route::mailbox,
     node::{
-        Node, Origin, addr, args, barrier, enter, enter_booting, halt, ip, is_node, name, on_stop, origin, stopping,
+        Node, Origin, addr, args, barrier, enter, enter_booting, halt, ip, is_node, name, on_stop,
+        origin, stopping,
     },
     peer_base::{Reason, UNLIMITED},
     peer_macros::node_remote as remote,

@@ -45,7 +45,15 @@ pub fn has_not_entered() -> bool {
 pub fn tell_origin(mailbox: &str, payload: Vec<u8>) {
     if let Some(node) = runtime::get().filter(|node| node.erlang.is_none()) {
         let to = Target::Name(mailbox.to_owned());
-        node.post(&Message { to, type_name: String::new(), encoding: Encoding::Postcard, payload }, false);
+        node.post(
+            &Message {
+                to,
+                type_name: String::new(),
+                encoding: Encoding::Postcard,
+                payload,
+            },
+            false,
+        );
     }
 }
 
@@ -189,7 +197,9 @@ pub fn addr(port: u16) -> SocketAddr {
 /// # peer.stop().await?; Ok(()) }
 /// ```
 pub fn args() -> Vec<OsString> {
-    runtime::get().map(|node| node.args.clone()).unwrap_or_default()
+    runtime::get()
+        .map(|node| node.args.clone())
+        .unwrap_or_default()
 }
 
 pub fn directory() -> Option<&'static Path> {
@@ -239,7 +249,9 @@ impl Origin {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn name(&self) -> String {
-        runtime::get().map(|node| node.spec.origin.clone()).unwrap_or_default()
+        runtime::get()
+            .map(|node| node.spec.origin.clone())
+            .unwrap_or_default()
     }
 
     /// Sends `message` to a mailbox in the origin. The mailbox belongs to the scope that owns this node. If the message

@@ -3,5 +3,6 @@
 pub use linkme;
 
 pub use crate::protocol::registry::{
-    Handler, REMOTE_FUNCTIONS, RemoteFunction, SourceLocation, answer, answer_async, assert_returnable, assert_sendable,
+    Handler, REMOTE_FUNCTIONS, RemoteFunction, SourceLocation, answer, answer_async,
+    assert_returnable, assert_sendable,
 };

@@ -65,7 +65,11 @@ impl Extension for Runtime {
         Some(scope::mailboxes())
     }
 
-    fn barrier_gate(&self, name: &str, origin: Option<Arc<dyn BarrierGate>>) -> Result<Arc<dyn BarrierGate>, Error> {
+    fn barrier_gate(
+        &self,
+        name: &str,
+        origin: Option<Arc<dyn BarrierGate>>,
+    ) -> Result<Arc<dyn BarrierGate>, Error> {
         scope::barrier_gate(name, origin)
     }
 

@@ -140,7 +140,8 @@ pub mod public {
 /// ```
 pub mod node {
     pub use peer_node::{
-        Node, Origin, addr, args, enter, enter_booting, halt, ip, is_node, name, on_stop, origin, stopping,
+        Node, Origin, addr, args, enter, enter_booting, halt, ip, is_node, name, on_stop, origin,
+        stopping,
     };
 }
 
@@ -155,20 +156,22 @@ pub use control::peer::Peer;
 pub use options::Endpoint;
 pub use options::look::Look;
 pub use options::{
-    BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input, InvalidHost, PeerDown,
-    Ready, Shutdown, Signal, StartOptions, WaitBoot,
+    BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input,
+    InvalidHost, PeerDown, Ready, Shutdown, Signal, StartOptions, WaitBoot,
 };
 pub use output::line::Line;
 pub use peer_base::util::name::random_name;
 pub use peer_node::{
-    Address, Barrier, Error, Failure, Mailbox, Reason, Recipient, RemoteFn, RemotePanic, Result, UNLIMITED, barrier,
-    block_on, mailbox,
+    Address, Barrier, Error, Failure, Mailbox, Reason, Recipient, RemoteFn, RemotePanic, Result,
+    UNLIMITED, barrier, block_on, mailbox,
 };
 pub use peer_report::facts::disk::loss::FileLoss;
 pub use peer_report::facts::disk::loss::PowerLoss;
 pub use scope::public::{Scope, scope as current_scope};
 pub use scope::run;
-pub use scope::{Entered, Nodes, PeerSlice, allow, cargo_bin, eventually, free_port, priv_dir, start, start_link};
+pub use scope::{
+    Entered, Nodes, PeerSlice, allow, cargo_bin, eventually, free_port, priv_dir, start, start_link,
+};
 pub use scope::{TestWriter, at_end, test_name, test_options, test_writer};
 pub use state::peer_state::PeerState;
 pub use verdicts::warning::Warning;

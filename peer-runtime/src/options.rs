@@ -191,7 +191,12 @@ impl StartOptions {
     /// option does not tell the peer about the ports: pass them in its arguments or its environment. Default: none. OTP
     /// has no such option.
     pub fn ports<N: Into<String>>(mut self, ports: impl IntoIterator<Item = (N, u16)>) -> Self {
-        self.ports = NamedPorts(ports.into_iter().map(|(name, port)| (name.into(), port)).collect());
+        self.ports = NamedPorts(
+            ports
+                .into_iter()
+                .map(|(name, port)| (name.into(), port))
+                .collect(),
+        );
         self
     }
 
@@ -404,7 +409,10 @@ impl StartOptions {
         K: Into<OsString>,
         V: Into<EnvValue>,
     {
-        self.env = env.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        self.env = env
+            .into_iter()
+            .map(|(key, value)| (key.into(), value.into()))
+            .collect();
         self
     }
 
@@ -546,7 +554,8 @@ impl StartOptions {
     /// `false`. OTP has no such option.
     pub fn incremental_syncs(mut self, incremental_syncs: bool) -> Self {
         self.incremental_syncs = incremental_syncs;
-        self.turned_off.extend((!incremental_syncs).then_some("incremental_syncs"));
+        self.turned_off
+            .extend((!incremental_syncs).then_some("incremental_syncs"));
         self
     }
 
@@ -600,7 +609,10 @@ impl StartOptions {
 
     /// Sets a function that rewrites all command line arguments after the executable. Use it to quote the arguments if
     /// a wrapper command passes them to a shell. Default: none. OTP's `post_process_args`.
-    pub fn post_process_args(mut self, post: impl Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync + 'static) -> Self {
+    pub fn post_process_args(
+        mut self,
+        post: impl Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync + 'static,
+    ) -> Self {
         self.post_process_args = Some(Arc::new(post));
         self
     }
@@ -645,7 +657,10 @@ impl StartOptions {
     /// Fails if these options were converted from a `Command` with a setting that peers do not support.
     fn verify_command(&self) -> Result<(), Error> {
         if let Some(command::Unsupported { what, hint }) = self.unsupported {
-            return Err(Error::bad_option(format!("the `Command` has {what}, which a peer cannot have")).hint(hint));
+            return Err(Error::bad_option(format!(
+                "the `Command` has {what}, which a peer cannot have"
+            ))
+            .hint(hint));
         }
         match self.on.as_ref().filter(|_| self.clears_env) {
             Some(host) => Err(Error::option("on", host, "`env_clear` of the `Command` works only on this machine")
@@ -719,16 +734,28 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// ```
 impl From<&Command> for StartOptions {
     fn from(command: &Command) -> Self {
-        let command::Hidden { clears_env, pipes_input, user, unsupported } = command::Hidden::of(command);
+        let command::Hidden {
+            clears_env,
+            pipes_input,
+            user,
+            unsupported,
+        } = command::Hidden::of(command);
         let options = Self {
             clears_env,
             user,
             unsupported,
             current_dir: command.get_current_dir().map(Into::into),
-            input: if pipes_input { Input::Fed } else { Input::Empty },
+            input: if pipes_input {
+                Input::Fed
+            } else {
+                Input::Empty
+            },
             ..Self::default()
         };
-        options.program(command::program(command)).args(command.get_args()).env(command::variables(command))
+        options
+            .program(command::program(command))
+            .args(command.get_args())
+            .env(command::variables(command))
     }
 }
 
@@ -757,22 +784,50 @@ impl fmt::Display for StartOptions {
         });
         let set = [
             ("name", self.name.as_ref().map(|name| format!("{name:?}"))),
-            ("longnames", self.longnames.map(|longnames| longnames.to_string())),
+            (
+                "longnames",
+                self.longnames.map(|longnames| longnames.to_string()),
+            ),
             ("host", self.host.as_ref().map(|host| format!("{host:?}"))),
             ("on", self.on.as_ref().map(Host::to_string)),
-            ("network", self.network.map(|at| at.map_or_else(|| "None".to_owned(), |at| at.to_string()))),
+            (
+                "network",
+                self.network
+                    .map(|at| at.map_or_else(|| "None".to_owned(), |at| at.to_string())),
+            ),
             ("exec", self.exec.as_ref().map(Exec::to_string)),
-            ("release", self.release.as_ref().map(|release| format!("{release:?}"))),
+            (
+                "release",
+                self.release.as_ref().map(|release| format!("{release:?}")),
+            ),
             ("program", self.program.as_ref().map(Exec::to_string)),
             ("erlang", self.erlang.as_ref().map(Erlang::to_string)),
-            ("connection", (self.connection != defaults.connection).then(|| format!("{:?}", self.connection))),
+            (
+                "connection",
+                (self.connection != defaults.connection).then(|| format!("{:?}", self.connection)),
+            ),
             ("ready", self.ready.as_ref().map(Ready::to_string)),
-            ("peer_down", self.peer_down.map(|peer_down| format!("{peer_down:?}"))),
-            ("crashes", self.crashes.map(|crashes| format!("{crashes:?}"))),
-            ("ports", (!self.ports.0.is_empty()).then(|| format!("{:?}", self.ports.0))),
-            ("args", (!self.args.is_empty()).then(|| format!("{:?}", self.args))),
+            (
+                "peer_down",
+                self.peer_down.map(|peer_down| format!("{peer_down:?}")),
+            ),
+            (
+                "crashes",
+                self.crashes.map(|crashes| format!("{crashes:?}")),
+            ),
+            (
+                "ports",
+                (!self.ports.0.is_empty()).then(|| format!("{:?}", self.ports.0)),
+            ),
+            (
+                "args",
+                (!self.args.is_empty()).then(|| format!("{:?}", self.args)),
+            ),
             ("env_clear", self.clears_env.then(|| "true".to_owned())),
-            ("env", (!self.env.is_empty()).then(|| format!("[{}]", env.collect::<Vec<_>>().join(", ")))),
+            (
+                "env",
+                (!self.env.is_empty()).then(|| format!("[{}]", env.collect::<Vec<_>>().join(", "))),
+            ),
             ("own_dir", self.own_dir.then(|| "true".to_owned())),
             ("own_tmp", self.own_tmp.then(|| "true".to_owned())),
             ("user", self.user.as_ref().map(|user| format!("{user:?}"))),
@@ -780,19 +835,57 @@ impl fmt::Display for StartOptions {
             ("clock_at", self.clock_at.map(date)),
             ("disk", self.disk.then(|| "true".to_owned())),
             ("fillable", self.fillable.then(|| "true".to_owned())),
-            ("incremental_syncs", self.incremental_syncs.then(|| "true".to_owned())),
-            ("files", (!self.files.is_empty()).then(|| format!("{:?}", self.files))),
-            ("current_dir", self.current_dir.as_ref().map(|dir| format!("{dir:?}"))),
-            ("wait_boot", Some(self.wait_boot.to_string()).filter(|wait| *wait != defaults.wait_boot.to_string())),
-            ("shutdown", (self.shutdown != defaults.shutdown).then(|| self.shutdown.to_string())),
-            ("detached", self.detached.map(|detached| detached.to_string())),
-            ("post_process_args", self.post_process_args.as_ref().map(|_| "set".to_owned())),
-            ("input", (self.input != defaults.input).then(|| format!("{:?}", self.input))),
-            ("separate_stderr", self.separate_stderr.then(|| "true".to_owned())),
-            ("frame_limit", self.frame_limit.map(|limit| limit.to_string())),
+            (
+                "incremental_syncs",
+                self.incremental_syncs.then(|| "true".to_owned()),
+            ),
+            (
+                "files",
+                (!self.files.is_empty()).then(|| format!("{:?}", self.files)),
+            ),
+            (
+                "current_dir",
+                self.current_dir.as_ref().map(|dir| format!("{dir:?}")),
+            ),
+            (
+                "wait_boot",
+                Some(self.wait_boot.to_string())
+                    .filter(|wait| *wait != defaults.wait_boot.to_string()),
+            ),
+            (
+                "shutdown",
+                (self.shutdown != defaults.shutdown).then(|| self.shutdown.to_string()),
+            ),
+            (
+                "detached",
+                self.detached.map(|detached| detached.to_string()),
+            ),
+            (
+                "post_process_args",
+                self.post_process_args.as_ref().map(|_| "set".to_owned()),
+            ),
+            (
+                "input",
+                (self.input != defaults.input).then(|| format!("{:?}", self.input)),
+            ),
+            (
+                "separate_stderr",
+                self.separate_stderr.then(|| "true".to_owned()),
+            ),
+            (
+                "frame_limit",
+                self.frame_limit.map(|limit| limit.to_string()),
+            ),
         ];
-        let set: Vec<_> = set.into_iter().filter_map(|(key, value)| Some(format!("{key}: {}", value?))).collect();
-        if set.is_empty() { f.write_str("{}") } else { write!(f, "{{ {} }}", set.join(", ")) }
+        let set: Vec<_> = set
+            .into_iter()
+            .filter_map(|(key, value)| Some(format!("{key}: {}", value?)))
+            .collect();
+        if set.is_empty() {
+            f.write_str("{}")
+        } else {
+            write!(f, "{{ {} }}", set.join(", "))
+        }
     }
 }
 
@@ -807,21 +900,37 @@ pub(crate) fn date(time: std::time::SystemTime) -> String {
     /// The formatter takes only the years 1970 to 9999.
     const SECONDS: u64 = 253_402_300_800;
     match time.duration_since(std::time::UNIX_EPOCH) {
-        Ok(since) if since.as_secs() < SECONDS => humantime::format_rfc3339_seconds(time).to_string(),
+        Ok(since) if since.as_secs() < SECONDS => {
+            humantime::format_rfc3339_seconds(time).to_string()
+        }
         _ => format!("{time:?}"),
     }
 }
 
 /// Whether the process may listen on a fixed address, or read a configuration file that names its directory.
 pub fn is_server(options: &StartOptions) -> bool {
-    options.ready.is_some() || options.exec.is_some() || options.is_erlang() || !options.ports.0.is_empty()
+    options.ready.is_some()
+        || options.exec.is_some()
+        || options.is_erlang()
+        || !options.ports.0.is_empty()
 }
 
 /// Whether an argument or a variable contains the path of `directory`.
 pub fn mentions(options: &StartOptions, directory: &Path) -> bool {
-    let has_it = |text: &OsStr| text.to_string_lossy().contains(&*directory.to_string_lossy());
-    options.program.iter().flat_map(|program| &program.args).chain(&options.args).any(|argument| has_it(argument))
-        || options.env.iter().any(|(_, value)| matches!(value, EnvValue::Set(value) if has_it(value)))
+    let has_it = |text: &OsStr| {
+        text.to_string_lossy()
+            .contains(&*directory.to_string_lossy())
+    };
+    options
+        .program
+        .iter()
+        .flat_map(|program| &program.args)
+        .chain(&options.args)
+        .any(|argument| has_it(argument))
+        || options
+            .env
+            .iter()
+            .any(|(_, value)| matches!(value, EnvValue::Set(value) if has_it(value)))
 }
 
 #[cfg(test)]
@@ -831,10 +940,18 @@ mod tests {
     #[test]
     fn only_options_that_differ_from_the_defaults_are_shown() {
         assert_eq!(StartOptions::new().to_string(), "{}");
-        let same = StartOptions::new().connection(Connection::StandardIo).wait_boot(WaitBoot::default());
+        let same = StartOptions::new()
+            .connection(Connection::StandardIo)
+            .wait_boot(WaitBoot::default());
         assert_eq!(same.shutdown(Shutdown::Halt).to_string(), "{}");
-        let options = StartOptions::new().name("db").connection(Connection::Tcp(0)).peer_down(PeerDown::Crash);
-        let options = options.wait_boot(WaitBoot::No).shutdown(Shutdown::Close).input(Input::Fed);
+        let options = StartOptions::new()
+            .name("db")
+            .connection(Connection::Tcp(0))
+            .peer_down(PeerDown::Crash);
+        let options = options
+            .wait_boot(WaitBoot::No)
+            .shutdown(Shutdown::Close)
+            .input(Input::Fed);
         assert_eq!(
             options.to_string(),
             r#"{ name: "db", connection: Tcp(0), peer_down: Crash, wait_boot: No, shutdown: Close, input: Fed }"#

@@ -2,7 +2,10 @@
 //! module.
 //!
 //! It extends the modules `os` of `peer-base` and `peer-keeper`, and has the same two back ends, `linux` and `portable`.
-#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+#![allow(
+    unsafe_code,
+    reason = "this is the one place for it; each block says why it is sound"
+)]
 
 pub use peer_base::os::*;
 pub use peer_keeper::os::*;

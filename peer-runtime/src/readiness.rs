@@ -74,9 +74,15 @@ impl Readiness {
         if options.given.program.is_none() && options.given.ready.is_none() {
             return Ok(None);
         }
-        let mut attempts = Attempts::new(options, host.map(|host| &**host), request.current_dir.clone())?;
+        let mut attempts = Attempts::new(
+            options,
+            host.map(|host| &**host),
+            request.current_dir.clone(),
+        )?;
         let port_holder = port_holders::hint(launch_spec);
-        attempts.rule_out_earlier_server(host, port_holder.as_deref(), owner.until_ended().as_mut()).await?;
+        attempts
+            .rule_out_earlier_server(host, port_holder.as_deref(), owner.until_ended().as_mut())
+            .await?;
         let findings = Mutex::new(Findings::new(&attempts));
         Ok(Some(Arc::new(Self {
             attempts,
@@ -113,10 +119,18 @@ impl Readiness {
         console: Option<OwnedFd>,
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
-        let source = if stdout.is_some() { Source::Stderr } else { Source::Console };
+        let source = if stdout.is_some() {
+            Source::Stderr
+        } else {
+            Source::Console
+        };
         for (source, pipe) in [(Source::Console, stdout), (source, console)] {
             if let Some(pipe) = pipe {
-                tasks.push(io_thread::spawn(Arc::clone(self).relay(context.clone(), source, Reader::new(pipe)?)));
+                tasks.push(io_thread::spawn(Arc::clone(self).relay(
+                    context.clone(),
+                    source,
+                    Reader::new(pipe)?,
+                )));
             }
         }
         match &self.attempts.condition {
@@ -134,14 +148,23 @@ impl Readiness {
             _ => None,
         };
         let seen = |bytes: &[u8]| {
-            let Some(is_found) = search.as_mut().map(|search| search.is_in(bytes)) else { return };
+            let Some(is_found) = search.as_mut().map(|search| search.is_in(bytes)) else {
+                return;
+            };
             self.record(|findings| findings.has_printed = true);
             if is_found {
                 search = None;
                 context.report(ConnectionEvent::Ready);
             }
         };
-        connection::relay_console(Arc::clone(&context.peer), source, reader, context.ending.clone(), seen).await;
+        connection::relay_console(
+            Arc::clone(&context.peer),
+            source,
+            reader,
+            context.ending.clone(),
+            seen,
+        )
+        .await;
         if search.is_some() {
             self.record(|findings| findings.last = Some(Miss::new("it has closed its output")));
         }
@@ -184,7 +207,11 @@ impl Readiness {
     }
 
     /// Lets the open attempts finish, and then makes a last one if the condition can outlast the program.
-    async fn look_after_exit(self: &Arc<Self>, open: &mut Pending<(u64, ReadyStatus)>, context: &ConnectionContext) {
+    async fn look_after_exit(
+        self: &Arc<Self>,
+        open: &mut Pending<(u64, ReadyStatus)>,
+        context: &ConnectionContext,
+    ) {
         use ReadyCondition::{Check, File, Probe};
         let mut last = None;
         loop {
@@ -195,7 +222,9 @@ impl Readiness {
                     break;
                 }
                 Some(_) => {}
-                None if last.is_none() && matches!(self.attempts.condition, File(_) | Probe(_) | Check(_)) => {
+                None if last.is_none()
+                    && matches!(self.attempts.condition, File(_) | Probe(_) | Check(_)) =>
+                {
                     last = Some(self.begin(u64::MAX, open));
                 }
                 None => return,
@@ -207,7 +236,10 @@ impl Readiness {
     /// Adds an attempt to `open`, and returns its handle.
     fn begin(self: &Arc<Self>, number: u64, open: &mut Pending<(u64, ReadyStatus)>) -> Running {
         let ((cancel, cancelled), readiness) = (oneshot::channel(), Arc::clone(self));
-        let running = Running { _cancel: cancel, printed: Arc::default() };
+        let running = Running {
+            _cancel: cancel,
+            printed: Arc::default(),
+        };
         let printed = Arc::clone(&running.printed);
         open.push(Box::pin(async move {
             // The wait always fails, because the sender is only ever dropped.
@@ -226,7 +258,9 @@ impl Readiness {
         context: &ConnectionContext,
     ) -> Option<ConnectionEvent> {
         let now = self.elapsed();
-        let is_recent = findings.schedule.finish(number, now, self.attempts.pause(now));
+        let is_recent = findings
+            .schedule
+            .finish(number, now, self.attempts.pause(now));
         match look {
             ReadyStatus::Ready => return Some(ConnectionEvent::Ready),
             ReadyStatus::Unclear(doubt) => {
@@ -234,7 +268,9 @@ impl Readiness {
                 return Some(ConnectionEvent::Ready);
             }
             ReadyStatus::Never { problem, hint } => {
-                context.peer.console.note("`peer` stopped this program, because its option `ready` cannot be checked");
+                context.peer.console.note(
+                    "`peer` stopped this program, because its option `ready` cannot be checked",
+                );
                 findings.problem = Some((format!("{problem}; the program was stopped"), hint));
                 return Some(ConnectionEvent::Ended(Some(Reason::Stopped)));
             }
@@ -263,13 +299,26 @@ impl Readiness {
     /// Finds out whether the server expects another protocol. This can disturb the program, so call it last before the
     /// kill that follows a time-out.
     pub(crate) async fn identify_protocol(&self, peer: &Incarnation) {
-        let Some(at) = self.findings.lock().last.as_ref().and_then(|last| last.suspect) else { return };
+        let Some(at) = self
+            .findings
+            .lock()
+            .last
+            .as_ref()
+            .and_then(|last| last.suspect)
+        else {
+            return;
+        };
         self.undisturbed.get_or_init(|| peer.console.last_lines());
-        peer.console.note(&format!("is not ready, so `peer` sends greetings to {at} to identify its protocol"));
+        peer.console.note(&format!(
+            "is not ready, so `peer` sends greetings to {at} to identify its protocol"
+        ));
         if let Some((protocol, advice)) = self.attempts.identify(at).await
             && let Some(last) = &mut self.findings.lock().last
         {
-            *last = Miss { advice: Some(advice), ..Miss::new(format!("{}\n{protocol}", last.found)) };
+            *last = Miss {
+                advice: Some(advice),
+                ..Miss::new(format!("{}\n{protocol}", last.found))
+            };
         }
     }
 
@@ -282,7 +331,10 @@ impl Readiness {
     pub(crate) fn port_hint(&self, peer: &Incarnation) -> Option<&str> {
         let hint = self.port_holder.as_deref()?;
         let output = peer.console.newest(false).text().to_lowercase();
-        ["already in use", "address in use"].iter().any(|words| output.contains(words)).then_some(hint)
+        ["already in use", "address in use"]
+            .iter()
+            .any(|words| output.contains(words))
+            .then_some(hint)
     }
 
     pub(crate) fn phase(&self) -> BootPhase {

@@ -36,7 +36,11 @@ impl Resources {
     pub(crate) fn new(owner: Option<&str>, runner: fn() -> u32) -> Self {
         // Each test also has descriptors of its own, such as those of its runtime.
         crate::os::open_files::make_room();
-        Self { priv_dir: PrivDir::new(owner, runner), ports: Ports::default(), segments: Segments::default() }
+        Self {
+            priv_dir: PrivDir::new(owner, runner),
+            ports: Ports::default(),
+            segments: Segments::default(),
+        }
     }
 
     /// Removes what the peers have left behind. Returns the path of the directory if it is kept.

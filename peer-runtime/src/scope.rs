@@ -33,8 +33,8 @@ mod time_off;
 pub use crate::output::transcript::Show;
 pub use cargo_bin::cargo_bin;
 pub use current::{
-    Entered, Threads, allow, at_end, checked, entered, existing, free_port, priv_dir, root, scope, start, start_link,
-    test_name,
+    Entered, Threads, allow, at_end, checked, entered, existing, free_port, priv_dir, root, scope,
+    start, start_link, test_name,
 };
 pub(crate) use current::{barrier_gate, find_tests_with, mailboxes, undelivered};
 pub use end::conclusion::{Conclusion, Occasion};

@@ -41,20 +41,41 @@ pub struct Snapshot {
 
 impl Snapshot {
     pub(crate) fn of(peer: &Arc<Incarnation>) -> Self {
-        let (state, paused, calls) = (peer.life.state(), peer.pause.is_paused(), peer.link.calls.in_flight());
+        let (state, paused, calls) = (
+            peer.life.state(),
+            peer.pause.is_paused(),
+            peer.link.calls.in_flight(),
+        );
         let last_err = peer.link.calls.last_err();
-        Self { state, at: Instant::now(), paused, calls, last_err, barriers: Vec::new(), peer: Arc::clone(peer) }
+        Self {
+            state,
+            at: Instant::now(),
+            paused,
+            calls,
+            last_err,
+            barriers: Vec::new(),
+            peer: Arc::clone(peer),
+        }
     }
 
     /// Returns the state at the time of the snapshot. If the origin has since learned that the peer was already exiting
     /// then, the state is `Down`.
     fn state(&self) -> PeerState {
-        self.peer.life.ended_by(self.at).map_or_else(|| self.state.clone(), PeerState::Down)
+        self.peer
+            .life
+            .ended_by(self.at)
+            .map_or_else(|| self.state.clone(), PeerState::Down)
     }
 
     /// Shows the peer as down if it has crashed since the snapshot.
     pub fn include_later_crash(&mut self) {
-        if let Some(exit) = self.peer.life.unexpected.get().filter(|_| self.peer.has_crashed()) {
+        if let Some(exit) = self
+            .peer
+            .life
+            .unexpected
+            .get()
+            .filter(|_| self.peer.has_crashed())
+        {
             self.state = PeerState::Down(exit.ending.exit.clone());
         }
     }
@@ -66,9 +87,18 @@ impl Snapshot {
 
     /// Describes the peer's state and current activity in one line.
     pub fn doing(&self) -> String {
-        let Description { state, barriers, calls, .. } = self.description();
-        let at = barriers.iter().map(|barrier| format!(", at barrier {barrier}"));
-        let doing: String = at.chain(calls.iter().map(|call| format!(", in call {call}"))).collect();
+        let Description {
+            state,
+            barriers,
+            calls,
+            ..
+        } = self.description();
+        let at = barriers
+            .iter()
+            .map(|barrier| format!(", at barrier {barrier}"));
+        let doing: String = at
+            .chain(calls.iter().map(|call| format!(", in call {call}")))
+            .collect();
         match self.state() {
             PeerState::Booting => {
                 format!(
@@ -77,7 +107,11 @@ impl Snapshot {
                 )
             }
             // Only a node can be reported as idle. The origin does not know what other peers are doing.
-            PeerState::Running if doing.is_empty() && !self.paused && self.peer.identity.kind.dialect().is_some() => {
+            PeerState::Running
+                if doing.is_empty()
+                    && !self.paused
+                    && self.peer.identity.kind.dialect().is_some() =>
+            {
                 format!("{state}, idle")
             }
             _ => state + &doing,
@@ -98,18 +132,43 @@ impl Snapshot {
 
     /// Describes the peer. `place_of` takes the function name of a call in flight, and returns where that call is
     /// waiting.
-    pub fn description_with_places<'a>(&self, mut place_of: impl FnMut(&str) -> Option<&'a str>) -> Description {
+    pub fn description_with_places<'a>(
+        &self,
+        mut place_of: impl FnMut(&str) -> Option<&'a str>,
+    ) -> Description {
         let state = self.state();
         let paused = self.paused && !matches!(state, PeerState::Down(_));
-        let calls = first(self.calls.iter().map(|CallInFlight { name, time, has_caller }| {
-            let more = if *has_caller { "" } else { ", its caller has stopped waiting" };
-            doing_for(&name.shown(), place_of(&name.function), *time) + more
-        }));
-        let barriers = first(self.barriers.iter().map(|(name, time)| doing_for(name, None, *time)));
+        let calls = first(self.calls.iter().map(
+            |CallInFlight {
+                 name,
+                 time,
+                 has_caller,
+             }| {
+                let more = if *has_caller {
+                    ""
+                } else {
+                    ", its caller has stopped waiting"
+                };
+                doing_for(&name.shown(), place_of(&name.function), *time) + more
+            },
+        ));
+        let barriers = first(
+            self.barriers
+                .iter()
+                .map(|(name, time)| doing_for(name, None, *time)),
+        );
         let last_err = self.last_err.as_ref().map(|(function, at)| {
-            format!("`{function}`, {} ago", timeouts::tenths(self.at.saturating_duration_since(*at)))
+            format!(
+                "`{function}`, {} ago",
+                timeouts::tenths(self.at.saturating_duration_since(*at))
+            )
         });
-        Description { calls, last_err, barriers, ..describe(&self.peer, &state, if paused { ", paused" } else { "" }) }
+        Description {
+            calls,
+            last_err,
+            barriers,
+            ..describe(&self.peer, &state, if paused { ", paused" } else { "" })
+        }
     }
 }
 
@@ -122,17 +181,27 @@ impl fmt::Display for Snapshot {
 
 /// The command line, quoted for a shell.
 pub(crate) fn command_line(peer: &Incarnation) -> String {
-    let words: Vec<_> = peer.identity.command_line.iter().map(|part| quote(&part.to_string_lossy())).collect();
+    let words: Vec<_> = peer
+        .identity
+        .command_line
+        .iter()
+        .map(|part| quote(&part.to_string_lossy()))
+        .collect();
     sanitize::without_cookies(&words.join(" "))
 }
 
 /// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the state.
 pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Description {
-    let host = address::other_host(peer).map(|host| format!(" on {host}")).unwrap_or_default();
+    let host = address::other_host(peer)
+        .map(|host| format!(" on {host}"))
+        .unwrap_or_default();
     let (crash, crash_location) = match state {
         PeerState::Down(reason) if peer.has_crashed() => {
             let explanation = peer.explanation(reason);
-            (Some(explained(reason, explanation.as_ref())), explanation.and_then(|it| it.location))
+            (
+                Some(explained(reason, explanation.as_ref())),
+                explanation.and_then(|it| it.location),
+            )
         }
         _ => (None, None),
     };

@@ -17,10 +17,13 @@ pub(super) struct Hold {
 impl Hold {
     /// Fails if another handle still needs the database.
     pub(super) fn release(self) -> Result {
-        if Arc::strong_count(&self.is_serialized) == 1 || self.is_serialized.load(Ordering::Relaxed) {
+        if Arc::strong_count(&self.is_serialized) == 1 || self.is_serialized.load(Ordering::Relaxed)
+        {
             return Ok(());
         }
-        Err(Error::new("a handle to it has outlived its test; return it from a `#[peer::shared]` function instead"))
+        Err(Error::new(
+            "a handle to it has outlived its test; return it from a `#[peer::shared]` function instead",
+        ))
     }
 }
 

@@ -30,7 +30,10 @@ pub(super) async fn launch(
             IpAddr::V4(ip) if matches!(ip.octets(), [198, 19, ..]) => Some(ip),
             _ => None,
         };
-        let options = options(in_network).name(crate::random_name(name)).own_dir(true).ports([("db", port)]);
+        let options = options(in_network)
+            .name(crate::random_name(name))
+            .own_dir(true)
+            .ports([("db", port)]);
         // A recovery on a busy machine takes longer than the default allows.
         let options = options.wait_boot(WaitBoot::For(Duration::from_secs(60)));
         Ok(edits.0.iter().fold(options, |options, edit| edit(options)))

@@ -10,7 +10,12 @@ use super::error::{Error, Result};
 use super::versions::{Versions, major};
 
 /// The directories that are searched for every product, after its own.
-const COMMON: &[&str] = &["/usr/local/bin", "/usr/bin", "/opt/homebrew/bin", "/home/linuxbrew/.linuxbrew/bin"];
+const COMMON: &[&str] = &[
+    "/usr/local/bin",
+    "/usr/bin",
+    "/opt/homebrew/bin",
+    "/home/linuxbrew/.linuxbrew/bin",
+];
 const CONDA: &[&str] = &[
     "$CONDA_PREFIX",
     "$MAMBA_ROOT_PREFIX",
@@ -35,7 +40,11 @@ impl Product {
     /// The programs with one of these names, best first.
     pub(super) fn programs(&self, names: &[&str]) -> Vec<PathBuf> {
         let mut found = Vec::new();
-        for directory in self.directories().iter().filter_map(|directory| directory.canonicalize().ok()) {
+        for directory in self
+            .directories()
+            .iter()
+            .filter_map(|directory| directory.canonicalize().ok())
+        {
             for program in names.iter().map(|name| directory.join(name)) {
                 if program.is_file() && !found.contains(&program) {
                     found.push(program);
@@ -61,18 +70,26 @@ impl Product {
     }
 
     /// Returns the first of `programs` that has one of `versions`, and its version.
-    pub(super) fn choose(&self, programs: Vec<PathBuf>, versions: Versions, help: &str) -> Result<(PathBuf, u32)> {
+    pub(super) fn choose(
+        &self,
+        programs: Vec<PathBuf>,
+        versions: Versions,
+        help: &str,
+    ) -> Result<(PathBuf, u32)> {
         let mut others = String::new();
         for program in programs {
-            let problem = match ask(blocking::tethered(&program), "--version").map(|text| major(&text)) {
-                Ok(Some(major)) if versions.contains(major) => return Ok((program, major)),
-                Ok(Some(major)) => format!("has version {major}"),
-                Ok(None) => "prints no version".to_owned(),
-                Err(error) => format!("does not work: {error}"),
-            };
+            let problem =
+                match ask(blocking::tethered(&program), "--version").map(|text| major(&text)) {
+                    Ok(Some(major)) if versions.contains(major) => return Ok((program, major)),
+                    Ok(Some(major)) => format!("has version {major}"),
+                    Ok(None) => "prints no version".to_owned(),
+                    Err(error) => format!("does not work: {error}"),
+                };
             others += &format!("\n`{}` {problem}", program.display());
         }
-        let Self { name, bin_variable, .. } = self;
+        let Self {
+            name, bin_variable, ..
+        } = self;
         let place = match variable(bin_variable) {
             Some(chosen) => format!("`{}`, which `{bin_variable}` names", chosen.display()),
             None => "`PATH` or the usual places".to_owned(),
@@ -87,15 +104,25 @@ impl Product {
 /// Returns the output of a tethered command with one more argument. It blocks, so only shared functions call it.
 pub(super) fn ask(mut command: Command, argument: &str) -> Result<String> {
     command.arg(argument).current_dir("/").env("LC_ALL", "C");
-    let output = crate::block_on(blocking::output(command, Vec::new(), Duration::from_secs(60)))?;
+    let output = crate::block_on(blocking::output(
+        command,
+        Vec::new(),
+        Duration::from_secs(60),
+    ))?;
     if !output.status.success() {
-        return Err(Error::new(format!("{} ({})", String::from_utf8_lossy(&output.stderr).trim(), output.status)));
+        return Err(Error::new(format!(
+            "{} ({})",
+            String::from_utf8_lossy(&output.stderr).trim(),
+            output.status
+        )));
     }
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 fn variable(name: &str) -> Option<PathBuf> {
-    std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
+    std::env::var_os(name)
+        .filter(|value| !value.is_empty())
+        .map(PathBuf::from)
 }
 
 /// Expands a leading `$VARIABLE`, and a `*` at the end of a component. Higher versions come first.
@@ -104,7 +131,10 @@ fn expand(pattern: &str) -> Vec<PathBuf> {
     for part in pattern.split('/') {
         paths = match (part.strip_prefix('$'), part.strip_suffix('*')) {
             (Some(name), _) => Vec::from_iter(variable(name)),
-            (_, Some(prefix)) => paths.iter().flat_map(|path| entries(path, prefix)).collect(),
+            (_, Some(prefix)) => paths
+                .iter()
+                .flat_map(|path| entries(path, prefix))
+                .collect(),
             _ => paths.iter().map(|path| path.join(part)).collect(),
         };
     }
@@ -132,7 +162,8 @@ mod tests {
         for name in ["pgsql-9.6", "pgsql-17", "pgsql-12", "other-20"] {
             std::fs::create_dir(root.join(name)).unwrap();
         }
-        let expected = ["pgsql-17/bin", "pgsql-12/bin", "pgsql-9.6/bin"].map(|path| root.join(path));
+        let expected =
+            ["pgsql-17/bin", "pgsql-12/bin", "pgsql-9.6/bin"].map(|path| root.join(path));
         assert_eq!(expand(&format!("{}/pgsql-*/bin", root.display())), expected);
         assert!(expand("$A_VARIABLE_THAT_IS_NOT_SET/bin").is_empty());
     }

@@ -14,7 +14,10 @@ impl Settings {
     pub(super) fn set(&mut self, name: &str, value: String) {
         let name = name.to_ascii_lowercase();
         self.take(&name);
-        self.0.insert(self.0.partition_point(|(other, _)| *other < name), (name, value));
+        self.0.insert(
+            self.0.partition_point(|(other, _)| *other < name),
+            (name, value),
+        );
     }
 
     /// Keeps the order of the calls, and the earlier values of this name.
@@ -24,7 +27,10 @@ impl Settings {
 
     /// Removes all values of this name, and returns the last one.
     pub(super) fn take(&mut self, name: &str) -> Option<String> {
-        let value = self.0.remove(self.0.iter().position(|(other, _)| other == name)?).1;
+        let value = self
+            .0
+            .remove(self.0.iter().position(|(other, _)| other == name)?)
+            .1;
         self.take(name).or(Some(value))
     }
 
@@ -34,16 +40,24 @@ impl Settings {
 
     /// Removes the setting `port`, and returns its value. Without it, leases a port.
     pub(super) fn take_port(&mut self) -> Result<u16> {
-        let Some(text) = self.take("port") else { return Ok(crate::free_port()?) };
+        let Some(text) = self.take("port") else {
+            return Ok(crate::free_port()?);
+        };
         let port = text.parse().ok().filter(|port| *port != 0);
-        port.ok_or_else(|| Error::new(format!("the setting `port` must be from 1 to 65535, but is `{text}`")))
+        port.ok_or_else(|| {
+            Error::new(format!(
+                "the setting `port` must be from 1 to 65535, but is `{text}`"
+            ))
+        })
     }
 
     /// Fails if `objection` returns a reason for a name and its value.
     pub(super) fn check(&self, objection: fn(&str, &str) -> Option<&'static str>) -> Result {
         for (name, value) in &self.0 {
             if let Some(reason) = objection(name, &value.to_ascii_lowercase()) {
-                return Err(Error::new(format!("the setting `{name}` is refused: {reason}")));
+                return Err(Error::new(format!(
+                    "the setting `{name}` is refused: {reason}"
+                )));
             }
         }
         Ok(())
@@ -53,13 +67,17 @@ impl Settings {
 /// Shows only the names, since a value may be a secret.
 impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|(name, _)| name)).finish()
+        f.debug_list()
+            .entries(self.0.iter().map(|(name, _)| name))
+            .finish()
     }
 }
 
 /// Fails if one of these options is set, because they cannot apply to the existing server of `variable`.
 pub(super) fn refuse_for_existing(variable: &str, options: &[(&str, bool)]) -> Result {
-    let Some((name, _)) = options.iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
+    let Some((name, _)) = options.iter().find(|(_, is_set)| *is_set) else {
+        return Ok(());
+    };
     Err(Error::new(format!(
         "`{name}` cannot apply to the existing server of `{variable}`\n\
          help: unset that variable, or call `start()` instead of `database()`"

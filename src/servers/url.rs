@@ -29,23 +29,40 @@ pub(super) struct Url {
 
 impl Url {
     pub(super) fn new(scheme: &str, address: SocketAddr) -> Self {
-        Self { scheme: scheme.to_owned(), host: address.ip().to_string(), port: address.port(), ..Self::default() }
+        Self {
+            scheme: scheme.to_owned(),
+            host: address.ip().to_string(),
+            port: address.port(),
+            ..Self::default()
+        }
     }
 
     /// Reads the URL in a variable. An empty variable counts as unset.
-    pub(super) fn of_variable(name: &str, schemes: &[&str], default_port: u16) -> Result<Option<Self>> {
+    pub(super) fn of_variable(
+        name: &str,
+        schemes: &[&str],
+        default_port: u16,
+    ) -> Result<Option<Self>> {
         let text = std::env::var_os(name).unwrap_or_default();
         if text.is_empty() {
             return Ok(None);
         }
-        Self::parse(text.to_string_lossy().trim(), schemes, default_port).map(Some).map_err(|problem| {
-            let example = format!("{}://user:password@localhost:{default_port}", schemes[0]);
-            Error::new(format!("cannot use `{name}`: {problem}\nhelp: write a URL such as `{example}`"))
-        })
+        Self::parse(text.to_string_lossy().trim(), schemes, default_port)
+            .map(Some)
+            .map_err(|problem| {
+                let example = format!("{}://user:password@localhost:{default_port}", schemes[0]);
+                Error::new(format!(
+                    "cannot use `{name}`: {problem}\nhelp: write a URL such as `{example}`"
+                ))
+            })
     }
 
     /// The error quotes nothing, because any part of a malformed URL may belong to its password.
-    pub(super) fn parse(text: &str, schemes: &[&str], default_port: u16) -> std::result::Result<Self, &'static str> {
+    pub(super) fn parse(
+        text: &str,
+        schemes: &[&str],
+        default_port: u16,
+    ) -> std::result::Result<Self, &'static str> {
         let (scheme, rest) = text.split_once("://").ok_or("it has no scheme")?;
         if !schemes.contains(&scheme) {
             return Err("its scheme is not supported");
@@ -54,9 +71,16 @@ impl Url {
         let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
         let (login, address) = authority.rsplit_once('@').unwrap_or(("", authority));
         let (mut user, mut password) = login.split_once(':').unwrap_or((login, ""));
-        let (mut host, mut port) =
-            address.rsplit_once(':').filter(|_| !address.ends_with(']')).unwrap_or((address, ""));
-        let (mut database, mut others) = (Some(database).filter(|name| !name.contains('@')).ok_or(ENCODE)?, Vec::new());
+        let (mut host, mut port) = address
+            .rsplit_once(':')
+            .filter(|_| !address.ends_with(']'))
+            .unwrap_or((address, ""));
+        let (mut database, mut others) = (
+            Some(database)
+                .filter(|name| !name.contains('@'))
+                .ok_or(ENCODE)?,
+            Vec::new(),
+        );
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             match pair.split_once('=').ok_or(ENCODE)? {
                 ("user", value) => user = value,
@@ -64,7 +88,9 @@ impl Url {
                 ("host", value) => host = value,
                 ("port", value) => port = value,
                 ("dbname" | "db", value) => database = value,
-                ("sslpassword", _) => return Err("`sslpassword` would be visible in the arguments of `psql`"),
+                ("sslpassword", _) => {
+                    return Err("`sslpassword` would be visible in the arguments of `psql`");
+                }
                 _ if login.is_empty() && pair.contains('@') => return Err(ENCODE),
                 _ => others.push(pair.to_owned()),
             }
@@ -80,28 +106,44 @@ impl Url {
             user: decode(user).ok_or(ENCODE)?,
             password: decode(password).ok_or(ENCODE)?,
             host: decode(host.trim_matches(['[', ']'])).ok_or(ENCODE)?,
-            port: if port.is_empty() { default_port } else { port.parse().map_err(|_| "its port is invalid")? },
+            port: if port.is_empty() {
+                default_port
+            } else {
+                port.parse().map_err(|_| "its port is invalid")?
+            },
             database: decode(database).ok_or(ENCODE)?,
             query: others,
         })
     }
 
     pub(super) fn with_database(&self, database: &str) -> Self {
-        Self { database: database.to_owned(), ..self.clone() }
+        Self {
+            database: database.to_owned(),
+            ..self.clone()
+        }
     }
 
     /// Translates the query for `psql`, which rejects the parameters of other clients, and may run in another directory.
     pub(super) fn for_libpq(&self) -> Self {
         let mut query = Vec::new();
         for pair in &self.query {
-            let (name, value) =
-                if pair == "ssl=true" { ("sslmode", "require") } else { pair.split_once('=').unwrap_or_default() };
+            let (name, value) = if pair == "ssl=true" {
+                ("sslmode", "require")
+            } else {
+                pair.split_once('=').unwrap_or_default()
+            };
             // sqlx also has `ssl-mode`, `ssl-root-cert` and the like.
             let name = name.replace("ssl-ca", "sslrootcert").replace('-', "");
             let value = match name.as_str() {
-                "passfile" | "sslcert" | "sslcrl" | "sslcrldir" | "sslkey" | "sslrootcert" if value != "system" => {
+                "passfile" | "sslcert" | "sslcrl" | "sslcrldir" | "sslkey" | "sslrootcert"
+                    if value != "system" =>
+                {
                     let path = decode(value).unwrap_or(value.to_owned());
-                    encode(&std::path::absolute(path).unwrap_or_default().to_string_lossy())
+                    encode(
+                        &std::path::absolute(path)
+                            .unwrap_or_default()
+                            .to_string_lossy(),
+                    )
                 }
                 _ => value.replace('=', "%3D").replace('+', "%20"),
             };
@@ -109,7 +151,10 @@ impl Url {
                 query.push(format!("{name}={value}"));
             }
         }
-        Self { query, ..self.clone() }
+        Self {
+            query,
+            ..self.clone()
+        }
     }
 
     pub(super) fn complete(&self) -> String {
@@ -122,9 +167,22 @@ impl Url {
             (user, "") => format!("{user}@"),
             (user, password) => format!("{user}:{}@", encode(password)),
         };
-        let host = if self.host.contains(':') { format!("[{}]", self.host) } else { encode(&self.host) };
-        let query = if self.query.is_empty() { String::new() } else { format!("?{}", self.query.join("&")) };
-        format!("{}://{login}{host}:{}/{}{query}", self.scheme, self.port, encode(&self.database))
+        let host = if self.host.contains(':') {
+            format!("[{}]", self.host)
+        } else {
+            encode(&self.host)
+        };
+        let query = if self.query.is_empty() {
+            String::new()
+        } else {
+            format!("?{}", self.query.join("&"))
+        };
+        format!(
+            "{}://{login}{host}:{}/{}{query}",
+            self.scheme,
+            self.port,
+            encode(&self.database)
+        )
     }
 }
 
@@ -136,7 +194,15 @@ impl fmt::Display for Url {
 
 fn encode(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    text.bytes().map(|byte| if is_plain(byte) { char::from(byte).into() } else { format!("%{byte:02X}") }).collect()
+    text.bytes()
+        .map(|byte| {
+            if is_plain(byte) {
+                char::from(byte).into()
+            } else {
+                format!("%{byte:02X}")
+            }
+        })
+        .collect()
 }
 
 fn decode(text: &str) -> Option<String> {
@@ -157,18 +223,37 @@ mod tests {
     #[test]
     fn libpq_gets_only_what_it_knows() {
         let given = "postgres:///dev?schema=a&ssl-mode=require&options=-c%20a=b&sslrootcert=ca.pem";
-        let file = encode(std::env::current_dir().unwrap().join("ca.pem").to_str().unwrap());
-        let expected = format!("postgres://:1/dev?sslmode=require&options=-c%20a%3Db&sslrootcert={file}");
-        assert_eq!(Url::parse(given, &["postgres"], 1).unwrap().for_libpq().to_string(), expected);
+        let file = encode(
+            std::env::current_dir()
+                .unwrap()
+                .join("ca.pem")
+                .to_str()
+                .unwrap(),
+        );
+        let expected =
+            format!("postgres://:1/dev?sslmode=require&options=-c%20a%3Db&sslrootcert={file}");
+        assert_eq!(
+            Url::parse(given, &["postgres"], 1)
+                .unwrap()
+                .for_libpq()
+                .to_string(),
+            expected
+        );
     }
 
     #[test]
     fn another_database_keeps_the_rest_of_the_url() {
         for (given, expected) in [
             ("db://h", "db://h:1/new"),
-            ("db://u:secret%2F@@h:2/old?sslmode=require&a=%20", "db://u:secret%2F%40@h:2/new?sslmode=require&a=%20"),
+            (
+                "db://u:secret%2F@@h:2/old?sslmode=require&a=%20",
+                "db://u:secret%2F%40@h:2/new?sslmode=require&a=%20",
+            ),
             ("db://:secret@[::1]", "db://:secret@[::1]:1/new"),
-            ("db:///?host=/run/db&dbname=old&user=u&password=secret&port=2", "db://u:secret@%2Frun%2Fdb:2/new"),
+            (
+                "db:///?host=/run/db&dbname=old&user=u&password=secret&port=2",
+                "db://u:secret@%2Frun%2Fdb:2/new",
+            ),
         ] {
             let url = Url::parse(given, &["db"], 1).unwrap().with_database("new");
             assert_eq!(url.complete(), expected);
@@ -178,8 +263,20 @@ mod tests {
 
     #[test]
     fn a_password_is_never_taken_for_another_part() {
-        for rest in ["u:1/x@h", "u:1?x@h", "u:1?x=y@h", "u:x%@h", "u:x", "h?sslpassword=x", "a:1,b:2", ""] {
-            assert!(Url::parse(&format!("db://{rest}"), &["db"], 1).is_err(), "{rest}");
+        for rest in [
+            "u:1/x@h",
+            "u:1?x@h",
+            "u:1?x=y@h",
+            "u:x%@h",
+            "u:x",
+            "h?sslpassword=x",
+            "a:1,b:2",
+            "",
+        ] {
+            assert!(
+                Url::parse(&format!("db://{rest}"), &["db"], 1).is_err(),
+                "{rest}"
+            );
         }
     }
 }

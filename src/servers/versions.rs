@@ -30,13 +30,16 @@ impl Versions {
         if self.contains(major) {
             return Ok(());
         }
-        Err(Error::new(format!("the server of `{variable}` has version {major}, but `version` asks for {self}")))
+        Err(Error::new(format!(
+            "the server of `{variable}` has version {major}, but `version` asks for {self}"
+        )))
     }
 }
 
 /// The first number in a text such as `postgres (PostgreSQL) 18beta1` or `Redis server v=7.0.15`.
 pub(super) fn major(text: &str) -> Option<u32> {
-    text.split(|c: char| !c.is_ascii_digit()).find_map(|digits| digits.parse().ok())
+    text.split(|c: char| !c.is_ascii_digit())
+        .find_map(|digits| digits.parse().ok())
 }
 
 impl Default for Versions {
@@ -47,7 +50,10 @@ impl Default for Versions {
 
 impl From<RangeInclusive<u32>> for Versions {
     fn from(range: RangeInclusive<u32>) -> Self {
-        Self { first: *range.start(), last: *range.end() }
+        Self {
+            first: *range.start(),
+            last: *range.end(),
+        }
     }
 }
 
@@ -99,7 +105,9 @@ mod tests {
 
     #[test]
     fn ranges_keep_their_bounds() {
-        let accepted = |versions: Versions| Vec::from_iter((14..=17).filter(|major| versions.contains(*major)));
+        let accepted = |versions: Versions| {
+            Vec::from_iter((14..=17).filter(|major| versions.contains(*major)))
+        };
         assert_eq!(accepted(15.into()), [15]);
         assert_eq!(accepted((16..).into()), [16, 17]);
         assert_eq!(accepted((15..17).into()), [15, 16]);
@@ -109,7 +117,11 @@ mod tests {
 
     #[test]
     fn the_major_version_is_the_first_number() {
-        let texts = ["postgres (PostgreSQL) 18beta1", "Valkey server v=8.1.0 bits=64", "none"];
+        let texts = [
+            "postgres (PostgreSQL) 18beta1",
+            "Valkey server v=8.1.0 bits=64",
+            "none",
+        ];
         assert_eq!(texts.map(major), [Some(18), Some(8), None]);
     }
 }

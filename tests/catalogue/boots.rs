@@ -9,7 +9,14 @@ use peer::prelude::*;
 /// Builds a program in the directory of the test, and returns its path.
 fn build(script: &str) -> PathBuf {
     let dir = peer::priv_dir().unwrap();
-    assert!(Command::new("sh").args(["-c", script]).current_dir(&dir).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", script])
+            .current_dir(&dir)
+            .status()
+            .unwrap()
+            .success()
+    );
     dir.join("kv")
 }
 
@@ -70,7 +77,9 @@ async fn boot_wrong_protocol() -> peer::Result {
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn start_behind_expect() {
-    ct_peer!({ exec: ("sh", ["-c", "echo ERROR cannot read mydb.toml >&2; exit 78"]) }).await.expect("no server");
+    ct_peer!({ exec: ("sh", ["-c", "echo ERROR cannot read mydb.toml >&2; exit 78"]) })
+        .await
+        .expect("no server");
 }
 
 #[peer_test(nodes = 1)]
@@ -85,12 +94,19 @@ async fn spawn_behind_unwrap(nodes: Nodes) {
 async fn restart_behind_text() -> Result<(), String> {
     let script = "mkdir lock || exit 78; echo listening; exec sleep 100";
     let start = ct_peer!({ program: ("sh", ["-c", script]), own_dir: true, ready: Ready::Line("listening") });
-    start.await.unwrap().restart().await.map_err(|error| format!("no server: {error}"))
+    start
+        .await
+        .unwrap()
+        .restart()
+        .await
+        .map_err(|error| format!("no server: {error}"))
 }
 
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn expected_failure_of_a_start() {
-    ct_peer!({ exec: ("sh", ["-c", "echo ERROR cannot read mydb.toml >&2; exit 78"]) }).await.unwrap_err();
+    ct_peer!({ exec: ("sh", ["-c", "echo ERROR cannot read mydb.toml >&2; exit 78"]) })
+        .await
+        .unwrap_err();
     panic!("a row is missing");
 }

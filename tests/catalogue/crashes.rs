@@ -153,7 +153,9 @@ async fn main_returns() -> peer::Result {
 /// Starts a server that runs `script` after its start, and times out when it has ended.
 pub(crate) async fn ends_when_ready(script: &str) -> peer::Result {
     let script = format!("echo up; read line; {script}");
-    let server = ct_peer!({ program: ("sh", ["-c", &script]), ready: Ready::Line("up"), input: Input::Fed }).await?;
+    let server =
+        ct_peer!({ program: ("sh", ["-c", &script]), ready: Ready::Line("up"), input: Input::Fed })
+            .await?;
     let pid = server.os_pid().unwrap();
     server.end_input()?;
     time_out_after_end(pid).await

@@ -54,7 +54,14 @@ async fn lost_permit(nodes: Nodes) -> peer::Result {
 
 #[remote]
 fn open_all_segments() -> usize {
-    setrlimit(Resource::Nofile, Rlimit { current: Some(64), maximum: Some(64) }).unwrap();
+    setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: Some(64),
+            maximum: Some(64),
+        },
+    )
+    .unwrap();
     let open = |_| File::open("/dev/null").expect("segments can be opened"); // <- no_descriptors
     (0..100).map(open).collect::<Vec<_>>().len()
 }
@@ -72,8 +79,9 @@ fn busy_server() -> SocketAddr {
     let server = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     rustix::net::listen(&server, 0).unwrap();
     let address = server.local_addr().unwrap();
-    let clients: Vec<_> =
-        (0..2).map_while(|_| TcpStream::connect_timeout(&address, Duration::from_millis(100)).ok()).collect();
+    let clients: Vec<_> = (0..2)
+        .map_while(|_| TcpStream::connect_timeout(&address, Duration::from_millis(100)).ok())
+        .collect();
     // Both stay open as long as the node.
     std::mem::forget((server, clients));
     address
@@ -89,7 +97,11 @@ fn ask_the_leader(address: SocketAddr) -> peer::Result {
 #[ignore = "run by score.rs"]
 async fn server_that_accepts_nobody(nodes: Nodes) -> peer::Result {
     let address = nodes[0].call(busy_server, ()).await?;
-    hangs(&nodes[1], nodes[1].call(ask_the_leader, (address,)).timeout(HOPELESS)).await
+    hangs(
+        &nodes[1],
+        nodes[1].call(ask_the_leader, (address,)).timeout(HOPELESS),
+    )
+    .await
 }
 
 struct Session;
@@ -117,7 +129,9 @@ async fn exit_in_a_destructor(nodes: Nodes) -> peer::Result {
 /// Waits for a vote before it sends its own.
 #[remote]
 async fn vote() -> peer::Result {
-    peer::mailbox::<u64>("votes").recv_within(peer::UNLIMITED).await?; // <- nodes_that_wait_for_each_other
+    peer::mailbox::<u64>("votes")
+        .recv_within(peer::UNLIMITED)
+        .await?; // <- nodes_that_wait_for_each_other
     peer::node::origin().unwrap().send("votes", 1_u64);
     Ok(())
 }

@@ -54,7 +54,10 @@ fn ask_for_balance(port: u16) -> peer::Result<u64> {
 #[ignore = "run by score.rs"]
 async fn deadlock_elsewhere(nodes: Nodes) -> peer::Result {
     let port = nodes[1].call(serve_balance, ()).await?;
-    let result = nodes[0].call(ask_for_balance, (port,)).timeout(HOPELESS).await;
+    let result = nodes[0]
+        .call(ask_for_balance, (port,))
+        .timeout(HOPELESS)
+        .await;
     at_rest(&nodes[0]).await?;
     hangs(&nodes[1], async { result }).await
 }
@@ -69,7 +72,11 @@ async fn transfer_later() -> u64 {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn deadlock_async(nodes: Nodes) -> peer::Result {
-    hangs(&nodes[1], nodes[1].call(transfer_later, ()).timeout(HOPELESS)).await
+    hangs(
+        &nodes[1],
+        nodes[1].call(transfer_later, ()).timeout(HOPELESS),
+    )
+    .await
 }
 
 /// Blocks all threads of the runtime in which it runs.
@@ -87,7 +94,11 @@ async fn block_the_runtime() {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn blocked_runtime(nodes: Nodes) -> peer::Result {
-    hangs(&nodes[1], nodes[1].call(block_the_runtime, ()).timeout(HOPELESS)).await
+    hangs(
+        &nodes[1],
+        nodes[1].call(block_the_runtime, ()).timeout(HOPELESS),
+    )
+    .await
 }
 
 /// Waits for a future that has lost its waker.
@@ -126,13 +137,19 @@ fn compact() -> u64 {
 #[ignore = "run by score.rs"]
 async fn spinning(nodes: Nodes) -> peer::Result {
     let result = nodes[1].call(compact, ()).timeout(HOPELESS).await;
-    support::until("the loop", async || nodes[1].call(is_compacting, ()).await.unwrap()).await;
+    support::until("the loop", async || {
+        nodes[1].call(is_compacting, ()).await.unwrap()
+    })
+    .await;
     Ok(result.map(drop)?)
 }
 
 #[remote]
 fn export() -> peer::Result {
-    let mut exporter = Command::new("sh").args(["-c", "yes | head -c 1000000"]).stdout(Stdio::piped()).spawn()?;
+    let mut exporter = Command::new("sh")
+        .args(["-c", "yes | head -c 1000000"])
+        .stdout(Stdio::piped())
+        .spawn()?;
     exporter.wait()?; // <- full_pipe
     Ok(())
 }
@@ -182,5 +199,8 @@ fn write_a_snapshot() {
 #[peer_test(nodes = 2, timetrap = "1s")]
 #[ignore = "run by score.rs"]
 async fn timetrap_in_call(nodes: Nodes) -> peer::Result {
-    Ok(nodes[1].call(write_a_snapshot, ()).timeout(peer::UNLIMITED).await?)
+    Ok(nodes[1]
+        .call(write_a_snapshot, ())
+        .timeout(peer::UNLIMITED)
+        .await?)
 }

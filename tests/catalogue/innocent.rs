@@ -116,7 +116,8 @@ async fn act(node: &Peer, act: Act) -> peer::Result {
             node.resume().await?;
         }
         Act::Tool => {
-            let tool = ct_peer!({ program: ("sh", ["-c", "echo no such table >&2; exit 1"]) }).await?;
+            let tool =
+                ct_peer!({ program: ("sh", ["-c", "echo no such table >&2; exit 1"]) }).await?;
             tool.gone().await;
             assert_eq!(tool.exit_status().and_then(|status| status.code()), Some(1));
         }
@@ -127,7 +128,12 @@ async fn act(node: &Peer, act: Act) -> peer::Result {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn panics_before_an_assertion(nodes: Nodes) -> peer::Result {
-    for each in [Act::Catch, Act::CatchInAThread, Act::CatchInATask, Act::Panic] {
+    for each in [
+        Act::Catch,
+        Act::CatchInAThread,
+        Act::CatchInATask,
+        Act::Panic,
+    ] {
         act(&nodes[1], each).await?;
     }
     assert_eq!(nodes.len(), 3, "a row is missing");

@@ -3,7 +3,13 @@
 //! Each way is a test that fails, in a process of its own, and whose evidence is collected differently. `score` checks
 //! that its `summary.json` has the right node, the cause, and the line that is marked with the name of the way. The unit
 //! tests of `peer-report` check how competing evidence is ranked.
-#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "tests"
+)]
 
 mod boots;
 mod crashes;

@@ -41,7 +41,14 @@ async fn stopped_from_outside(nodes: Nodes) -> peer::Result {
 
 #[remote]
 fn load_all() -> usize {
-    setrlimit(Resource::As, Rlimit { current: Some(1 << 30), maximum: Some(1 << 30) }).unwrap();
+    setrlimit(
+        Resource::As,
+        Rlimit {
+            current: Some(1 << 30),
+            maximum: Some(1 << 30),
+        },
+    )
+    .unwrap();
     vec![1_u8; 4 << 30].len() // <- ulimit_v
 }
 
@@ -55,7 +62,10 @@ async fn ulimit_v(nodes: Nodes) -> peer::Result {
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn program_dies() -> peer::Result {
-    crate::crashes::ends_when_ready("echo 'Bad file format reading the append only file' >&2; exit 1").await
+    crate::crashes::ends_when_ready(
+        "echo 'Bad file format reading the append only file' >&2; exit 1",
+    )
+    .await
 }
 
 #[peer_test]

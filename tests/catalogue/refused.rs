@@ -11,7 +11,12 @@ use crate::{crashes, hangs, waits};
 fn refuse_tracing() {
     let rules = BTreeMap::from([(libc::SYS_ptrace, Vec::new())]);
     let refuse = SeccompAction::Errno(libc::EPERM.unsigned_abs());
-    let filter = SeccompFilter::new(rules, SeccompAction::Allow, refuse, std::env::consts::ARCH.try_into().unwrap());
+    let filter = SeccompFilter::new(
+        rules,
+        SeccompAction::Allow,
+        refuse,
+        std::env::consts::ARCH.try_into().unwrap(),
+    );
     apply_filter_all_threads(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
 }
 
@@ -19,7 +24,11 @@ fn refuse_tracing() {
 #[ignore = "run by score.rs"]
 async fn deadlock(nodes: Nodes) -> peer::Result {
     refuse_tracing();
-    waits::hangs(&nodes[1], nodes[1].call(hangs::transfer, ()).timeout(waits::HOPELESS)).await
+    waits::hangs(
+        &nodes[1],
+        nodes[1].call(hangs::transfer, ()).timeout(waits::HOPELESS),
+    )
+    .await
 }
 
 #[peer_test(nodes = 2)]

@@ -41,17 +41,29 @@ struct Way {
 }
 
 const fn way(name: &'static str, blame: Blame, cause: &'static str) -> Way {
-    Way { name, blame, cause, status: None, has_line: true }
+    Way {
+        name,
+        blame,
+        cause,
+        status: None,
+        has_line: true,
+    }
 }
 
 impl Way {
     const fn status(self, status: i32) -> Self {
-        Self { status: Some(status), ..self }
+        Self {
+            status: Some(status),
+            ..self
+        }
     }
 
     /// A way without a line to blame.
     const fn without_line(self) -> Self {
-        Self { has_line: false, ..self }
+        Self {
+            has_line: false,
+            ..self
+        }
     }
 }
 
@@ -62,28 +74,67 @@ const WAYS: &[Way] = &[
     way("panics::panic_in_sync_fn", Error(1), "the log has a gap"),
     way("panics::panic_in_async_fn", Error(1), "the log has a gap"),
     way("panics::panic_in_cast", Event(1), "the disk is full"),
-    way("panics::panic_in_detached_task", Event(1), "the disk is full"),
+    way(
+        "panics::panic_in_detached_task",
+        Event(1),
+        "the disk is full",
+    ),
     way("panics::panic_in_thread", Event(1), "the disk is full"),
-    way("panics::panic_in_drop", Error(1), "the snapshot is still in use"),
-    way("panics::panic_while_panicking", Event(1), "the log has a gap"),
+    way(
+        "panics::panic_in_drop",
+        Error(1),
+        "the snapshot is still in use",
+    ),
+    way(
+        "panics::panic_while_panicking",
+        Event(1),
+        "the log has a gap",
+    ),
     way("crashes::abort", Error(1), "SIGABRT"),
     way("crashes::sigsegv", Error(1), "SIGSEGV"),
     way("crashes::sigsegv_in_thread", Event(1), "SIGSEGV"),
     way("crashes::sigill", Error(1), "SIGILL"),
-    way("crashes::stack_overflow_in_fn", Error(1), "overflowed its stack"),
-    way("crashes::stack_overflow_in_thread", Event(1), "overflowed its stack"),
-    way("crashes::allocation_failure", Error(1), "memory allocation of"),
+    way(
+        "crashes::stack_overflow_in_fn",
+        Error(1),
+        "overflowed its stack",
+    ),
+    way(
+        "crashes::stack_overflow_in_thread",
+        Event(1),
+        "overflowed its stack",
+    ),
+    way(
+        "crashes::allocation_failure",
+        Error(1),
+        "memory allocation of",
+    ),
     way("crashes::exit_3", Error(1), "the license has expired").status(3),
     way("crashes::exit_unseen", Event(1), "the license has expired").status(3),
-    way("crashes::main_returns", Event(0), "").status(0).without_line(),
+    way("crashes::main_returns", Event(0), "")
+        .status(0)
+        .without_line(),
     way("outside::killed_from_outside", Event(1), "SIGKILL").without_line(),
     way("outside::sigterm_from_outside", Event(1), "SIGTERM").without_line(),
     way("outside::stopped_from_outside", Stuck(1), "SIGSTOP").without_line(),
     way("outside::ulimit_v", Error(1), "memory allocation of"),
-    way("outside::program_dies", Event(0), "Bad file format").status(1).without_line(),
+    way("outside::program_dies", Event(0), "Bad file format")
+        .status(1)
+        .without_line(),
     way("outside::name_clash", Test, "another node has this name"),
-    way("boots::boot_exit_in_main", Error(0), "cannot read mydb.toml").status(78).without_line(),
-    way("boots::boot_panic_before_enter", Error(0), "<anon>:1:13: cannot read mydb.toml").without_line(),
+    way(
+        "boots::boot_exit_in_main",
+        Error(0),
+        "cannot read mydb.toml",
+    )
+    .status(78)
+    .without_line(),
+    way(
+        "boots::boot_panic_before_enter",
+        Error(0),
+        "<anon>:1:13: cannot read mydb.toml",
+    )
+    .without_line(),
     way("boots::boot_abort", Error(0), "SIGABRT").without_line(),
     way("boots::boot_missing_library", Error(0), "libgone.so").without_line(),
     way("boots::boot_missing_executable", Spawn, "/nowhere/mydb").without_line(),
@@ -102,11 +153,24 @@ const WAYS: &[Way] = &[
     way("refused::deadlock", Stuck(1), "a deadlock"),
     way("refused::sigsegv", Error(1), "SIGSEGV"),
     way("refused::exit_3", Error(1), "the license has expired").status(3),
-    way("everyday::poisoned_lock", Event(1), "there is nothing to repair"),
+    way(
+        "everyday::poisoned_lock",
+        Event(1),
+        "there is nothing to repair",
+    ),
     way("everyday::lost_permit", Path(1), "take_a_turn"),
     way("everyday::no_descriptors", Error(1), "Too many open files"),
-    way("everyday::server_that_accepts_nobody", Path(1), "ask_the_leader"),
-    way("everyday::exit_in_a_destructor", Error(1), "the session is still open").status(7),
+    way(
+        "everyday::server_that_accepts_nobody",
+        Path(1),
+        "ask_the_leader",
+    ),
+    way(
+        "everyday::exit_in_a_destructor",
+        Error(1),
+        "the session is still open",
+    )
+    .status(7),
     way("everyday::nodes_that_wait_for_each_other", Path(1), "vote"),
     way("everyday::lock_taken_twice", Path(1), "reload"),
     way("several::cascade_of_panic", Event(1), "term 3 is older"),
@@ -118,13 +182,19 @@ const WAYS: &[Way] = &[
 fn marked(way: &str) -> String {
     let (_, name) = way.split_once("::").unwrap();
     let is_mark = |line: &str| {
-        line.split_once("// <- ").is_some_and(|(_, names)| names.split_whitespace().any(|marked| marked == name))
+        line.split_once("// <- ")
+            .is_some_and(|(_, names)| names.split_whitespace().any(|marked| marked == name))
     };
-    let place = std::fs::read_dir("tests/catalogue").unwrap().find_map(|file| {
-        let path = file.unwrap().path();
-        let line = std::fs::read_to_string(&path).unwrap().lines().position(is_mark)?;
-        Some(format!("{}:{}:", path.display(), line + 1))
-    });
+    let place = std::fs::read_dir("tests/catalogue")
+        .unwrap()
+        .find_map(|file| {
+            let path = file.unwrap().path();
+            let line = std::fs::read_to_string(&path)
+                .unwrap()
+                .lines()
+                .position(is_mark)?;
+            Some(format!("{}:{}:", path.display(), line + 1))
+        });
     place.unwrap_or_else(|| panic!("no line is marked with {name}"))
 }
 
@@ -132,7 +202,10 @@ fn marked(way: &str) -> String {
 fn fail(name: &str) -> Value {
     // With a budget of its own, it does not wait for the slots of other runs.
     let (folder, mut command) = (Folder::new(), command(std::env::current_exe().unwrap()));
-    command.args(["--ignored", "--exact", name]).env_remove("RUST_BACKTRACE").env("XDG_RUNTIME_DIR", folder.path(""));
+    command
+        .args(["--ignored", "--exact", name])
+        .env_remove("RUST_BACKTRACE")
+        .env("XDG_RUNTIME_DIR", folder.path(""));
     run(&mut dumps::dumping(command, &folder)).failed();
     let [(_, summary)] = dumps::bundles(&folder);
     summary
@@ -144,20 +217,26 @@ fn text(value: &Value) -> &str {
 
 /// The failure as the test saw it, without the first cause.
 fn failure(summary: &Value) -> &str {
-    text(&summary["cause"]).strip_prefix(text(&summary["first_cause"]["text"])).unwrap()
+    text(&summary["cause"])
+        .strip_prefix(text(&summary["first_cause"]["text"]))
+        .unwrap()
 }
 
 /// The first line with the indented lines below it. Later blocks are about bystanders.
 fn first_block(text: &str) -> &str {
     let text = text.trim_start();
-    text.match_indices('\n').find(|(at, _)| !text[at + 1..].starts_with(' ')).map_or(text, |(at, _)| &text[..at])
+    text.match_indices('\n')
+        .find(|(at, _)| !text[at + 1..].starts_with(' '))
+        .map_or(text, |(at, _)| &text[..at])
 }
 
 /// The position of the node that `said` names first, by its name or its label.
 fn first_node(summary: &Value, said: &str) -> Option<usize> {
     let nodes = summary["nodes"].as_array().unwrap();
     said.split(['`', '@']).find_map(|word| {
-        nodes.iter().position(|it| it["label"] == word || text(&it["name"]).split('@').next() == Some(word))
+        nodes
+            .iter()
+            .position(|it| it["label"] == word || text(&it["name"]).split('@').next() == Some(word))
     })
 }
 
@@ -167,11 +246,17 @@ fn blame(summary: &Value) -> Option<Blame> {
     match cause["class"].as_str() {
         Some("proof") if cause["at"].is_number() => node.map(Event),
         Some("proof") => node.map(Stuck),
-        Some("path") => node.map(Path).or((summary["verdict"] == "timed_out").then_some(Timetrap)),
+        Some("path") => node
+            .map(Path)
+            .or((summary["verdict"] == "timed_out").then_some(Timetrap)),
         Some(_) => None,
         None => match first_node(summary, failure(summary)) {
             Some(node) => Some(Error(node)),
-            None => Some(if failure(summary).contains("`catalogue-") { Spawn } else { Test }),
+            None => Some(if failure(summary).contains("`catalogue-") {
+                Spawn
+            } else {
+                Test
+            }),
         },
     }
 }
@@ -187,14 +272,26 @@ fn judge(way: &Way, summary: &Value) -> Vec<String> {
         Event(_) | Path(_) => (text(&cause["summary"]), cause["location"].to_string()),
         Stuck(_) | Busy(_) => (text(&cause["text"]), cause["sites"].to_string()),
     };
-    let parts = way.status.map(|status| Reason::Exited(status).to_string()).into_iter().chain([way.cause.to_owned()]);
-    let line = way.has_line.then(|| marked(way.name)).filter(|line| !places.contains(line));
-    let missing = parts.filter(|part| !block.contains(part)).chain(line).map(|part| format!("lacks `{part}`"));
+    let parts = way
+        .status
+        .map(|status| Reason::Exited(status).to_string())
+        .into_iter()
+        .chain([way.cause.to_owned()]);
+    let line = way
+        .has_line
+        .then(|| marked(way.name))
+        .filter(|line| !places.contains(line));
+    let missing = parts
+        .filter(|part| !block.contains(part))
+        .chain(line)
+        .map(|part| format!("lacks `{part}`"));
     let is_blamed = match (way.blame, blame) {
         (Busy(busy), Some(Stuck(node) | Path(node))) => busy == node,
         (expected, _) => blame == Some(expected),
     };
-    missing.chain((!is_blamed).then(|| format!("{blame:?} instead of {:?}", way.blame))).collect()
+    missing
+        .chain((!is_blamed).then(|| format!("{blame:?} instead of {:?}", way.blame)))
+        .collect()
 }
 
 /// Judges all ways, four at a time. `judge` returns what is wrong, if anything.
@@ -219,7 +316,13 @@ fn reports_begin_with_the_cause() {
     judge_all(WAYS, |way| {
         let summary = fail(way.name);
         let misses = judge(way, &summary);
-        (!misses.is_empty()).then(|| format!("{}: {misses:?} in:\n{}\n", way.name, text(&summary["cause"])))
+        (!misses.is_empty()).then(|| {
+            format!(
+                "{}: {misses:?} in:\n{}\n",
+                way.name,
+                text(&summary["cause"])
+            )
+        })
     });
 }
 
@@ -230,11 +333,16 @@ fn a_failed_start_heads_the_report_if_the_failure_quotes_it() {
         ("boots::start_behind_expect", &*status, None),
         ("boots::spawn_behind_unwrap", "/nowhere/mydb", None),
         ("boots::restart_behind_text", &*status, None),
-        ("boots::expected_failure_of_a_start", "a row is missing", Some("unknown")),
+        (
+            "boots::expected_failure_of_a_start",
+            "a row is missing",
+            Some("unknown"),
+        ),
     ];
     judge_all(&ways, |(name, cause, class)| {
         let summary = fail(name);
-        let is_right = failure(&summary).contains(cause) && summary["first_cause"]["class"].as_str() == *class;
+        let is_right =
+            failure(&summary).contains(cause) && summary["first_cause"]["class"].as_str() == *class;
         (!is_right).then(|| format!("{name}:\n{}\n", text(&summary["cause"])))
     });
 }
@@ -243,7 +351,10 @@ fn a_failed_start_heads_the_report_if_the_failure_quotes_it() {
 fn facts(way: &str) -> Vec<String> {
     let node = || "`nodes[1]`".to_owned();
     match way {
-        "logs_errors" => vec!["3 retries left".to_owned(), "the leader was killed".to_owned()],
+        "logs_errors" => vec![
+            "3 retries left".to_owned(),
+            "the leader was killed".to_owned(),
+        ],
         "halts" => vec![Reason::Exited(3).to_string()],
         "is_killed" => vec![Reason::Killed(9).to_string(), "`kill`".to_owned()],
         "is_stopped" => vec![Reason::Stopped.to_string(), node()],
@@ -260,17 +371,25 @@ fn no_report_accuses_an_innocent_node() {
         let (summary, facts) = (fail(&format!("innocent::{way}")), facts(way));
         let (cause, comments) = (&summary["first_cause"], summary["comments"].to_string());
         // A fault that has ended does not stand out, and so follows the failure. A candidate would add lines.
-        let (own, stands_out) =
-            (first_block(failure(&summary)), !facts.is_empty() && !["is_restarted", "is_paused"].contains(way));
+        let (own, stands_out) = (
+            first_block(failure(&summary)),
+            !facts.is_empty() && !["is_restarted", "is_paused"].contains(way),
+        );
         let later = failure(&summary).trim_start()[own.len()..].trim();
         let lines: Vec<_> = text(&cause["text"]).lines().chain(later.lines()).collect();
         let is_right = cause["class"].as_str() == stands_out.then_some("unknown")
             && lines.len() == facts.len()
-            && lines.iter().all(|line| first_node(&summary, line) == Some(1))
-            && facts.iter().all(|fact| lines.iter().any(|line| line.contains(fact)))
+            && lines
+                .iter()
+                .all(|line| first_node(&summary, line) == Some(1))
+            && facts
+                .iter()
+                .all(|fact| lines.iter().any(|line| line.contains(fact)))
             && failure(&summary).contains("a row is missing")
             && summary["nodes"][1]["label"] == "nodes[1]"
-            && [own, &comments].iter().all(|said| first_node(&summary, said).is_none());
+            && [own, &comments]
+                .iter()
+                .all(|said| first_node(&summary, said).is_none());
         (!is_right).then(|| format!("{way}:\n{}\n{comments}\n", text(&summary["cause"])))
     });
 }

@@ -25,7 +25,9 @@ fn follow(aborts: bool) -> u16 {
 fn lead(follower: u16) -> peer::Result {
     let mut follower = TcpStream::connect((Ipv4Addr::LOCALHOST, follower))?;
     follower.write_all(b"set")?;
-    follower.read_exact(&mut [0; 2]).expect("a follower answers");
+    follower
+        .read_exact(&mut [0; 2])
+        .expect("a follower answers");
     Ok(())
 }
 

@@ -10,7 +10,15 @@ use support::until;
 use crate::hangs;
 
 fn deadlocks(stacks: &Stacks) -> usize {
-    stacks.inspect(None, Instant::now(), false, &Functions { remote: Vec::new(), in_flight: Vec::new() });
+    stacks.inspect(
+        None,
+        Instant::now(),
+        false,
+        &Functions {
+            remote: Vec::new(),
+            in_flight: Vec::new(),
+        },
+    );
     stacks.hang().cycles.len()
 }
 

@@ -33,7 +33,12 @@ pub(crate) async fn at_rest(node: &Peer) -> peer::Result {
                 .collect::<String>(),
         )
     };
-    let look = || Proc::of(pid).threads().map(status).collect::<BTreeMap<_, _>>();
+    let look = || {
+        Proc::of(pid)
+            .threads()
+            .map(status)
+            .collect::<BTreeMap<_, _>>()
+    };
     let is_at_rest = async || {
         let first = look();
         first.values().all(|status| status.contains("State:\tS")) && first == look()
@@ -42,7 +47,10 @@ pub(crate) async fn at_rest(node: &Peer) -> peer::Result {
 }
 
 /// Fails with the time-out of a call, once its function hangs.
-pub(crate) async fn hangs<T>(node: &Peer, call: impl IntoFuture<Output = Result<T, peer::Error>>) -> peer::Result {
+pub(crate) async fn hangs<T>(
+    node: &Peer,
+    call: impl IntoFuture<Output = Result<T, peer::Error>>,
+) -> peer::Result {
     let result = call.await;
     at_rest(node).await?;
     Ok(result.map(drop)?)

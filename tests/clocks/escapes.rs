@@ -10,14 +10,28 @@ async fn a_program_that_a_debugger_starts_fails_each_operation_until_a_restart()
     let subject = in_c(&[]).await;
     ask(&subject, "handle").await;
     ask(&subject, "debug").await;
-    for result in [subject.clock().advance(HOUR).await, subject.clock().heal().await] {
-        says(result.unwrap_err(), &[&subject.node(), "`subject` (pid ", "\"/bin/true\"", "is tracing it already"]);
+    for result in [
+        subject.clock().advance(HOUR).await,
+        subject.clock().heal().await,
+    ] {
+        says(
+            result.unwrap_err(),
+            &[
+                &subject.node(),
+                "`subject` (pid ",
+                "\"/bin/true\"",
+                "is tracing it already",
+            ],
+        );
     }
     subject.restart().await?;
     subject.clock().heal().await?;
     ask(&subject, "debug").await;
     subject.restart().await?;
-    assert!(subject.clock().heal().await.is_err(), "a restart must not hide a process that was never reported");
+    assert!(
+        subject.clock().heal().await.is_err(),
+        "a restart must not hide a process that was never reported"
+    );
     Ok(())
 }
 
@@ -39,8 +53,14 @@ async fn a_process_that_is_not_dumpable_has_its_clock_or_is_named() -> peer::Res
     let subject = in_c(&[]).await;
     subject.clock().set_back(HOUR).await?;
     ask(&subject, "hide").await;
-    match (ask(&subject, "sleep 1000").await[1], subject.clock().heal().await) {
-        (..0, result) => says(result.unwrap_err(), &["`subject` (pid ", "cannot access", "SYS_PTRACE"]),
+    match (
+        ask(&subject, "sleep 1000").await[1],
+        subject.clock().heal().await,
+    ) {
+        (..0, result) => says(
+            result.unwrap_err(),
+            &["`subject` (pid ", "cannot access", "SYS_PTRACE"],
+        ),
         // Root can access it.
         (_, result) => result?,
     }
@@ -77,7 +97,12 @@ async fn passes_with_doubts(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn a_passing_test_warns_of_each_doubt() {
     let ran = run(&mut driven!("passes_with_doubts")).passed();
-    assert_eq!(ran.text().matches("had no effect").count(), 4, "{}", ran.text());
+    assert_eq!(
+        ran.text().matches("had no effect").count(),
+        4,
+        "{}",
+        ran.text()
+    );
     let warnings = [
         "advance_clock 1h` had no",
         "advance_clock 3h` had no",
@@ -86,13 +111,19 @@ async fn a_passing_test_warns_of_each_doubt() {
         "did not get",
     ];
     ran.says(&warnings);
-    run(driven!("passes_with_doubts").env("PEER_STRICT", "1")).failed().says(&["strict"]);
+    run(driven!("passes_with_doubts").env("PEER_STRICT", "1"))
+        .failed()
+        .says(&["strict"]);
 }
 
 #[peer_test(strict)]
 async fn harmless_timers_cause_no_warning() -> peer::Result {
     let without_fault = in_c(&[]).await;
-    ask(&without_fault, &format!("posix_timer {}", libc::CLOCK_REALTIME)).await;
+    ask(
+        &without_fault,
+        &format!("posix_timer {}", libc::CLOCK_REALTIME),
+    )
+    .await;
     ask(&without_fault, "debug").await;
     let monotonic = in_c(&[]).await;
     ask(&monotonic, "io_uring").await;
@@ -105,7 +136,11 @@ async fn harmless_timers_cause_no_warning() -> peer::Result {
     monotonic.clock().advance(HOUR).await?;
     // Otherwise the kernel does not tell the clock of a timer.
     if std::fs::exists("/proc/self/timers")? {
-        ask(&monotonic, &format!("posix_timer {}", libc::CLOCK_MONOTONIC)).await;
+        ask(
+            &monotonic,
+            &format!("posix_timer {}", libc::CLOCK_MONOTONIC),
+        )
+        .await;
     }
     ask(&monotonic, "time").await;
     Ok(monotonic.clock().set_back(HOUR).await?)
@@ -142,7 +177,11 @@ async fn what_does_not_follow_a_skip_has_its_own_warning_and_is_a_fact_of_a_fail
     let escapes = ["`io_uring`", "turn it off", "`alarm`", "`SO_RCVTIMEO`"];
     for (case, expected) in [("warns", [3, 1]), ("clock", [0, 1]), ("fault", [0, 0])] {
         let text = ran(case).passed().text();
-        assert_eq!(["warning (clock)", "warning (fault)"].map(|kind| text.matches(kind).count()), expected, "{text}");
+        assert_eq!(
+            ["warning (clock)", "warning (fault)"].map(|kind| text.matches(kind).count()),
+            expected,
+            "{text}"
+        );
     }
     let report = ran("fails").failed().text();
     let (facts, rest) = report.split_once("no alarm rang").unwrap();

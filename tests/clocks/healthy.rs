@@ -10,8 +10,13 @@ use crate::subject::{answer, ask, compiled, in_c, source, start};
 async fn never_fails(command: &str) -> peer::Result {
     let starts: i64 = std::env::var("CLOCK_STARTS").map_or(Ok(50), |starts| starts.parse())?;
     let shell = |script: &str| start(StartOptions::new().program("sh").args(["-c", script]));
-    let _load = [shell("while :; do :; done").await, shell("while :; do :; done").await];
-    let script = format!("n=0; while [ $n -lt {starts} ] && {command}; do n=$((n + 1)); echo; done; echo = $n; read _");
+    let _load = [
+        shell("while :; do :; done").await,
+        shell("while :; do :; done").await,
+    ];
+    let script = format!(
+        "n=0; while [ $n -lt {starts} ] && {command}; do n=$((n + 1)); echo; done; echo = $n; read _"
+    );
     assert_eq!(answer(&shell(&script).await).await, [starts]);
     Ok(())
 }
@@ -27,7 +32,8 @@ async fn many_starts_of_a_launcher_with_a_signal_handler() -> peer::Result {
         os.execvp('true', ['true'])";
     // The command may be a slow script of a version manager.
     let python = StartOptions::new().program(installed("python3", "python3"));
-    let python = peer::run(python.args(["-c", "import sys; print(sys.executable, end='')"])).await?;
+    let python =
+        peer::run(python.args(["-c", "import sys; print(sys.executable, end='')"])).await?;
     never_fails(&format!("{python:?} -S {:?}", source("launcher.py", text))).await
 }
 
@@ -59,22 +65,38 @@ async fn a_storm_of_signals_fails_no_call_of_a_fork() -> peer::Result {
             }
             printf("%d\n", failures);
         }"#;
-    assert_eq!(peer::run(StartOptions::new().program(compiled("storm.c", text, &[])).clock(true)).await?, "0\n");
+    assert_eq!(
+        peer::run(
+            StartOptions::new()
+                .program(compiled("storm.c", text, &[]))
+                .clock(true)
+        )
+        .await?,
+        "0\n"
+    );
     Ok(())
 }
 
 /// LeakSanitizer traces its own process at the exit.
 #[peer_test(strict)]
 async fn a_sanitizer_can_trace_a_process_with_a_signal_handler() -> peer::Result {
-    if !run(command("cc").arg("-print-file-name=liblsan.so")).stdout.starts_with('/') {
+    if !run(command("cc").arg("-print-file-name=liblsan.so"))
+        .stdout
+        .starts_with('/')
+    {
         skip("LeakSanitizer is not installed; apt-get install gcc");
     }
     let text = "#include <signal.h>\n#include <stdlib.h>\n\
         int main(void) { return sigaction(SIGTERM, &(struct sigaction){.sa_handler = exit}, NULL); }";
     let program = compiled("checked.c", text, &["-fsanitize=leak"]);
-    assert_eq!(peer::run(StartOptions::new().program(&program).clock(true)).await?, "");
+    assert_eq!(
+        peer::run(StartOptions::new().program(&program).clock(true)).await?,
+        ""
+    );
     // A pid namespace has other numbers for the threads. Some machines forbid it.
-    let confined = StartOptions::new().program(("unshare", ["-rpf", "--mount-proc"])).arg(program);
+    let confined = StartOptions::new()
+        .program(("unshare", ["-rpf", "--mount-proc"]))
+        .arg(program);
     if peer::run(confined.clone()).await.is_ok() {
         assert_eq!(peer::run(confined.clock(true)).await?, "");
     }
@@ -86,7 +108,8 @@ async fn only_a_process_with_an_interrupting_handler_stays_traced() {
     let subject = in_c(&[]).await;
     for (question, is_traced) in [("posts 10", false), ("handle", true), ("exec", false)] {
         ask(&subject, question).await;
-        let status = std::fs::read_to_string(format!("/proc/{}/status", subject.os_pid().unwrap())).unwrap();
+        let status =
+            std::fs::read_to_string(format!("/proc/{}/status", subject.os_pid().unwrap())).unwrap();
         assert_ne!(status.contains("TracerPid:\t0"), is_traced, "{question}");
     }
 }

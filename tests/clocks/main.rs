@@ -1,5 +1,10 @@
 //! Skipped time and the faults of wall clocks. CI runs this executable as an ordinary user, so it needs no file of the repository.
-#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "tests"
+)]
 
 mod escapes;
 mod etcd;

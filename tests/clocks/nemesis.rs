@@ -32,7 +32,10 @@ async fn overlapping_faults_add_up_and_each_undoes_only_itself(nodes: Nodes) -> 
         end";
     nodes[0].clock().advance(HOUR).await?;
     let nemesis = Nemesis::new(&nodes).faults([Fault::custom("look", look, async |_| Ok(()))]);
-    nemesis.schedule(schedule).run(Duration::ZERO, pending()).await?;
+    nemesis
+        .schedule(schedule)
+        .run(Duration::ZERO, pending())
+        .await?;
     assert_eq!(*SEEN.lock().unwrap(), [-5, -7]);
     assert_eq!(hours_ahead(&nodes[0]).await, 1);
     Ok(())
@@ -41,26 +44,43 @@ async fn overlapping_faults_add_up_and_each_undoes_only_itself(nodes: Nodes) -> 
 #[peer_test(nodes = 1, clocks)]
 #[ignore = "another test runs it"]
 async fn fears_the_past(nodes: Nodes) -> peer::Result {
-    let harmless = [Fault::advance_clock(HOUR), Fault::drift_clock(1.5), Fault::strobe_clock(HOUR, MOMENT.start)];
-    let harmful = Fault::set_back_clock(HOUR).lasting(Duration::from_secs(20)..Duration::from_secs(20));
+    let harmless = [
+        Fault::advance_clock(HOUR),
+        Fault::drift_clock(1.5),
+        Fault::strobe_clock(HOUR, MOMENT.start),
+    ];
+    let harmful =
+        Fault::set_back_clock(HOUR).lasting(Duration::from_secs(20)..Duration::from_secs(20));
     let workload = async {
         while hours_ahead(&nodes[0]).await >= 0 {}
         Err("it is in the past".into())
     };
-    let nemesis = Nemesis::new(&nodes).faults(harmless.into_iter().chain([harmful])).gaps(MOMENT).lasting(MOMENT);
+    let nemesis = Nemesis::new(&nodes)
+        .faults(harmless.into_iter().chain([harmful]))
+        .gaps(MOMENT)
+        .lasting(MOMENT);
     nemesis.run(Duration::ZERO, workload).await
 }
 
 #[peer_test(timetrap = "3m")]
 async fn clock_faults_are_shrunk_and_replayed() {
     let [first, again] = [(); 2].map(|()| Folder::new());
-    let ran = run(dumping(driven!("fears_the_past"), &first).envs([("PEER_SHRINK", "10m"), ("PEER_SEED", "7")]));
+    let ran = run(dumping(driven!("fears_the_past"), &first)
+        .envs([("PEER_SHRINK", "10m"), ("PEER_SEED", "7")]));
     ran.failed();
     let [(bundle, _)] = bundles(&first);
     assert_eq!(faults_in(bundle.join("shrunk.txt")), ["set_back_clock"]);
-    says(text(bundle.join("schedule.txt")), &["drift_clock 1.5 0 for", "strobe_clock 1h every 1ms 0 for"]);
-    says(text(bundle.join("shrunk.txt")), &["peer schedule 5\n", "set_back_clock 1h 0 for"]);
-    let replay = run(dumping(driven!("fears_the_past"), &again).env("PEER_NEMESIS", bundle.join("shrunk.txt")));
+    says(
+        text(bundle.join("schedule.txt")),
+        &["drift_clock 1.5 0 for", "strobe_clock 1h every 1ms 0 for"],
+    );
+    says(
+        text(bundle.join("shrunk.txt")),
+        &["peer schedule 5\n", "set_back_clock 1h 0 for"],
+    );
+    let replay =
+        run(dumping(driven!("fears_the_past"), &again)
+            .env("PEER_NEMESIS", bundle.join("shrunk.txt")));
     replay.failed().says(&["it is in the past"]);
 }
 
@@ -68,25 +88,45 @@ async fn clock_faults_are_shrunk_and_replayed() {
 #[ignore = "another test runs it"]
 async fn reads_no_clock(nodes: Nodes) -> peer::Result {
     let nemesis = Nemesis::new(&nodes).gaps(MOMENT).lasting(MOMENT);
-    nemesis.faults([Fault::advance_clock(HOUR)]).run(Duration::ZERO, pending()).await
+    nemesis
+        .faults([Fault::advance_clock(HOUR)])
+        .run(Duration::ZERO, pending())
+        .await
 }
 
 #[peer_test]
 async fn an_unread_fault_is_one_warning() {
     let printed = run(&mut driven!("reads_no_clock")).passed().text();
-    let doubts = [Doubt::ClockNotRead(ANY.into()), Doubt::FaultIdle(ANY.into())];
-    assert_eq!(doubts.iter().map(|doubt| lines_like(&printed, doubt)).sum::<usize>(), 1, "{printed}");
+    let doubts = [
+        Doubt::ClockNotRead(ANY.into()),
+        Doubt::FaultIdle(ANY.into()),
+    ];
+    assert_eq!(
+        doubts
+            .iter()
+            .map(|doubt| lines_like(&printed, doubt))
+            .sum::<usize>(),
+        1,
+        "{printed}"
+    );
 }
 
 /// The node reads no clock, so a clock fault would fail this strict test.
 #[peer_test(nodes = 1, clocks, strict)]
 async fn the_default_faults_leave_the_clocks_alone(nodes: Nodes) -> peer::Result {
-    Nemesis::new(&nodes).gaps(MOMENT).lasting(MOMENT).run(Duration::from_millis(10), pending()).await
+    Nemesis::new(&nodes)
+        .gaps(MOMENT)
+        .lasting(MOMENT)
+        .run(Duration::from_millis(10), pending())
+        .await
 }
 
 #[peer_test(nodes = 1)]
 async fn a_clock_fault_needs_clocks(nodes: Nodes) {
-    let result = Nemesis::new(&nodes).faults([Fault::drift_clock(2.0)]).run(Duration::ZERO, pending()).await;
+    let result = Nemesis::new(&nodes)
+        .faults([Fault::drift_clock(2.0)])
+        .run(Duration::ZERO, pending())
+        .await;
     says(result.unwrap_err(), &["`drift_clock 2`", "`clocks`"]);
 }
 
@@ -94,17 +134,29 @@ async fn a_clock_fault_needs_clocks(nodes: Nodes) {
 #[ignore = "another test runs it"]
 async fn fears_an_early_end(nodes: Nodes) -> peer::Result {
     nodes.call_all(start_timer, (0,)).await?;
-    let nemesis = Nemesis::new(&nodes).faults([Fault::skip_clock(HOUR)]).gaps(MOMENT).lasting(MOMENT);
+    let nemesis = Nemesis::new(&nodes)
+        .faults([Fault::skip_clock(HOUR)])
+        .gaps(MOMENT)
+        .lasting(MOMENT);
     nemesis.run(Duration::ZERO, pending()).await?;
-    Err(format!("ended leases: {}", nodes.call_all(fired, ()).await?.iter().sum::<u32>()).into())
+    Err(format!(
+        "ended leases: {}",
+        nodes.call_all(fired, ()).await?.iter().sum::<u32>()
+    )
+    .into())
 }
 
 #[peer_test]
 async fn a_skip_ends_the_lease_of_one_node_and_is_replayed() {
     let folder = Folder::new();
-    run(&mut dumping(driven!("fears_an_early_end"), &folder)).failed().says(&["ended leases: 1"]);
+    run(&mut dumping(driven!("fears_an_early_end"), &folder))
+        .failed()
+        .says(&["ended leases: 1"]);
     let [(bundle, _)] = bundles(&folder);
-    says(text(bundle.join("schedule.txt")), &["peer schedule 6\n", "skip_clock 1h"]);
+    says(
+        text(bundle.join("schedule.txt")),
+        &["peer schedule 6\n", "skip_clock 1h"],
+    );
     run(driven!("fears_an_early_end").env("PEER_NEMESIS", bundle.join("schedule.txt")))
         .failed()
         .says(&["ended leases: 1"]);

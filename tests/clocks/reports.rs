@@ -7,7 +7,13 @@ use support::{Folder, driven, run, says};
 use crate::subject::HOUR;
 
 fn line(marker: &str) -> String {
-    format!("reports.rs:{}", 1 + include_str!("reports.rs").lines().position(|line| line.ends_with(marker)).unwrap())
+    format!(
+        "reports.rs:{}",
+        1 + include_str!("reports.rs")
+            .lines()
+            .position(|line| line.ends_with(marker))
+            .unwrap()
+    )
 }
 
 #[remote]
@@ -32,7 +38,11 @@ async fn a_crash_has_its_line_and_the_timeline_has_each_jump() {
             .failed()
             .says(&["SIGABRT", &line("// the crash")]);
         let [(bundle, _)] = bundles(&folder);
-        let jumps = ["nodes[0]: advance_clock 1h", "healed: the clock now shows the true time", "is now 2h behind"];
+        let jumps = [
+            "nodes[0]: advance_clock 1h",
+            "healed: the clock now shows the true time",
+            "is now 2h behind",
+        ];
         says(text(bundle.join("timeline.jsonl")), &jumps);
     }
 }
@@ -40,19 +50,26 @@ async fn a_crash_has_its_line_and_the_timeline_has_each_jump() {
 #[remote]
 fn sleep_until_tomorrow() {
     use rustix::thread::{ClockId, clock_nanosleep_absolute};
-    let tomorrow = (std::time::UNIX_EPOCH.elapsed().unwrap() + 24 * HOUR).try_into().unwrap();
+    let tomorrow = (std::time::UNIX_EPOCH.elapsed().unwrap() + 24 * HOUR)
+        .try_into()
+        .unwrap();
     clock_nanosleep_absolute(ClockId::Realtime, &tomorrow).unwrap(); // the hang
 }
 
 #[peer_test(nodes = 1, clocks)]
 #[ignore = "another test runs it"]
 async fn hangs(nodes: Nodes) -> peer::Result {
-    Ok(nodes[0].call(sleep_until_tomorrow, ()).timeout(Duration::from_secs(1)).await?)
+    Ok(nodes[0]
+        .call(sleep_until_tomorrow, ())
+        .timeout(Duration::from_secs(1))
+        .await?)
 }
 
 #[peer_test]
 async fn a_thread_that_waits_for_the_clock_has_a_stack() {
-    run(&mut driven!("hangs")).failed().says(&[&line("// the hang")]);
+    run(&mut driven!("hangs"))
+        .failed()
+        .says(&[&line("// the hang")]);
 }
 
 async fn skew(node: Peer, rank: usize) -> peer::Result {
@@ -73,5 +90,8 @@ async fn fails_twice(rank: Rank) -> peer::Result {
 #[peer_test]
 async fn failures_are_ordered_by_the_true_time() {
     let report = run(&mut driven!("fails_twice")).failed().text();
-    assert!(report.find("the earlier error").unwrap() < report.find("the later error").unwrap(), "{report}");
+    assert!(
+        report.find("the earlier error").unwrap() < report.find("the later error").unwrap(),
+        "{report}"
+    );
 }

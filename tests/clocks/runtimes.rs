@@ -15,8 +15,14 @@ async fn follows_jumps(subject: Peer, questions: &[&str]) -> peer::Result {
         for question in questions {
             let expected = || millis(SystemTime::now()) + hours * HOUR.as_millis() as i64;
             let (before, answer, after) = (expected(), ask(&subject, question).await, expected());
-            assert!((before..=after).contains(&answer[0]), "{question}: {answer:?} is not in {before}..={after}");
-            assert!((19..=after - before + 1).contains(&answer[1]), "{question}: {answer:?}");
+            assert!(
+                (before..=after).contains(&answer[0]),
+                "{question}: {answer:?} is not in {before}..={after}"
+            );
+            assert!(
+                (19..=after - before + 1).contains(&answer[1]),
+                "{question}: {answer:?}"
+            );
         }
     };
     is_ahead_by(0).await;
@@ -36,7 +42,10 @@ const IN_C: [&str; 5] = ["time", "fork", "exec", "exec_in_thread", "time"];
 
 #[peer_test(strict)]
 async fn static_c() -> peer::Result {
-    if !run(command("cc").arg("-print-file-name=libc.a")).stdout.starts_with('/') {
+    if !run(command("cc").arg("-print-file-name=libc.a"))
+        .stdout
+        .starts_with('/')
+    {
         skip("the static C library is not installed; apt-get install libc6-dev");
     }
     follows_jumps(in_c(&["-static"]).await, &IN_C).await
@@ -51,8 +60,14 @@ async fn dynamic_c() -> peer::Result {
 async fn every_function_and_system_call() -> peer::Result {
     let subject = in_c(&[]).await;
     subject.clock().advance(HOUR).await?;
-    let (seconds, expected) = (ask(&subject, "seconds").await, millis(SystemTime::now() + HOUR) / 1000);
-    assert!(seconds.len() == 10 && seconds.iter().all(|it| it.abs_diff(expected) < 600), "{seconds:?}");
+    let (seconds, expected) = (
+        ask(&subject, "seconds").await,
+        millis(SystemTime::now() + HOUR) / 1000,
+    );
+    assert!(
+        seconds.len() == 10 && seconds.iter().all(|it| it.abs_diff(expected) < 600),
+        "{seconds:?}"
+    );
     Ok(())
 }
 
@@ -68,9 +83,17 @@ async fn go() -> peer::Result {
             }
         }"#;
     let (mut go, folder) = (command(installed("go", "golang-go")), priv_dir()?);
-    run(go.arg("build").arg(source("subject.go", text)).current_dir(&folder).env("GOCACHE", folder.join("cache")))
-        .passed();
-    follows_jumps(start(StartOptions::new().program(folder.join("subject"))).await, &["time"]).await
+    run(go
+        .arg("build")
+        .arg(source("subject.go", text))
+        .current_dir(&folder)
+        .env("GOCACHE", folder.join("cache")))
+    .passed();
+    follows_jumps(
+        start(StartOptions::new().program(folder.join("subject"))).await,
+        &["time"],
+    )
+    .await
 }
 
 #[peer_test(strict)]
@@ -78,7 +101,9 @@ async fn python() -> peer::Result {
     let text = "import sys, threading, time\nfor _ in sys.stdin: \
         before = time.monotonic(); time.sleep(0.01); threading.Event().wait(0.01); \
         print('=', time.time_ns() // 10**6, int((time.monotonic() - before) * 1000), flush=True)";
-    let options = StartOptions::new().program(installed("python3", "python3")).args(["-c", text]);
+    let options = StartOptions::new()
+        .program(installed("python3", "python3"))
+        .args(["-c", text]);
     follows_jumps(start(options).await, &["time"]).await
 }
 
@@ -94,9 +119,16 @@ async fn java() -> peer::Result {
             }
         }
     }"#;
-    run(command(installed("javac", "default-jdk-headless")).arg(source("Subject.java", text))).passed();
-    let java = StartOptions::new().program(installed("java", "default-jdk-headless")).current_dir(priv_dir()?);
-    follows_jumps(start(java.args(["-XX:-UsePerfData", "Subject"])).await, &["time"]).await
+    run(command(installed("javac", "default-jdk-headless")).arg(source("Subject.java", text)))
+        .passed();
+    let java = StartOptions::new()
+        .program(installed("java", "default-jdk-headless"))
+        .current_dir(priv_dir()?);
+    follows_jumps(
+        start(java.args(["-XX:-UsePerfData", "Subject"])).await,
+        &["time"],
+    )
+    .await
 }
 
 #[peer_test(strict, timetrap = "3m")]
@@ -107,7 +139,9 @@ async fn erlang() -> peer::Result {
         io:format("= ~b ~b~n", [os:system_time(millisecond), Slept div 1000]),
         Loop()
     end)()"#;
-    let options = StartOptions::new().program(installed("erl", "erlang-base")).args(["-noshell", "-eval", text]);
+    let options = StartOptions::new()
+        .program(installed("erl", "erlang-base"))
+        .args(["-noshell", "-eval", text]);
     follows_jumps(start(options.own_dir(true)).await, &["time"]).await
 }
 
@@ -117,18 +151,35 @@ async fn node() -> peer::Result {
         const at = performance.now();
         setTimeout(() => console.log(`= ${Date.now()} ${Math.floor(performance.now() - at)}`), 22);
     })";
-    follows_jumps(start(StartOptions::new().program(installed("node", "nodejs")).args(["-e", text])).await, &["time"])
-        .await
+    follows_jumps(
+        start(
+            StartOptions::new()
+                .program(installed("node", "nodejs"))
+                .args(["-e", text]),
+        )
+        .await,
+        &["time"],
+    )
+    .await
 }
 
 /// Returns the times of std and rustix, and the length of two relative waits.
 #[remote]
 async fn read_in_rust() -> ([SystemTime; 2], Duration) {
     let (before, nap) = (Instant::now(), Duration::from_millis(10));
-    tokio::time::timeout(nap, std::future::pending::<()>()).await.unwrap_err();
-    std::sync::mpsc::channel::<()>().1.recv_timeout(nap).unwrap_err();
-    let of_rustix = Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::Realtime)).unwrap();
-    ([SystemTime::now(), SystemTime::UNIX_EPOCH + of_rustix], before.elapsed())
+    tokio::time::timeout(nap, std::future::pending::<()>())
+        .await
+        .unwrap_err();
+    std::sync::mpsc::channel::<()>()
+        .1
+        .recv_timeout(nap)
+        .unwrap_err();
+    let of_rustix =
+        Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::Realtime)).unwrap();
+    (
+        [SystemTime::now(), SystemTime::UNIX_EPOCH + of_rustix],
+        before.elapsed(),
+    )
 }
 
 #[peer_test(strict)]
@@ -137,10 +188,21 @@ async fn rust_with_and_without_a_lasting_tracer() -> peer::Result {
         let node = ct_peer!({ clock: true, env: [("PEER_TRACE", trace)] }).await?;
         for hours in [1, 2] {
             node.clock().set_back(HOUR).await?;
-            let (before, (times, slept), after) =
-                (SystemTime::now(), node.call(read_in_rust, ()).await?, SystemTime::now());
-            assert!(times.iter().all(|time| (before..=after).contains(&(*time + hours * HOUR))), "{times:?}");
-            assert!((Duration::from_millis(20)..=after.duration_since(before)?).contains(&slept), "{slept:?}");
+            let (before, (times, slept), after) = (
+                SystemTime::now(),
+                node.call(read_in_rust, ()).await?,
+                SystemTime::now(),
+            );
+            assert!(
+                times
+                    .iter()
+                    .all(|time| (before..=after).contains(&(*time + hours * HOUR))),
+                "{times:?}"
+            );
+            assert!(
+                (Duration::from_millis(20)..=after.duration_since(before)?).contains(&slept),
+                "{slept:?}"
+            );
             node.restart().await?;
         }
     }

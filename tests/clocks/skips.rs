@@ -1,5 +1,8 @@
 //! `skip` and `run_for` on Rust nodes.
-#![allow(clippy::disallowed_methods, reason = "the sleeps belong to the programs under test")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the sleeps belong to the programs under test"
+)]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -23,7 +26,12 @@ pub(crate) async fn start_timer(kind: u32) {
     let runtime = tokio::runtime::Handle::current();
     thread::spawn(move || {
         let never = std::future::pending::<()>();
-        let own = || tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let own = || {
+            tokio::runtime::Builder::new_current_thread()
+                .enable_time()
+                .build()
+                .unwrap()
+        };
         match kind {
             0 => thread::sleep(HOUR),
             1 => thread::park_timeout(HOUR),
@@ -88,7 +96,10 @@ async fn a_thread_that_never_rests_loses_no_timer(nodes: Nodes) -> peer::Result 
     nodes[0].call(wait_with_an_old_timeout, ()).await?;
     nodes[0].call(start_timer, (0,)).await?;
     nodes[0].clock().skip(HOUR).await?;
-    until("the timers", async || nodes[0].call(fired, ()).await.unwrap() == 2).await;
+    until("the timers", async || {
+        nodes[0].call(fired, ()).await.unwrap() == 2
+    })
+    .await;
     Ok(())
 }
 
@@ -128,7 +139,9 @@ async fn a_timerfd_counts_the_skipped_intervals() -> peer::Result {
 
 #[remote]
 fn uptime() -> Duration {
-    rustix::time::clock_gettime(rustix::time::ClockId::Monotonic).try_into().unwrap()
+    rustix::time::clock_gettime(rustix::time::ClockId::Monotonic)
+        .try_into()
+        .unwrap()
 }
 
 #[peer_test(nodes = 2, clocks, strict)]
@@ -141,7 +154,10 @@ async fn a_skip_lasts_over_a_restart_and_a_healing(nodes: Nodes) -> peer::Result
     node.restart().await?;
     assert_eq!(hours_ahead(node).await, 7);
     node.clock().heal().await?;
-    assert_eq!([hours_ahead(node).await, hours_ahead(&nodes[1]).await], [2, 0]);
+    assert_eq!(
+        [hours_ahead(node).await, hours_ahead(&nodes[1]).await],
+        [2, 0]
+    );
     assert!([before, node.call(uptime, ()).await? - 2 * HOUR, uptime()].is_sorted());
     Ok(())
 }
@@ -149,7 +165,13 @@ async fn a_skip_lasts_over_a_restart_and_a_healing(nodes: Nodes) -> peer::Result
 #[peer_test(nodes = 1, clocks, strict)]
 async fn no_clock_moves_unless_all_can(nodes: Nodes) -> peer::Result {
     let plain = ct_peer!().await?;
-    says(Clocks::of([&nodes[0], &plain]).skip(HOUR).await.unwrap_err(), &[&plain.node(), "no clock"]);
+    says(
+        Clocks::of([&nodes[0], &plain])
+            .skip(HOUR)
+            .await
+            .unwrap_err(),
+        &[&plain.node(), "no clock"],
+    );
     says(Clocks::of([]).skip(HOUR).await.unwrap_err(), &["empty"]);
     assert_eq!(hours_ahead(&nodes[0]).await, 0);
     Ok(())
@@ -158,11 +180,16 @@ async fn no_clock_moves_unless_all_can(nodes: Nodes) -> peer::Result {
 /// Each hour, asks a server and syncs a file.
 #[remote]
 fn work_hourly(server: SocketAddr) {
-    let (mut file, mut stream) = (std::fs::File::create("log").unwrap(), TcpStream::connect(server).unwrap());
+    let (mut file, mut stream) = (
+        std::fs::File::create("log").unwrap(),
+        TcpStream::connect(server).unwrap(),
+    );
     thread::spawn(move || -> std::io::Result<()> {
         loop {
             thread::sleep(HOUR);
-            stream.write_all(b"?").and_then(|()| stream.read_exact(&mut [0]))?;
+            stream
+                .write_all(b"?")
+                .and_then(|()| stream.read_exact(&mut [0]))?;
             file.write_all(b"1").and_then(|()| file.sync_all())?;
             FIRED.fetch_add(1, SeqCst);
         }
@@ -172,12 +199,17 @@ fn work_hourly(server: SocketAddr) {
 #[peer_test(nodes = 1, clocks, disks, strict, exclusive)]
 async fn a_run_waits_for_a_disk_and_for_a_server_without_a_clock(nodes: Nodes) -> peer::Result {
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    nodes[0].call(work_hourly, (listener.local_addr()?,)).await?;
+    nodes[0]
+        .call(work_hourly, (listener.local_addr()?,))
+        .await?;
     let (mut stream, latency) = (listener.accept()?.0, Duration::from_millis(5));
     thread::spawn(move || {
-        while stream.read_exact(&mut [0]).inspect(|()| thread::sleep(latency)).and_then(|()| stream.write(b"!")).is_ok()
-        {
-        }
+        while stream
+            .read_exact(&mut [0])
+            .inspect(|()| thread::sleep(latency))
+            .and_then(|()| stream.write(b"!"))
+            .is_ok()
+        {}
     });
     nodes[0].disk().delay_syncs(40 * latency).await?;
     nodes[0].clock().run_for(3 * HOUR + 10 * MINUTE).await?;
@@ -187,7 +219,8 @@ async fn a_run_waits_for_a_disk_and_for_a_server_without_a_clock(nodes: Nodes) -
 
 #[peer_test(strict, timetrap = "3m")]
 async fn a_run_follows_timers_from_process_to_process() -> peer::Result {
-    let script = "n=0; while [ $n -lt 100 ]; do (sleep 3600; :); n=$((n + 1)); done; echo = $n; read _";
+    let script =
+        "n=0; while [ $n -lt 100 ]; do (sleep 3600; :); n=$((n + 1)); done; echo = $n; read _";
     let shell = start(StartOptions::new().program(("sh", ["-c", script]))).await;
     shell.clock().run_for(101 * HOUR).await?;
     assert_eq!(answer(&shell).await, [100]);

@@ -8,7 +8,11 @@ use support::{command, run};
 use crate::subject::{MINUTE, answer, ask, compiled, source, start};
 
 /// Skips an hour in three parts, and calls `disturb` between them.
-async fn wakes(sleeper: &Peer, line: &str, disturb: impl AsyncFn(usize) -> Result<(), peer::Error>) -> peer::Result {
+async fn wakes(
+    sleeper: &Peer,
+    line: &str,
+    disturb: impl AsyncFn(usize) -> Result<(), peer::Error>,
+) -> peer::Result {
     let kinds = ask(sleeper, line).await[0];
     for (index, minutes) in [30, 29].into_iter().enumerate() {
         sleeper.clock().skip(minutes * MINUTE).await?;
@@ -24,7 +28,14 @@ async fn wakes(sleeper: &Peer, line: &str, disturb: impl AsyncFn(usize) -> Resul
 }
 
 async fn wakes_after_a_pause(sleeper: &Peer, line: &str) -> peer::Result {
-    wakes(sleeper, line, async |index| if index == 0 { sleeper.pause().await } else { sleeper.resume().await }).await
+    wakes(sleeper, line, async |index| {
+        if index == 0 {
+            sleeper.pause().await
+        } else {
+            sleeper.resume().await
+        }
+    })
+    .await
 }
 
 async fn follows_skips(options: StartOptions) -> peer::Result {
@@ -36,7 +47,9 @@ async fn follows_skips(options: StartOptions) -> peer::Result {
 
 #[peer_test(strict)]
 async fn c() -> peer::Result {
-    let sleeper = start(StartOptions::new().program(compiled("sleepers.c", include_str!("sleepers.c"), &[]))).await;
+    let sleeper =
+        start(StartOptions::new().program(compiled("sleepers.c", include_str!("sleepers.c"), &[])))
+            .await;
     for line in ["all", "traced"] {
         wakes(&sleeper, line, async |_| Ok(())).await?;
         wakes_after_a_pause(&sleeper, "resumable").await?;
@@ -50,7 +63,12 @@ async fn an_ignored_signal_loses_no_skipped_time() -> peer::Result {
     let text = "import ctypes, select, time\ninput(); print('= 2', flush=True); begun = time.monotonic(); poller = select.epoll()\n\
         result = ctypes.CDLL(None).epoll_wait(poller.fileno(), bytes(16), 1, 3600000)\n\
         print(f'= {result} {int(time.monotonic() - begun)}\\n' * 2, flush=True); input()";
-    let sleeper = start(StartOptions::new().program(installed("python3", "python3")).args(["-c", text])).await;
+    let sleeper = start(
+        StartOptions::new()
+            .program(installed("python3", "python3"))
+            .args(["-c", text]),
+    )
+    .await;
     let pid = rustix::process::Pid::from_raw(sleeper.os_pid().unwrap().cast_signed()).unwrap();
     let signal = async |_| {
         rustix::process::kill_process(pid, rustix::process::Signal::WINCH).unwrap();
@@ -78,8 +96,12 @@ async fn go() -> peer::Result {
             }
         }"#;
     let (mut go, folder) = (command(installed("go", "golang-go")), priv_dir()?);
-    run(go.arg("build").arg(source("sleeper.go", text)).current_dir(&folder).env("GOCACHE", folder.join("cache")))
-        .passed();
+    run(go
+        .arg("build")
+        .arg(source("sleeper.go", text))
+        .current_dir(&folder)
+        .env("GOCACHE", folder.join("cache")))
+    .passed();
     follows_skips(StartOptions::new().program(folder.join("sleeper"))).await
 }
 
@@ -114,8 +136,11 @@ async fn java() -> peer::Result {
             }
         }
     }"#;
-    run(command(installed("javac", "default-jdk-headless")).arg(source("Sleeper.java", text))).passed();
-    let java = StartOptions::new().program(installed("java", "default-jdk-headless")).current_dir(priv_dir()?);
+    run(command(installed("javac", "default-jdk-headless")).arg(source("Sleeper.java", text)))
+        .passed();
+    let java = StartOptions::new()
+        .program(installed("java", "default-jdk-headless"))
+        .current_dir(priv_dir()?);
     follows_skips(java.args(["-XX:-UsePerfData", "Sleeper"])).await
 }
 
@@ -129,7 +154,12 @@ async fn node() -> peer::Result {
         require('child_process').spawn('sleep', ['3600']).on('exit', () => done(2));
         console.log('= 3');
     })";
-    follows_skips(StartOptions::new().program(installed("node", "nodejs")).args(["-e", text])).await
+    follows_skips(
+        StartOptions::new()
+            .program(installed("node", "nodejs"))
+            .args(["-e", text]),
+    )
+    .await
 }
 
 #[peer_test(strict)]
@@ -141,7 +171,12 @@ def report(kind, at): waits[kind](3600); os.write(1, b'= %d %d\\n' % (kind, time
 for _ in sys.stdin:
     for kind in range(len(waits)): threading.Thread(target=report, args=(kind, time.monotonic())).start()
     os.write(1, b'= %d\\n' % len(waits))";
-    follows_skips(StartOptions::new().program(installed("python3", "python3")).args(["-c", text])).await
+    follows_skips(
+        StartOptions::new()
+            .program(installed("python3", "python3"))
+            .args(["-c", text]),
+    )
+    .await
 }
 
 #[peer_test(strict, timetrap = "3m")]
@@ -155,6 +190,8 @@ async fn erlang() -> peer::Result {
         io:format("= 2~n"),
         Loop()
     end)()"#;
-    let options = StartOptions::new().program(installed("erl", "erlang-base")).args(["-noshell", "-eval", text]);
+    let options = StartOptions::new()
+        .program(installed("erl", "erlang-base"))
+        .args(["-noshell", "-eval", text]);
     follows_skips(options.own_dir(true)).await
 }

@@ -22,7 +22,10 @@ async fn assert_ahead(peer: &Peer) {
 #[peer_test(strict, weight = 4, timetrap = "10m")]
 async fn many_starts_under_load() -> peer::Result {
     let starts: usize = std::env::var("CLOCK_STARTS").map_or(Ok(100), |starts| starts.parse())?;
-    let _load = [shell("while :; do :; done").await, shell("while :; do :; done").await];
+    let _load = [
+        shell("while :; do :; done").await,
+        shell("while :; do :; done").await,
+    ];
     let restarts = async |trace: &str| {
         let node = ct_peer!({ clock: true, env: [("PEER_TRACE", trace)] }).await?;
         node.clock().advance(HOUR).await?;
@@ -30,7 +33,8 @@ async fn many_starts_under_load() -> peer::Result {
             node.kill().await?;
             node.restart().await?;
             assert_eq!(hours_ahead(&node).await, 1);
-            let status = std::fs::read_to_string(format!("/proc/{}/status", node.os_pid().unwrap()))?;
+            let status =
+                std::fs::read_to_string(format!("/proc/{}/status", node.os_pid().unwrap()))?;
             assert_eq!(status.contains("TracerPid:\t0"), trace == "0");
         }
         peer::Result::Ok(node.clock().heal().await?)
@@ -40,8 +44,10 @@ async fn many_starts_under_load() -> peer::Result {
 
 /// Pauses the peer again and again, and finally kills it, while it executes programs.
 async fn disturb_execs(rounds: usize) -> peer::Result {
-    let peer =
-        shell(&format!("read _; for _ in 1 2 3 4; do (while env -i {DATE}; do :; done; echo = 0) & done; wait")).await;
+    let peer = shell(&format!(
+        "read _; for _ in 1 2 3 4; do (while env -i {DATE}; do :; done; echo = 0) & done; wait"
+    ))
+    .await;
     peer.clock().advance(HOUR).await?;
     for _ in 0..rounds {
         peer.input("\n")?;
@@ -65,7 +71,10 @@ async fn pauses_and_kills_during_execs() -> peer::Result {
 #[ignore = "another test runs it"]
 async fn beside_a_wait_for_any_child(_nodes: Nodes) -> peer::Result {
     std::thread::spawn(|| {
-        while !matches!(rustix::process::wait(rustix::process::WaitOptions::empty()), Err(rustix::io::Errno::CHILD)) {}
+        while !matches!(
+            rustix::process::wait(rustix::process::WaitOptions::empty()),
+            Err(rustix::io::Errno::CHILD)
+        ) {}
     });
     disturb_execs(2).await
 }
@@ -79,13 +88,26 @@ async fn a_wait_for_any_child_in_the_test_loses_no_clock() {
 #[ignore = "another test runs it"]
 async fn executes_date() {
     std::io::stdin().lines().next();
-    assert!(Command::new("sh").args(["-c", &format!("echo; {DATE}")]).status().unwrap().success());
-    panic!("{}", Command::new("sh").args(["-c", &format!("{DATE}; exec cat")]).exec());
+    assert!(
+        Command::new("sh")
+            .args(["-c", &format!("echo; {DATE}")])
+            .status()
+            .unwrap()
+            .success()
+    );
+    panic!(
+        "{}",
+        Command::new("sh")
+            .args(["-c", &format!("{DATE}; exec cat")])
+            .exec()
+    );
 }
 
 #[peer_test(strict)]
 async fn a_traced_server_passes_its_clock_on_from_any_thread() -> peer::Result {
-    let tests = StartOptions::new().program(std::env::current_exe()?).env([("PEER_TRACE", "1"), ("IS_SERVER", "1")]);
+    let tests = StartOptions::new()
+        .program(std::env::current_exe()?)
+        .env([("PEER_TRACE", "1"), ("IS_SERVER", "1")]);
     let server = start(tests.args(["--ignored", "--nocapture", "executes_date"])).await;
     server.clock().advance(HOUR).await?;
     server.input("\n")?;
@@ -97,20 +119,36 @@ async fn a_traced_server_passes_its_clock_on_from_any_thread() -> peer::Result {
 #[peer_test(strict, timetrap = "5m")]
 async fn the_end_of_a_job_does_not_interrupt_the_exec_of_its_shell() {
     let script = "n=0; while [ $n -lt 300 ] && /bin/sh -c ': & : & : & exec /bin/true'; do n=$((n + 1)); echo; done";
-    assert_eq!(answer(&shell(&format!("{script}; echo = $n; read _")).await).await, [300]);
+    assert_eq!(
+        answer(&shell(&format!("{script}; echo = $n; read _")).await).await,
+        [300]
+    );
 }
 
 #[peer_test(strict)]
 async fn a_missing_program_has_its_usual_error() {
-    says(ct_peer!({ clock: true, program: "/no/such/program" }).await.unwrap_err(), &["No such file"]);
+    says(
+        ct_peer!({ clock: true, program: "/no/such/program" })
+            .await
+            .unwrap_err(),
+        &["No such file"],
+    );
 }
 
 #[peer_test]
 #[ignore = "another test runs it"]
 async fn without_ptrace() {
     use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, apply_filter_all_threads};
-    let (rules, refuse) = ([(libc::SYS_ptrace, Vec::new())].into(), SeccompAction::Errno(libc::EPERM.unsigned_abs()));
-    let filter = SeccompFilter::new(rules, SeccompAction::Allow, refuse, std::env::consts::ARCH.try_into().unwrap());
+    let (rules, refuse) = (
+        [(libc::SYS_ptrace, Vec::new())].into(),
+        SeccompAction::Errno(libc::EPERM.unsigned_abs()),
+    );
+    let filter = SeccompFilter::new(
+        rules,
+        SeccompAction::Allow,
+        refuse,
+        std::env::consts::ARCH.try_into().unwrap(),
+    );
     apply_filter_all_threads(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
     for program in ["sh", "/bin/sh"] {
         let error = refused(ct_peer!({ clock: true, program: program })).await;

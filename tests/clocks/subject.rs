@@ -34,17 +34,29 @@ pub(crate) fn source(name: &str, text: &str) -> PathBuf {
 pub(crate) fn compiled(name: &str, text: &str, flags: &[&str]) -> PathBuf {
     let source = source(name, text);
     let program = source.with_extension("");
-    run(command("cc").args(["-Wall", "-Wextra", "-Werror", "-o"]).args([&program, &source]).args(flags)).passed();
+    run(command("cc")
+        .args(["-Wall", "-Wextra", "-Werror", "-o"])
+        .args([&program, &source])
+        .args(flags))
+    .passed();
     program
 }
 
 /// Starts `subject.c`.
 pub(crate) async fn in_c(flags: &[&str]) -> Peer {
-    start(StartOptions::new().program(compiled("subject.c", include_str!("subject.c"), flags))).await
+    start(StartOptions::new().program(compiled("subject.c", include_str!("subject.c"), flags)))
+        .await
 }
 
 pub(crate) async fn start(options: StartOptions) -> Peer {
-    ct_peer!(options.clock(true).input(peer::Input::Fed).ready(Ready::Spawned)).await.unwrap()
+    ct_peer!(
+        options
+            .clock(true)
+            .input(peer::Input::Fed)
+            .ready(Ready::Spawned)
+    )
+    .await
+    .unwrap()
 }
 
 pub(crate) async fn ask(subject: &Peer, question: &str) -> Vec<i64> {
@@ -54,8 +66,18 @@ pub(crate) async fn ask(subject: &Peer, question: &str) -> Vec<i64> {
 
 pub(crate) async fn answer(subject: &Peer) -> Vec<i64> {
     loop {
-        if let Some(numbers) = subject.next_line().timeout(DEADLINE).await.unwrap().text().strip_prefix("= ") {
-            return numbers.split(' ').map(|number| number.parse().unwrap()).collect();
+        if let Some(numbers) = subject
+            .next_line()
+            .timeout(DEADLINE)
+            .await
+            .unwrap()
+            .text()
+            .strip_prefix("= ")
+        {
+            return numbers
+                .split(' ')
+                .map(|number| number.parse().unwrap())
+                .collect();
         }
     }
 }

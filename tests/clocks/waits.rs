@@ -5,14 +5,30 @@ use support::{DEADLINE, until};
 
 use crate::subject::{HOUR, answer, ask, in_c};
 
-const WAITS: [&str; 6] = ["condition", "mutex", "semaphore", "futex", "sleep", "timerfd"];
+const WAITS: [&str; 6] = [
+    "condition",
+    "mutex",
+    "semaphore",
+    "futex",
+    "sleep",
+    "timerfd",
+];
 
 /// Lets the subject wait for an hour.
 async fn begin(subject: &Peer, wait: &str) {
-    subject.input(format!("{wait} {}\n", HOUR.as_millis())).unwrap();
-    assert_eq!(subject.next_line().timeout(DEADLINE).await.unwrap().text(), "waiting");
+    subject
+        .input(format!("{wait} {}\n", HOUR.as_millis()))
+        .unwrap();
+    assert_eq!(
+        subject.next_line().timeout(DEADLINE).await.unwrap().text(),
+        "waiting"
+    );
     // read; futex, epoll_wait, clock_nanosleep and pause
-    let calls = if ["timerfd", "cancellable"].contains(&wait) { ["0 "; 2] } else { ["2", "34 "] };
+    let calls = if ["timerfd", "cancellable"].contains(&wait) {
+        ["0 "; 2]
+    } else {
+        ["2", "34 "]
+    };
     let path = format!("/proc/{}/syscall", subject.os_pid().unwrap());
     let is_in = |call| std::fs::read_to_string(&path).unwrap().starts_with(call);
     until("the wait", async || calls.into_iter().any(is_in)).await;
@@ -21,7 +37,10 @@ async fn begin(subject: &Peer, wait: &str) {
 
 #[track_caller]
 fn assert_timed_out(wait: &str, answer: &[i64]) {
-    assert!(answer[0] == i64::from(libc::ETIMEDOUT) && answer[1] >= 0, "{wait}: {answer:?}");
+    assert!(
+        answer[0] == i64::from(libc::ETIMEDOUT) && answer[1] >= 0,
+        "{wait}: {answer:?}"
+    );
 }
 
 #[peer_test(strict)]
@@ -54,7 +73,12 @@ async fn a_jump_moves_the_end_of_a_wait_and_a_pause_does_not_end_it() -> peer::R
         begin(&subject, wait).await;
         subject.pause().await?;
         let status = format!("/proc/{}/status", subject.os_pid().unwrap());
-        until("the stop", async || std::fs::read_to_string(&status).unwrap().contains("State:\tT")).await;
+        until("the stop", async || {
+            std::fs::read_to_string(&status)
+                .unwrap()
+                .contains("State:\tT")
+        })
+        .await;
         subject.resume().await?;
         subject.clock().advance(HOUR).await?;
         assert_timed_out(wait, &answer(&subject).await);
@@ -66,14 +90,22 @@ async fn a_jump_moves_the_end_of_a_wait_and_a_pause_does_not_end_it() -> peer::R
 async fn signals_and_invalid_deadlines_have_their_usual_results() -> peer::Result {
     let subject = in_c(&[]).await;
     ask(&subject, "handle").await;
-    for (index, wait) in ["semaphore", "futex", "sleep", "timerfd"].repeat(2).into_iter().enumerate() {
+    for (index, wait) in ["semaphore", "futex", "sleep", "timerfd"]
+        .repeat(2)
+        .into_iter()
+        .enumerate()
+    {
         if index == 4 {
             subject.clock().set_back(HOUR).await?;
         }
         begin(&subject, wait).await;
         subject.signal(Signal::Usr1)?;
         assert_eq!(answer(&subject).await[0], i64::from(libc::EINTR), "{wait}");
-        assert_eq!(ask(&subject, &format!("{wait} -1")).await[0], i64::from(libc::EINVAL), "{wait}");
+        assert_eq!(
+            ask(&subject, &format!("{wait} -1")).await[0],
+            i64::from(libc::EINVAL),
+            "{wait}"
+        );
     }
     Ok(())
 }

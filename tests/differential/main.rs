@@ -18,10 +18,14 @@ fn subject() -> PathBuf {
 
 /// Options for a peer that waits for a line of input, and then performs these steps.
 fn performing(steps: &[impl AsRef<str>]) -> StartOptions {
-    let options =
-        StartOptions::new().program(subject()).args(["input"].into_iter().chain(steps.iter().map(AsRef::as_ref)));
+    let options = StartOptions::new()
+        .program(subject())
+        .args(["input"].into_iter().chain(steps.iter().map(AsRef::as_ref)));
     let options = options.clock(std::env::var_os("DIFFERENTIAL_CLOCKS").is_some());
-    options.input(peer::Input::Fed).ready(Ready::Line("ready")).name(peer::random_name("subject"))
+    options
+        .input(peer::Input::Fed)
+        .ready(Ready::Line("ready"))
+        .name(peer::random_name("subject"))
 }
 
 fn status(peer: &Peer) -> String {

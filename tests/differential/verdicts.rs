@@ -32,11 +32,17 @@ async fn unnoticed() -> peer::Result {
     program.input("\n")?;
     let process = format!("/proc/{}", program.os_pid().unwrap());
     // Without tracing, only a thread that waits can be examined.
-    let waits =
-        || std::fs::read_to_string(format!("{process}/status")).is_ok_and(|status| status.contains("State:\tS"));
+    let waits = || {
+        std::fs::read_to_string(format!("{process}/status"))
+            .is_ok_and(|status| status.contains("State:\tS"))
+    };
     let must_wait = variable("WATCH") == "Off" && !steps.contains("spin");
-    let stays = || program.output().iter().any(|line| line.text() == "staying") && (!must_wait || waits());
-    Ok(eventually(DEADLINE, || async { stays() || !std::fs::exists(&process).unwrap() }).await?)
+    let stays =
+        || program.output().iter().any(|line| line.text() == "staying") && (!must_wait || waits());
+    Ok(eventually(DEADLINE, || async {
+        stays() || !std::fs::exists(&process).unwrap()
+    })
+    .await?)
 }
 
 /// Installs a handler that never ends in place of that of the node, and faults.
@@ -70,7 +76,8 @@ async fn node_in_own_handler(nodes: Nodes) -> peer::Result {
 #[test]
 fn an_untraced_node_in_its_own_handler_has_crashed() {
     let ran = run(driven!("node_in_own_handler").env("PEER_DUMP_DIR", ""));
-    ran.failed().says(&[&format!("{SEGV} at tests/differential/verdicts.rs")]);
+    ran.failed()
+        .says(&[&format!("{SEGV} at tests/differential/verdicts.rs")]);
 }
 
 /// Runs the cases side by side, since a handler that does not end is given five seconds.
@@ -78,9 +85,16 @@ fn check(cases: &[(&str, Watch)], verify: impl Fn(&str, Ran) + Sync) {
     std::thread::scope(|scope| {
         for (steps, watch) in cases {
             let mut command = driven!("unnoticed");
-            command.env("STEPS", steps).env("WATCH", format!("{watch:?}")).env("PEER_DUMP_DIR", "");
-            let (verify, name) = (&verify, std::thread::Builder::new().name(format!("{steps} ({watch:?})")));
-            name.spawn_scoped(scope, move || verify(steps, run(&mut command))).unwrap();
+            command
+                .env("STEPS", steps)
+                .env("WATCH", format!("{watch:?}"))
+                .env("PEER_DUMP_DIR", "");
+            let (verify, name) = (
+                &verify,
+                std::thread::Builder::new().name(format!("{steps} ({watch:?})")),
+            );
+            name.spawn_scoped(scope, move || verify(steps, run(&mut command)))
+                .unwrap();
         }
     });
 }
@@ -95,7 +109,10 @@ fn line(steps: &str) -> String {
         true => ("main.rs", include_str!("subject/main.rs"), "// abort"),
         false => ("faults.rs", include_str!("subject/faults.rs"), "// fault"),
     };
-    format!("subject/{file}:{}", text.lines().position(|line| line.ends_with(mark)).unwrap() + 1)
+    format!(
+        "subject/{file}:{}",
+        text.lines().position(|line| line.ends_with(mark)).unwrap() + 1
+    )
 }
 
 fn is_stuck(steps: &str, ran: Ran) {
@@ -106,8 +123,15 @@ fn is_stuck(steps: &str, ran: Ran) {
 #[test]
 fn a_fault_that_was_handled_is_no_crash() {
     for watch in [Watch::Traced, Watch::Foreign, Watch::Off] {
-        for handler in ["return", "return nodefer siginfo", "return onstack", "jump", "jump onstack masked"] {
-            let steps = ["hang", "spin"].map(|idle| format!("handle {handler}, fault 1, block, idle {idle}"));
+        for handler in [
+            "return",
+            "return nodefer siginfo",
+            "return onstack",
+            "jump",
+            "jump onstack masked",
+        ] {
+            let steps = ["hang", "spin"]
+                .map(|idle| format!("handle {handler}, fault 1, block, idle {idle}"));
             check(&[(&steps[0], watch), (&steps[1], watch)], is_healthy);
         }
     }
@@ -116,13 +140,21 @@ fn a_fault_that_was_handled_is_no_crash() {
 #[test]
 fn a_program_that_handles_one_fault_after_another_is_healthy() {
     for steps in ["handle slowly, fault 100000", "handle slowly, fault alike"] {
-        check(&[(steps, Watch::Traced), (steps, Watch::Foreign)], is_healthy);
+        check(
+            &[(steps, Watch::Traced), (steps, Watch::Foreign)],
+            is_healthy,
+        );
     }
 }
 
 #[test]
 fn the_end_of_a_child_is_no_crash() {
-    let cases = ["child clone exit", "child clone crash", "child clone-vm exit", "child clone-vm crash"];
+    let cases = [
+        "child clone exit",
+        "child clone crash",
+        "child clone-vm exit",
+        "child clone-vm crash",
+    ];
     check(&cases.map(|steps| (steps, Watch::Traced)), is_healthy);
 }
 
@@ -140,13 +172,23 @@ fn a_handler_that_does_not_end_is_a_crash() {
         "handle spin nodefer resethand siginfo, fault 1",
     ];
     for watch in [Watch::Traced, Watch::Foreign] {
-        check(&[&cases.map(|steps| (steps, watch))[..], &[("handle spin, fault 1", watch)]].concat(), is_stuck);
+        check(
+            &[
+                &cases.map(|steps| (steps, watch))[..],
+                &[("handle spin, fault 1", watch)],
+            ]
+            .concat(),
+            is_stuck,
+        );
     }
 }
 
 #[test]
 fn a_handler_that_waits_is_found_without_tracing() {
-    check(&["handle hang onstack, fault 1", "handle hang, fault 1"].map(|steps| (steps, Watch::Off)), is_stuck);
+    check(
+        &["handle hang onstack, fault 1", "handle hang, fault 1"].map(|steps| (steps, Watch::Off)),
+        is_stuck,
+    );
 }
 
 #[test]
@@ -158,13 +200,20 @@ fn a_crash_has_its_line_after_children_and_handled_faults() {
         "handle delegate, fault 1",
         "handle return resethand, fault 1, handle jump, fault 3, handle abort, abort",
     ];
-    check(&cases.map(|steps| (steps, Watch::Traced)), |steps, ran| ran.failed().says(&[&line(steps)]));
+    check(&cases.map(|steps| (steps, Watch::Traced)), |steps, ran| {
+        ran.failed().says(&[&line(steps)])
+    });
 }
 
 #[peer_test]
 #[ignore = "run by `a_tool_that_exits_with_the_status_of_a_crash_has_its_line`"]
 async fn reads_a_tool() -> peer::Result {
-    let tool = ct_peer!(StartOptions::new().program(crate::subject()).args(["handle exit", "fault 1"])).await?;
+    let tool = ct_peer!(
+        StartOptions::new()
+            .program(crate::subject())
+            .args(["handle exit", "fault 1"])
+    )
+    .await?;
     let process = format!("/proc/{}", tool.os_pid().unwrap_or_default());
     eventually(DEADLINE, || async { !std::fs::exists(&process).unwrap() }).await?;
     tool.all_output();
@@ -190,7 +239,14 @@ async fn fails_beside_a_program() -> peer::Result {
 #[test]
 fn a_failed_test_names_the_switch_if_tracing_made_a_difference() {
     for (steps, is_named) in [("wait recv hup", true), ("threads 2", false)] {
-        let text = run(driven!("fails_beside_a_program").env("STEPS", steps).env("PEER_DUMP_DIR", "")).failed().text();
-        assert!(text.contains("no quorum") && text.contains("set PEER_TRACE=0") == is_named, "{text}");
+        let text = run(driven!("fails_beside_a_program")
+            .env("STEPS", steps)
+            .env("PEER_DUMP_DIR", ""))
+        .failed()
+        .text();
+        assert!(
+            text.contains("no quorum") && text.contains("set PEER_TRACE=0") == is_named,
+            "{text}"
+        );
     }
 }

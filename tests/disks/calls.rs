@@ -11,7 +11,10 @@ use crate::shell::{self, after, check, list, survivors};
 
 /// Compiles the program. Returns a script that lacks only its argument.
 pub(crate) fn script() -> String {
-    let (program, source) = (priv_dir().unwrap().join("calls"), root().join("tests/disks/calls.c"));
+    let (program, source) = (
+        priv_dir().unwrap().join("calls"),
+        root().join("tests/disks/calls.c"),
+    );
     run(command("cc").arg("-o").args([program, source])).passed();
     "put a old; sync a; ../calls".to_owned()
 }
@@ -19,8 +22,19 @@ pub(crate) fn script() -> String {
 #[peer_test]
 async fn every_way_to_sync_is_seen() {
     let script = script();
-    let opens = ["O_SYNC", "O_DSYNC", "reopen", "openat2", "O_CREAT", "O_TMPFILE", "O_TMPFILE+O_SYNC"];
-    for way in opens.iter().chain(&["RWF_DSYNC", "RWF_SYNC", "MS_SYNC", "aio_fsync", "aio_dsync"]) {
+    let opens = [
+        "O_SYNC",
+        "O_DSYNC",
+        "reopen",
+        "openat2",
+        "O_CREAT",
+        "O_TMPFILE",
+        "O_TMPFILE+O_SYNC",
+    ];
+    for way in opens
+        .iter()
+        .chain(&["RWF_DSYNC", "RWF_SYNC", "MS_SYNC", "aio_fsync", "aio_dsync"])
+    {
         check(&[(&format!("{script} {way}"), "a=new")]).await;
     }
     check(&[
@@ -31,7 +45,12 @@ async fn every_way_to_sync_is_seen() {
 }
 
 fn create_with_o_sync(name: &str) -> std::io::Result<File> {
-    File::options().write(true).create(true).truncate(false).custom_flags(libc::O_SYNC).open(name)
+    File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .custom_flags(libc::O_SYNC)
+        .open(name)
 }
 
 /// Takes the name from each file as soon as `open` has returned.
@@ -47,7 +66,10 @@ fn open_and_unlink(names: Vec<String>) -> peer::Result {
 #[peer_test(nodes = 1, disks)]
 async fn a_name_is_durable_when_an_open_with_o_sync_returns(nodes: Nodes) -> peer::Result {
     let names = Vec::from_iter((100..300).map(|number| number.to_string()));
-    nodes[0].call(open_and_unlink, (names.clone(),)).timeout(support::DEADLINE).await?;
+    nodes[0]
+        .call(open_and_unlink, (names.clone(),))
+        .timeout(support::DEADLINE)
+        .await?;
     assert_eq!(survivors(&nodes[0]).await, names.join("= ") + "=");
     Ok(())
 }
@@ -55,8 +77,17 @@ async fn a_name_is_durable_when_an_open_with_o_sync_returns(nodes: Nodes) -> pee
 #[remote]
 fn open_without_a_free_descriptor() -> peer::Result {
     let limit = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..limit })?;
-    assert_eq!(create_with_o_sync("a").unwrap_err().raw_os_error(), Some(libc::EMFILE));
+    setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: Some(0),
+            ..limit
+        },
+    )?;
+    assert_eq!(
+        create_with_o_sync("a").unwrap_err().raw_os_error(),
+        Some(libc::EMFILE)
+    );
     setrlimit(Resource::Nofile, limit)?;
     Ok(create_with_o_sync("b").map(drop)?)
 }
@@ -79,7 +110,14 @@ async fn a_file_from_outside_keeps_what_it_has_synced() {
 #[peer_test]
 async fn other_calls_sync_nothing() {
     let script = script();
-    for way in ["pwritev2", "MS_ASYNC", "aio_write", "sync_file_range", "O_PATH", "io_uring"] {
+    for way in [
+        "pwritev2",
+        "MS_ASYNC",
+        "aio_write",
+        "sync_file_range",
+        "O_PATH",
+        "io_uring",
+    ] {
         check(&[(&format!("{script} {way}"), "a=old")]).await;
     }
     check(&[(&format!("{script} reused_inode"), "a=")]).await;
@@ -90,7 +128,10 @@ async fn a_sync_that_cannot_be_inspected_is_not_lost() -> peer::Result {
     let shell = after(&format!("{} undumpable", script())).await;
     match shell.power_off().await {
         Ok(_) => assert!(rustix::process::geteuid().is_root()),
-        Err(error) => says(error, &["cannot tell what the node has synced", "PR_SET_DUMPABLE"]),
+        Err(error) => says(
+            error,
+            &["cannot tell what the node has synced", "PR_SET_DUMPABLE"],
+        ),
     }
     assert_eq!(list(&shell.priv_dir()?), "a=new");
     Ok(())
@@ -109,7 +150,10 @@ async fn a_sync_that_cannot_be_inspected_meets_the_fault() -> peer::Result {
 async fn a_file_that_gets_its_name_later_loses_what_it_has_not_synced() {
     check(&[
         (&format!("{} footer", script()), "a=new"),
-        ("put ../x 1; sync ../x; put ../x 2; mv ../x a; sync .", "a=1"),
+        (
+            "put ../x 1; sync ../x; put ../x 2; mv ../x a; sync .",
+            "a=1",
+        ),
     ])
     .await;
 }
@@ -120,7 +164,10 @@ async fn a_power_loss_mentions_sync_file_range() -> peer::Result {
     let loss = after(&script).await.power_off().await?;
     assert_eq!(loss.bytes(), 3);
     says(loss, &[r#""a""#, "the node called `sync_file_range`"]);
-    let loss = after(&format!("{script}; sync a; put a 1")).await.power_off().await?;
+    let loss = after(&format!("{script}; sync a; put a 1"))
+        .await
+        .power_off()
+        .await?;
     assert!(!loss.to_string().contains("sync_file_range"), "{loss}");
     Ok(())
 }
@@ -138,15 +185,30 @@ async fn delays_a_sync_under_a_timer() -> peer::Result {
 /// Like Linux before 5.19, the filter refuses the flag that protects a suspended call from signals.
 #[peer_test]
 fn a_delayed_sync_returns_although_signals_restart_it() -> peer::Result {
-    use seccompiler::{SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule};
+    use seccompiler::{
+        SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
+    };
     let flag = 1 << 5;
-    let rule =
-        SeccompRule::new(vec![SeccompCondition::new(1, SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(flag), flag)?])?;
-    let (rules, refuse) = ([(libc::SYS_seccomp, vec![rule])].into(), SeccompAction::Errno(libc::EINVAL as u32));
-    let filter: seccompiler::BpfProgram =
-        SeccompFilter::new(rules, SeccompAction::Allow, refuse, std::env::consts::ARCH.try_into()?)?.try_into()?;
+    let rule = SeccompRule::new(vec![SeccompCondition::new(
+        1,
+        SeccompCmpArgLen::Dword,
+        SeccompCmpOp::MaskedEq(flag),
+        flag,
+    )?])?;
+    let (rules, refuse) = (
+        [(libc::SYS_seccomp, vec![rule])].into(),
+        SeccompAction::Errno(libc::EINVAL as u32),
+    );
+    let filter: seccompiler::BpfProgram = SeccompFilter::new(
+        rules,
+        SeccompAction::Allow,
+        refuse,
+        std::env::consts::ARCH.try_into()?,
+    )?
+    .try_into()?;
     let mut test = driven!("delays_a_sync_under_a_timer");
-    let filtered = std::thread::spawn(move || seccompiler::apply_filter(&filter).map(|()| run(&mut test)));
+    let filtered =
+        std::thread::spawn(move || seccompiler::apply_filter(&filter).map(|()| run(&mut test)));
     filtered.join().unwrap()?.passed();
     Ok(())
 }

@@ -14,16 +14,23 @@ use crate::torn::cut_during_a_sync;
 fn etcd(is_fixed: bool, install: &str) -> PathBuf {
     let has_fix = |etcd: &PathBuf| {
         let text = run(command(etcd).arg("--version")).passed().stdout;
-        let version: Vec<u32> = text.split([' ', '.', '\n']).filter_map(|word| word.parse().ok()).take(3).collect();
+        let version: Vec<u32> = text
+            .split([' ', '.', '\n'])
+            .filter_map(|word| word.parse().ok())
+            .take(3)
+            .collect();
         matches!(version[..], [3, 4, (21..)] | [3, 5, (5..)] | [3, (6..), _])
     };
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut all = std::env::split_paths(&path).map(|folder| folder.join("etcd")).filter(|etcd| etcd.is_file());
-    all.find(|etcd| has_fix(etcd) == is_fixed).unwrap_or_else(|| {
-        let why = format!("that release of etcd is not installed; {install}");
-        assert!(std::env::var_os("CI").is_none(), "{why}");
-        skip(why)
-    })
+    let mut all = std::env::split_paths(&path)
+        .map(|folder| folder.join("etcd"))
+        .filter(|etcd| etcd.is_file());
+    all.find(|etcd| has_fix(etcd) == is_fixed)
+        .unwrap_or_else(|| {
+            let why = format!("that release of etcd is not installed; {install}");
+            assert!(std::env::var_os("CI").is_none(), "{why}");
+            skip(why)
+        })
 }
 
 async fn start(etcd: &Path, more_flags: &str) -> peer::Result<Peer> {
@@ -34,11 +41,18 @@ async fn start(etcd: &Path, more_flags: &str) -> peer::Result<Peer> {
          --listen-peer-urls=http://127.0.0.1:{raft} --initial-advertise-peer-urls=http://127.0.0.1:{raft} \
          --initial-cluster=default=http://127.0.0.1:{raft}"
     );
-    let options = StartOptions::new().program(etcd).args(flags.split(' ')).ports([("client", client)]).disk(true);
+    let options = StartOptions::new()
+        .program(etcd)
+        .args(flags.split(' '))
+        .ports([("client", client)])
+        .disk(true);
     let member = ct_peer!(options.ready(Ready::Line("ready to serve client requests"))).await?;
     // Its last write of its own.
     member
-        .wait_for_line(|line: &str| line.replace("the ", "").contains("set initial cluster version"))
+        .wait_for_line(|line: &str| {
+            line.replace("the ", "")
+                .contains("set initial cluster version")
+        })
         .timeout(DEADLINE)
         .await?;
     Ok(member)
@@ -47,7 +61,10 @@ async fn start(etcd: &Path, more_flags: &str) -> peer::Result<Peer> {
 /// Sends a request. Keys and values are in base64.
 async fn post(port: u16, method: &str, body: String) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
-    let request = format!("POST /v3/kv/{method} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    let request = format!(
+        "POST /v3/kv/{method} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
     stream.write_all(request.as_bytes()).await?;
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;
@@ -56,9 +73,13 @@ async fn post(port: u16, method: &str, body: String) -> std::io::Result<String> 
 
 /// Returns whether the write was acknowledged.
 async fn put(port: u16, value: &str) -> bool {
-    post(port, "put", format!(r#"{{"key":"akey","value":"{value}"}}"#))
-        .await
-        .is_ok_and(|reply| reply.contains("200 OK"))
+    post(
+        port,
+        "put",
+        format!(r#"{{"key":"akey","value":"{value}"}}"#),
+    )
+    .await
+    .is_ok_and(|reply| reply.contains("200 OK"))
 }
 
 /// Overwrites a value while syncs are held, and cuts the power. Returns whether the lost write was acknowledged.
@@ -84,7 +105,10 @@ async fn acknowledges_a_lost_write(etcd: &Path) -> peer::Result<bool> {
 
 #[peer_test(timetrap = "20m")]
 async fn etcd_3_4_16_loses_an_acknowledged_write() -> peer::Result {
-    let etcd = etcd(false, "micromamba install --channel conda-forge etcd=3.4.16");
+    let etcd = etcd(
+        false,
+        "micromamba install --channel conda-forge etcd=3.4.16",
+    );
     for _ in seeds(1) {
         assert!(acknowledges_a_lost_write(&etcd).await?);
     }
@@ -102,10 +126,17 @@ async fn a_fixed_etcd_waits_for_its_sync() -> peer::Result {
 
 #[peer_test(timetrap = "20m")]
 async fn a_fixed_etcd_survives_torn_power_losses() -> peer::Result {
-    let member =
-        start(&etcd(true, "apt-get install etcd-server"), "--backend-batch-interval=5ms --snapshot-count=50").await?;
+    let member = start(
+        &etcd(true, "apt-get install etcd-server"),
+        "--backend-batch-interval=5ms --snapshot-count=50",
+    )
+    .await?;
     // Each value spans several pages.
-    let (port, value, mut stored) = (member.port("client"), |n: u64| format!("{n:08}").repeat(1500), 0);
+    let (port, value, mut stored) = (
+        member.port("client"),
+        |n: u64| format!("{n:08}").repeat(1500),
+        0,
+    );
     for seed in seeds(2) {
         for _ in 0..=seed % 20 {
             stored += 1;

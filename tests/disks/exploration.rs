@@ -68,17 +68,38 @@ async fn explore(
     let node = ct_peer!({ disk: true }).await?;
     let workload = async |acks| Ok(node.call(commits, (has_barrier, acks)).await?);
     let check = async |state: CrashState<u8>| {
-        let count = state.start().await?.call(recover, (failure.to_owned(),)).timeout(DEADLINE).await?;
-        assert!(matches!(count.checked_sub(state.acknowledged().len() as u8), Some(0 | 1)), "wrong count");
+        let count = state
+            .start()
+            .await?
+            .call(recover, (failure.to_owned(),))
+            .timeout(DEADLINE)
+            .await?;
+        assert!(
+            matches!(
+                count.checked_sub(state.acknowledged().len() as u8),
+                Some(0 | 1)
+            ),
+            "wrong count"
+        );
         Ok(())
     };
-    configure(Exploration::new(&node).seed(1).budget(DEADLINE).check_timeout(DEADLINE)).run(workload, check).await
+    configure(
+        Exploration::new(&node)
+            .seed(1)
+            .budget(DEADLINE)
+            .check_timeout(DEADLINE),
+    )
+    .run(workload, check)
+    .await
 }
 
 fn line_of(text: &str) -> String {
     format!(
         "exploration.rs:{}",
-        1 + include_str!("exploration.rs").lines().position(|line| line.contains(text)).unwrap()
+        1 + include_str!("exploration.rs")
+            .lines()
+            .position(|line| line.contains(text))
+            .unwrap()
     )
 }
 
@@ -86,11 +107,17 @@ fn line_of(text: &str) -> String {
 async fn a_correct_store_passes_in_all_states_and_the_checks_leave_nothing() -> peer::Result {
     let coverage = explore(true, "panic", |it| it).await?;
     // The creation has 3 states, each commit has 8 and 2, and the end has 1.
-    assert_eq!((coverage.syncs(), coverage.checked(), coverage.skipped()), (7, 34, 0));
+    assert_eq!(
+        (coverage.syncs(), coverage.checked(), coverage.skipped()),
+        (7, 34, 0)
+    );
     let left: Vec<_> = fs::read_dir(priv_dir()?)?.collect();
     assert!(left.len() <= 3, "{left:?}");
     // Without torn states, the bug goes unnoticed.
-    says(explore(false, "panic", |it| it.states_per_sync(1)).await?, &["limited the choice at 4 syncs"]);
+    says(
+        explore(false, "panic", |it| it.states_per_sync(1)).await?,
+        &["limited the choice at 4 syncs"],
+    );
     Ok(())
 }
 
@@ -104,8 +131,19 @@ async fn each_kind_of_failure_is_found_and_shrunk_to_its_page() {
         ("loss", "wrong count"),
     ] {
         let error = explore(false, failure, |it| it).await.unwrap_err();
-        let sync = format!(r#"`fdatasync` of "db" at tests/disks/{}"#, line_of("sync_data"));
-        says(error, &[&format!("{SECOND_COMMIT}, with 1 acknowledgement"), &sync, LOST_PAGE, told]);
+        let sync = format!(
+            r#"`fdatasync` of "db" at tests/disks/{}"#,
+            line_of("sync_data")
+        );
+        says(
+            error,
+            &[
+                &format!("{SECOND_COMMIT}, with 1 acknowledgement"),
+                &sync,
+                LOST_PAGE,
+                told,
+            ],
+        );
     }
 }
 
@@ -131,50 +169,96 @@ async fn a_stale_return_address_is_not_taken_for_a_caller_of_a_sync() -> peer::R
     };
     let check = async |state: CrashState<()>| {
         state.start().await?;
-        if state.acknowledged().is_empty() { Err("the sync is not complete".into()) } else { Ok(()) }
+        if state.acknowledged().is_empty() {
+            Err("the sync is not complete".into())
+        } else {
+            Ok(())
+        }
     };
-    let error = Exploration::new(&node).seed(1).run(workload, check).await.unwrap_err();
-    let callee = if cfg!(target_arch = "x86_64") { " in `File::sync_all`" } else { "" };
-    says(error, &[&format!("{}:13{callee}\n", line_of("// over a stale frame"))]);
+    let error = Exploration::new(&node)
+        .seed(1)
+        .run(workload, check)
+        .await
+        .unwrap_err();
+    let callee = if cfg!(target_arch = "x86_64") {
+        " in `File::sync_all`"
+    } else {
+        ""
+    };
+    says(
+        error,
+        &[&format!(
+            "{}:13{callee}\n",
+            line_of("// over a stale frame")
+        )],
+    );
     Ok(())
 }
 
 #[peer_test]
 #[ignore = "another test runs it"]
 async fn hangs() -> peer::Result {
-    explore(false, "hang", |it| it.check_timeout(Duration::from_secs(5))).await.map(drop)
+    explore(false, "hang", |it| it.check_timeout(Duration::from_secs(5)))
+        .await
+        .map(drop)
 }
 
 #[peer_test]
 async fn a_hang_is_reported_with_its_line() {
-    run(&mut driven!("hangs")).failed().says(&[SECOND_COMMIT, "did not end within", &line_of("thread::park")]);
+    run(&mut driven!("hangs")).failed().says(&[
+        SECOND_COMMIT,
+        "did not end within",
+        &line_of("thread::park"),
+    ]);
 }
 
 #[peer_test]
 #[ignore = "another test runs it"]
 async fn fails() -> peer::Result {
-    explore(std::env::var_os("FIXED").is_some(), "panic", |it| it).await.map(drop)
+    explore(std::env::var_os("FIXED").is_some(), "panic", |it| it)
+        .await
+        .map(drop)
 }
 
 #[peer_test]
 async fn the_bundle_has_the_state_and_a_command_that_replays_it() -> peer::Result {
     // Without the variable of cargo, the command runs this executable directly.
-    let failed = run(driven!("fails").env_remove("CARGO_PKG_NAME").env("PEER_DUMP_DIR", priv_dir()?)).failed();
-    let replay = failed.stdout.lines().find_map(|line| line.trim().strip_prefix("replay: ")).unwrap();
+    let failed = run(driven!("fails")
+        .env_remove("CARGO_PKG_NAME")
+        .env("PEER_DUMP_DIR", priv_dir()?))
+    .failed();
+    let replay = failed
+        .stdout
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("replay: "))
+        .unwrap();
     // The workload does not run again, so its fix changes nothing.
-    run(support::command("sh").args(["-c", replay]).env("FIXED", "1").env("PEER_DUMP_DIR", priv_dir()?))
-        .failed()
-        .says(&[LOST_PAGE, "a page is missing", "replayed"]);
+    run(support::command("sh")
+        .args(["-c", replay])
+        .env("FIXED", "1")
+        .env("PEER_DUMP_DIR", priv_dir()?))
+    .failed()
+    .says(&[LOST_PAGE, "a page is missing", "replayed"]);
     let saved = std::path::Path::new(replay.split(['=', ' ']).nth(1).unwrap().trim_matches('\''));
     let bytes = fs::read(saved.with_file_name("files/crash-state/db"))?;
-    assert_eq!(Vec::from_iter(bytes.into_iter().step_by(PAGE)), [2, 1, 1, 1, 2, 0, 2, 0, 0, 0]);
-    run(driven!("hangs").env("PEER_CRASH_STATE", saved)).failed().says(&["belongs to the test `exploration::fails`"]);
-    run(driven!("fails").env("FIXED", "1")).passed().says(&["checked 34 crash states of 7 syncs", "skipped 0"]);
+    assert_eq!(
+        Vec::from_iter(bytes.into_iter().step_by(PAGE)),
+        [2, 1, 1, 1, 2, 0, 2, 0, 0, 0]
+    );
+    run(driven!("hangs").env("PEER_CRASH_STATE", saved))
+        .failed()
+        .says(&["belongs to the test `exploration::fails`"]);
+    run(driven!("fails").env("FIXED", "1"))
+        .passed()
+        .says(&["checked 34 crash states of 7 syncs", "skipped 0"]);
     Ok(())
 }
 
 /// Explores a script, which is acknowledged as a whole.
-async fn explore_script(script: &str, check: impl AsyncFn(CrashState<()>) -> peer::Result) -> peer::Result<Coverage> {
+async fn explore_script(
+    script: &str,
+    check: impl AsyncFn(CrashState<()>) -> peer::Result,
+) -> peer::Result<Coverage> {
     let shell = after("true").await;
     let workload = async |acks: Acks<()>| {
         shell::run(&shell, script).await;
@@ -188,33 +272,68 @@ async fn explore_script(script: &str, check: impl AsyncFn(CrashState<()>) -> pee
 async fn an_exploration_that_tests_nothing_fails() {
     for (script, told) in [
         ("put a 1", "made no sync"),
-        ("put ../a 1; sync ../a", "keep its data in its working directory"),
+        (
+            "put ../a 1; sync ../a",
+            "keep its data in its working directory",
+        ),
         ("printf 1 | dd of=a oflag=sync", "O_SYNC"),
         ("put a 1; sync a", "without looking at its crash state"),
     ] {
-        says(explore_script(script, async |_| Ok(())).await.unwrap_err(), &[told]);
+        says(
+            explore_script(script, async |_| Ok(())).await.unwrap_err(),
+            &[told],
+        );
     }
     let never_awaited = async |state: CrashState<()>| {
         drop(state.start());
         Ok(())
     };
-    says(explore_script("sync .", never_awaited).await.unwrap_err(), &["without looking at its crash state"]);
+    says(
+        explore_script("sync .", never_awaited).await.unwrap_err(),
+        &["without looking at its crash state"],
+    );
     let only_at_the_end = async |state: CrashState<()>| {
         assert!(state.acknowledged().is_empty() || state.directory().exists());
         Ok(())
     };
-    says(explore_script("sync .", only_at_the_end).await.unwrap_err(), &["no crash state of any sync"]);
-    says(explore(true, "", |it| it.budget(Duration::ZERO)).await.unwrap_err(), &["raise `budget`"]);
-    says(explore(true, "", |it| it.parallel(0)).await.unwrap_err(), &["`parallel`"]);
+    says(
+        explore_script("sync .", only_at_the_end).await.unwrap_err(),
+        &["no crash state of any sync"],
+    );
+    says(
+        explore(true, "", |it| it.budget(Duration::ZERO))
+            .await
+            .unwrap_err(),
+        &["raise `budget`"],
+    );
+    says(
+        explore(true, "", |it| it.parallel(0)).await.unwrap_err(),
+        &["`parallel`"],
+    );
 }
 
 #[peer_test]
 async fn the_hint_for_a_failure_of_the_first_check_depends_on_its_use_of_the_state() {
-    let unused = explore_script("sync .", async |_| Err("no".into())).await.unwrap_err();
-    says(unused, &["or the check is wrong", "the check must use `state.start()`"]);
-    let reads = async |state: CrashState<()>| Ok(fs::read(state.directory().join("none")).map(drop)?);
-    let used = explore_script("sync .", reads).await.unwrap_err().to_string();
-    assert!(used.contains("or the check is wrong") && !used.contains("the check must use"), "{used}");
+    let unused = explore_script("sync .", async |_| Err("no".into()))
+        .await
+        .unwrap_err();
+    says(
+        unused,
+        &[
+            "or the check is wrong",
+            "the check must use `state.start()`",
+        ],
+    );
+    let reads =
+        async |state: CrashState<()>| Ok(fs::read(state.directory().join("none")).map(drop)?);
+    let used = explore_script("sync .", reads)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        used.contains("or the check is wrong") && !used.contains("the check must use"),
+        "{used}"
+    );
 }
 
 #[peer_test]
@@ -229,7 +348,10 @@ async fn the_losses_of_a_replaced_file_are_told_from_those_of_its_successor() ->
         Ok(())
     };
     says(
-        Exploration::new(&shell).run(workload, check).await.unwrap_err(),
+        Exploration::new(&shell)
+            .run(workload, check)
+            .await
+            .unwrap_err(),
         &[r#"the old "a" lost"#, &lost_rename("b", "a")],
     );
     Ok(())
@@ -241,8 +363,13 @@ async fn a_missing_last_sync_is_found_at_the_end_of_the_workload() {
         assert!(state.directory().join("b").exists() || state.acknowledged().is_empty());
         Ok(())
     };
-    let error = explore_script("put a 1; sync a; mv a b", check).await.unwrap_err();
-    says(error, &["at the end of the workload", &lost_rename("a", "b")]);
+    let error = explore_script("put a 1; sync a; mv a b", check)
+        .await
+        .unwrap_err();
+    says(
+        error,
+        &["at the end of the workload", &lost_rename("a", "b")],
+    );
 }
 
 #[peer_test]
@@ -262,7 +389,9 @@ async fn a_state_has_the_links_and_modes_of_its_files() -> peer::Result {
 #[peer_test]
 async fn a_program_that_names_its_directory_gets_each_state_there() -> peer::Result {
     let shell = after("true").await;
-    shell.restart_with(shell.options().clone().env_var("DATA", shell.priv_dir()?)).await?;
+    shell
+        .restart_with(shell.options().clone().env_var("DATA", shell.priv_dir()?))
+        .await?;
     let workload = async |acks: Acks<()>| {
         shell::run(&shell, r#"put "$DATA/a" 1; sync a; put a 2; sync a"#).await;
         acks.record(());
@@ -270,18 +399,32 @@ async fn a_program_that_names_its_directory_gets_each_state_there() -> peer::Res
     };
     let check = async |state: CrashState<()>| {
         shell.priv_dir()?;
-        shell::run(&state.start().await?, r#"[ "$DATA" -ef . ]; put "$DATA/a" 3"#).await;
+        shell::run(
+            &state.start().await?,
+            r#"[ "$DATA" -ef . ]; put "$DATA/a" 3"#,
+        )
+        .await;
         assert_eq!(list(&shell.priv_dir()?), list(state.directory()));
         Ok(())
     };
-    assert!(Exploration::new(&shell).parallel(4).run(workload, check).await?.checked() > 4);
+    assert!(
+        Exploration::new(&shell)
+            .parallel(4)
+            .run(workload, check)
+            .await?
+            .checked()
+            > 4
+    );
     assert_eq!(list(&shell.priv_dir()?), "a=12");
     Ok(())
 }
 
 #[peer_test]
 async fn a_check_that_writes_into_the_directory_of_the_workload_is_told_so() {
-    for (passes, result) in [(true, "cannot move the node's directory back"), (false, "a key is missing")] {
+    for (passes, result) in [
+        (true, "cannot move the node's directory back"),
+        (false, "a key is missing"),
+    ] {
         let shell = after("true").await;
         let workload = async |_| {
             shell::run(&shell, "put a 1; sync a").await;
@@ -289,11 +432,32 @@ async fn a_check_that_writes_into_the_directory_of_the_workload_is_told_so() {
         };
         let check = async |state: CrashState<()>| {
             fs::write(shell.priv_dir()?.join("b"), list(state.directory()))?;
-            if passes { Ok(()) } else { Err("a key is missing".into()) }
+            if passes {
+                Ok(())
+            } else {
+                Err("a key is missing".into())
+            }
         };
-        let error = Exploration::new(&shell).run(workload, check).await.unwrap_err().to_string();
-        says(&error, &[result, "a check has written into", "must use `state.directory()`"]);
-        let aside = error.split("the files of the workload are in ").nth(1).unwrap().split('"').nth(1).unwrap();
+        let error = Exploration::new(&shell)
+            .run(workload, check)
+            .await
+            .unwrap_err()
+            .to_string();
+        says(
+            &error,
+            &[
+                result,
+                "a check has written into",
+                "must use `state.directory()`",
+            ],
+        );
+        let aside = error
+            .split("the files of the workload are in ")
+            .nth(1)
+            .unwrap()
+            .split('"')
+            .nth(1)
+            .unwrap();
         assert_eq!(list(aside.as_ref()), "a=1");
     }
 }
@@ -306,7 +470,11 @@ async fn the_node_keeps_its_unsynced_changes_after_the_exploration() -> peer::Re
         acks.record(());
         Ok(())
     };
-    let check = async |state: CrashState<()>| fs::read(state.directory().join("l")).map(drop).map_err(Into::into);
+    let check = async |state: CrashState<()>| {
+        fs::read(state.directory().join("l"))
+            .map(drop)
+            .map_err(Into::into)
+    };
     Exploration::new(&shell).run(workload, check).await?;
     assert_eq!(shell::survivors(&shell).await, "a=1 l->../shared");
     Ok(())
@@ -326,25 +494,47 @@ fn move_beside_syncs(acks: Acks<()>) -> peer::Result {
 #[peer_test(nodes = 1, disks)]
 async fn a_file_that_is_being_renamed_has_one_name_in_each_state(nodes: Nodes) -> peer::Result {
     let directory = nodes[0].priv_dir()?;
-    ["p", "q"].into_iter().try_for_each(|name| fs::create_dir(directory.join(name)))?;
-    ["p/x", "log"].into_iter().try_for_each(|name| fs::write(directory.join(name), "1"))?;
+    ["p", "q"]
+        .into_iter()
+        .try_for_each(|name| fs::create_dir(directory.join(name)))?;
+    ["p/x", "log"]
+        .into_iter()
+        .try_for_each(|name| fs::write(directory.join(name), "1"))?;
     nodes[0].disk().sync().await?;
-    let workload = async |acks| Ok(nodes[0].call(move_beside_syncs, (acks,)).timeout(DEADLINE).await?);
+    let workload = async |acks| {
+        Ok(nodes[0]
+            .call(move_beside_syncs, (acks,))
+            .timeout(DEADLINE)
+            .await?)
+    };
     let check = async |state: CrashState<()>| {
         let left = list(state.directory());
-        assert!(left == "log=1 p(x=1) q()" || left == "log=1 p() q(x=1)", "{left}");
+        assert!(
+            left == "log=1 p(x=1) q()" || left == "log=1 p() q(x=1)",
+            "{left}"
+        );
         Ok(())
     };
-    Exploration::new(&nodes[0]).run(workload, check).await.map(drop)
+    Exploration::new(&nodes[0])
+        .run(workload, check)
+        .await
+        .map(drop)
 }
 
 #[peer_test]
 async fn a_crash_that_the_check_ignores_is_a_finding() {
     let check = async |state: CrashState<()>| {
-        state.start_with(StartOptions::new().program(("sh", ["-c", "[ -f a ] || kill -SEGV $$"]))).await?.gone().await;
+        state
+            .start_with(StartOptions::new().program(("sh", ["-c", "[ -f a ] || kill -SEGV $$"])))
+            .await?
+            .gone()
+            .await;
         Ok(())
     };
-    says(explore_script("put a 1; sync a", check).await.unwrap_err(), &["SIGSEGV", r#"lost the creation of "a""#]);
+    says(
+        explore_script("put a 1; sync a", check).await.unwrap_err(),
+        &["SIGSEGV", r#"lost the creation of "a""#],
+    );
 }
 
 #[peer_test]
@@ -354,7 +544,10 @@ async fn a_failure_that_does_not_repeat_still_fails() {
         assert!(state.directory().exists() && checks.replace(checks.get() + 1) != 1);
         Ok(())
     };
-    says(explore_script("put a 1; sync a", check).await.unwrap_err(), &["passed when it was checked again"]);
+    says(
+        explore_script("put a 1; sync a", check).await.unwrap_err(),
+        &["passed when it was checked again"],
+    );
 }
 
 #[peer_test]
@@ -371,14 +564,26 @@ async fn an_acknowledgement_during_its_sync_is_found() -> peer::Result {
         assert!(list(state.directory()) == "a=1" || state.acknowledged().is_empty());
         Ok(())
     };
-    says(Exploration::new(&shell).run(workload, check).await.unwrap_err(), &["sync 1 of 1, with 1 acknowledgement"]);
+    says(
+        Exploration::new(&shell)
+            .run(workload, check)
+            .await
+            .unwrap_err(),
+        &["sync 1 of 1, with 1 acknowledgement"],
+    );
     Ok(())
 }
 
 #[peer_test]
 async fn a_file_that_was_truncated_and_written_again_can_be_empty() -> peer::Result {
-    for (write, states) in [("printf 2 >a", &["a=", "a=\0", "a=11", "a=2"][..]), ("printf 2 1<>a", &["a=11", "a=21"])] {
-        let (shell, seen) = (after("put a 0; sync a; printf 11 >a; sync a").await, RefCell::new(BTreeSet::new()));
+    for (write, states) in [
+        ("printf 2 >a", &["a=", "a=\0", "a=11", "a=2"][..]),
+        ("printf 2 1<>a", &["a=11", "a=21"]),
+    ] {
+        let (shell, seen) = (
+            after("put a 0; sync a; printf 11 >a; sync a").await,
+            RefCell::new(BTreeSet::new()),
+        );
         let workload = async |acks: Acks<()>| {
             shell::run(&shell, &format!("{write}; sync a")).await;
             acks.record(());
@@ -386,7 +591,10 @@ async fn a_file_that_was_truncated_and_written_again_can_be_empty() -> peer::Res
         };
         let check = async |state: CrashState<()>| {
             seen.borrow_mut().insert(list(state.directory()));
-            assert!(state.acknowledged().is_empty() || list(state.directory()) == states[states.len() - 1]);
+            assert!(
+                state.acknowledged().is_empty()
+                    || list(state.directory()) == states[states.len() - 1]
+            );
             Ok(())
         };
         Exploration::new(&shell).run(workload, check).await?;
@@ -399,10 +607,15 @@ async fn a_file_that_was_truncated_and_written_again_can_be_empty() -> peer::Res
 #[remote]
 fn count_synchronously(acks: Acks<u64>) -> peer::Result {
     fs::write("db", vec![0; 400_008])?;
-    let file = File::options().write(true).custom_flags(libc::O_DSYNC).open("db")?;
+    let file = File::options()
+        .write(true)
+        .custom_flags(libc::O_DSYNC)
+        .open("db")?;
     let syncs = std::thread::spawn(|| (0..100).try_for_each(|_| File::open(".")?.sync_all()));
     for n in (1_u64..).take_while(|_| !syncs.is_finished()) {
-        [0, 400_000].into_iter().try_for_each(|at| file.write_all_at(&n.to_le_bytes(), at))?;
+        [0, 400_000]
+            .into_iter()
+            .try_for_each(|at| file.write_all_at(&n.to_le_bytes(), at))?;
         acks.record(n);
     }
     Ok(syncs.join().unwrap().and(file.sync_all())?)
@@ -410,14 +623,26 @@ fn count_synchronously(acks: Acks<u64>) -> peer::Result {
 
 #[peer_test(nodes = 1, disks)]
 async fn synchronous_writes_keep_their_order(nodes: Nodes) -> peer::Result {
-    let workload = async |acks| Ok(nodes[0].call(count_synchronously, (acks,)).timeout(DEADLINE).await?);
+    let workload = async |acks| {
+        Ok(nodes[0]
+            .call(count_synchronously, (acks,))
+            .timeout(DEADLINE)
+            .await?)
+    };
     let check = async |state: CrashState<u64>| {
         let bytes = fs::read(state.directory().join("db"))?;
-        let [first, second] = [0, 400_000].map(|at| u64::from_le_bytes(*bytes[at..].first_chunk().unwrap()));
-        assert!(first >= second && second >= state.acknowledged().len() as u64, "{first} and {second}");
+        let [first, second] =
+            [0, 400_000].map(|at| u64::from_le_bytes(*bytes[at..].first_chunk().unwrap()));
+        assert!(
+            first >= second && second >= state.acknowledged().len() as u64,
+            "{first} and {second}"
+        );
         Ok(())
     };
-    Exploration::new(&nodes[0]).run(workload, check).await.map(drop)
+    Exploration::new(&nodes[0])
+        .run(workload, check)
+        .await
+        .map(drop)
 }
 
 #[peer_test]
@@ -427,7 +652,14 @@ async fn skips_a_state() -> peer::Result {
     let check = async |state: CrashState<()>| {
         if checks.replace(checks.get() + 1) != 1 {
             // A check may judge an exit status itself.
-            assert_eq!(state.start_with(StartOptions::new().program("false")).await?.gone().await, Reason::Exited(1));
+            assert_eq!(
+                state
+                    .start_with(StartOptions::new().program("false"))
+                    .await?
+                    .gone()
+                    .await,
+                Reason::Exited(1)
+            );
         }
         Ok(())
     };
@@ -436,7 +668,9 @@ async fn skips_a_state() -> peer::Result {
 
 #[peer_test]
 async fn a_pass_with_skipped_states_says_so() {
-    run(&mut driven!("skips_a_state")).passed().says(&["skipped crash states: 1, syncs without any check: 1"]);
+    run(&mut driven!("skips_a_state"))
+        .passed()
+        .says(&["skipped crash states: 1, syncs without any check: 1"]);
 }
 
 #[peer_test]
@@ -447,17 +681,26 @@ async fn writes_outside() -> peer::Result {
     let shell = after("true").await;
     let workload = async |acks: Acks<()>| {
         shell::run(&other, "put a 1").await;
-        shell::run(&shell, "put a 1; sync a; mkdir ../store; put ../store/log 1").await;
+        shell::run(
+            &shell,
+            "put a 1; sync a; mkdir ../store; put ../store/log 1",
+        )
+        .await;
         acks.record(());
         Ok(())
     };
     let check = async |state: CrashState<()>| Ok(state.start().await.map(drop)?);
-    Exploration::new(&shell).run(workload, check).await.map(drop)
+    Exploration::new(&shell)
+        .run(workload, check)
+        .await
+        .map(drop)
 }
 
 #[peer_test]
 async fn a_pass_names_a_file_that_the_workload_wrote_outside() {
-    run(&mut driven!("writes_outside")).passed().says(&[r#"/store/log", because that file changed outside"#]);
+    run(&mut driven!("writes_outside"))
+        .passed()
+        .says(&[r#"/store/log", because that file changed outside"#]);
 }
 
 #[peer_test]
@@ -476,8 +719,20 @@ async fn leaks_and_injects_in_vain() -> peer::Result {
 
 #[peer_test]
 async fn the_caveats_and_leaks_of_a_check_are_printed() {
-    let text = run(&mut driven!("leaks_and_injects_in_vain")).passed().text();
+    let text = run(&mut driven!("leaks_and_injects_in_vain"))
+        .passed()
+        .text();
     says(&text, &["in a check of the exploration"]);
-    assert_ne!(lines_like(&text, Doubt::NoSync { node: ANY.into(), fault: ANY.into() }), 0, "{text}");
+    assert_ne!(
+        lines_like(
+            &text,
+            Doubt::NoSync {
+                node: ANY.into(),
+                fault: ANY.into()
+            }
+        ),
+        0,
+        "{text}"
+    );
     says(&text, &[wording::LEAKED]);
 }

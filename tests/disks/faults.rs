@@ -42,7 +42,12 @@ async fn a_hold_ends_with_the_process_and_saves_nothing() -> peer::Result {
 #[peer_test]
 async fn a_stop_releases_held_syncs() -> peer::Result {
     let script = "trap 'printf 1 >a; sync a; exit' TERM; echo ready; while :; do sync .; done";
-    let shell = ct_peer!(options().program(("sh", ["-c", script])).ready(Ready::Line("ready"))).await?;
+    let shell = ct_peer!(
+        options()
+            .program(("sh", ["-c", script]))
+            .ready(Ready::Line("ready"))
+    )
+    .await?;
     shell.disk().hold_syncs().await?;
     shell.disk().held().await?;
     shell.stop().await?;
@@ -71,7 +76,10 @@ async fn a_failed_sync_saves_nothing() -> peer::Result {
     shell.disk().fail_syncs().await?;
     shell.restart().await?;
     for script in ["sync a", "sync -d a", "sync .", "sync -f a"] {
-        says(attempt(&shell, script).await.unwrap_err(), &["Input/output error"]);
+        says(
+            attempt(&shell, script).await.unwrap_err(),
+            &["Input/output error"],
+        );
     }
     shell.disk().heal().await?;
     run(&shell, "sync b").await;
@@ -82,12 +90,29 @@ async fn a_failed_sync_saves_nothing() -> peer::Result {
 #[peer_test]
 async fn a_full_disk_takes_only_overwrites() -> peer::Result {
     let shell = ct_peer!(options().fillable(true)).await?;
-    run(&shell, "put a 12; truncate -s 1M sparse; fallocate -l 1M reserved").await;
+    run(
+        &shell,
+        "put a 12; truncate -s 1M sparse; fallocate -l 1M reserved",
+    )
+    .await;
     shell.disk().fill().await?;
-    for script in ["env echo >>a", "env echo >b", "cat a >b", "fallocate -l 1M b", "env echo 1<>sparse"] {
-        says(attempt(&shell, script).await.expect_err(script), &["No space left on device"]);
+    for script in [
+        "env echo >>a",
+        "env echo >b",
+        "cat a >b",
+        "fallocate -l 1M b",
+        "env echo 1<>sparse",
+    ] {
+        says(
+            attempt(&shell, script).await.expect_err(script),
+            &["No space left on device"],
+        );
     }
-    run(&shell, "printf x 1<>a; echo 1<>reserved; put ../outside 1; rm b sparse reserved; sync a .").await;
+    run(
+        &shell,
+        "printf x 1<>a; echo 1<>reserved; put ../outside 1; rm b sparse reserved; sync a .",
+    )
+    .await;
     shell.disk().heal().await?;
     run(&shell, "put a 3; sync a").await;
     assert_eq!(survivors(&shell).await, "a=x23");

@@ -10,7 +10,9 @@ use crate::shell::{options, run};
 
 /// A shell with a file of 4 MiB that was synced often enough for incremental syncs to stop reading all of it.
 async fn with_large_file(is_incremental: bool) -> Peer {
-    let shell = ct_peer!(options().incremental_syncs(is_incremental)).await.unwrap();
+    let shell = ct_peer!(options().incremental_syncs(is_incremental))
+        .await
+        .unwrap();
     run(&shell, "head -c 4M /dev/urandom >a; sync a a a a a a a a").await;
     shell
 }
@@ -57,7 +59,8 @@ async fn every_kind_of_change_to_a_large_file_is_saved() -> peer::Result {
 }
 
 #[peer_test]
-async fn an_incremental_sync_saves_a_change_after_another_process_has_flushed_or_evicted_the_file() -> peer::Result {
+async fn an_incremental_sync_saves_a_change_after_another_process_has_flushed_or_evicted_the_file()
+-> peer::Result {
     for evicts in [false, true] {
         let shell = with_large_file(true).await;
         run(&shell, WRITE).await;
@@ -72,13 +75,19 @@ async fn an_incremental_sync_saves_a_change_after_another_process_has_flushed_or
 }
 
 #[peer_test]
-async fn by_default_a_change_is_saved_after_another_process_has_evicted_only_its_pages() -> peer::Result {
+async fn by_default_a_change_is_saved_after_another_process_has_evicted_only_its_pages()
+-> peer::Result {
     let shell = with_large_file(false).await;
     run(&shell, WRITE).await;
     let file = File::open(shell.priv_dir()?.join("a"))?;
     file.sync_all()?;
     // The kernel evicts only whole groups of pages, so the range is wider than the write.
-    rustix::fs::fadvise(&file, 0, std::num::NonZero::new(1 << 19), rustix::fs::Advice::DontNeed)?;
+    rustix::fs::fadvise(
+        &file,
+        0,
+        std::num::NonZero::new(1 << 19),
+        rustix::fs::Advice::DontNeed,
+    )?;
     assert_saved(&shell, "after a partial eviction").await
 }
 
@@ -86,11 +95,19 @@ async fn by_default_a_change_is_saved_after_another_process_has_evicted_only_its
 async fn a_sync_of_a_large_directory_saves_its_changed_names() -> peer::Result {
     for is_incremental in [false, true] {
         let shell = ct_peer!(options().incremental_syncs(is_incremental)).await?;
-        run(&shell, "touch $(seq 1000); sync . . . . . . . .; mv 1 renamed; rm 2; touch new; sync .; rm 3").await;
+        run(
+            &shell,
+            "touch $(seq 1000); sync . . . . . . . .; mv 1 renamed; rm 2; touch new; sync .; rm 3",
+        )
+        .await;
         shell.power_off().await?;
         let directory = shell.priv_dir()?;
         let exist = ["1", "renamed", "2", "new", "3"].map(|name| directory.join(name).exists());
-        assert_eq!(exist, [false, true, false, true, true], "incremental: {is_incremental}");
+        assert_eq!(
+            exist,
+            [false, true, false, true, true],
+            "incremental: {is_incremental}"
+        );
     }
     Ok(())
 }
@@ -106,7 +123,10 @@ fn write_beside_syncs() -> peer::Result {
         for n in (0..16_384).take_while(|_| !syncs.is_finished()) {
             file.write_all_at(b"x", n * 7919 % 16_384 * 4096)?;
             file.write_all_at(b"y", (64 << 20) + n)?;
-            #[expect(clippy::disallowed_methods, reason = "it spreads the writes over the syncs")]
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "it spreads the writes over the syncs"
+            )]
             std::thread::sleep(Duration::from_micros(200));
         }
         Ok(syncs.join().unwrap().and(file.sync_data())?)
@@ -114,9 +134,13 @@ fn write_beside_syncs() -> peer::Result {
 }
 
 #[peer_test(nodes = 1, incremental_syncs)]
-async fn writes_during_the_syncs_of_a_large_file_are_saved_by_the_next_one(incremental: Nodes) -> peer::Result {
+async fn writes_during_the_syncs_of_a_large_file_are_saved_by_the_next_one(
+    incremental: Nodes,
+) -> peer::Result {
     for node in [&incremental[0], &ct_peer!({ disk: true }).await?] {
-        node.call(write_beside_syncs, ()).timeout(peer::UNLIMITED).await?;
+        node.call(write_beside_syncs, ())
+            .timeout(peer::UNLIMITED)
+            .await?;
         let loss = node.power_off().await?;
         assert!(loss.files().is_empty(), "{loss}");
     }

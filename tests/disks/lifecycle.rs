@@ -29,7 +29,11 @@ async fn what_the_test_prepares_is_durable() -> peer::Result {
     fs::write(&seed, "0")?;
     let shell = ct_peer!(options().files([seed])).await?;
     let directory = shell.priv_dir()?;
-    run(&shell, "put a 1; put b 2; put c 3; sync a b c; put c 4; put seed 5").await;
+    run(
+        &shell,
+        "put a 1; put b 2; put c 3; sync a b c; put c 4; put seed 5",
+    )
+    .await;
     shell.kill().await?;
     fs::write(directory.join("a"), "x")?;
     fs::remove_file(directory.join("b"))?;
@@ -53,10 +57,21 @@ async fn a_restart_with_other_options_keeps_the_disk() -> peer::Result {
     fs::write(&seed, "0")?;
     let shell = ct_peer!(options()).await?;
     run(&shell, "put a 1; sync a; put a 2").await;
-    shell.restart_with(shell.options().clone().files([seed])).await?;
-    assert!(shell.restart_with(shell.options().clone().disk(false)).await.unwrap_err().is_bad_option());
+    shell
+        .restart_with(shell.options().clone().files([seed]))
+        .await?;
+    assert!(
+        shell
+            .restart_with(shell.options().clone().disk(false))
+            .await
+            .unwrap_err()
+            .is_bad_option()
+    );
     assert_eq!(survivors(&shell).await, "a=1 seed=0");
-    assert_eq!(survivors(&ct_peer!(shell.options().clone()).await?).await, "a=1 seed=0");
+    assert_eq!(
+        survivors(&ct_peer!(shell.options().clone()).await?).await,
+        "a=1 seed=0"
+    );
     Ok(())
 }
 
@@ -74,7 +89,10 @@ async fn each_node_has_its_own_disk(nodes: Nodes) -> peer::Result {
     for (node, is_synced) in nodes.iter().zip([true, false, false]) {
         node.call(save, (is_synced,)).await?;
     }
-    assert_eq!([survivors(&nodes[0]).await, survivors(&nodes[1]).await], ["a=1", ""]);
+    assert_eq!(
+        [survivors(&nodes[0]).await, survivors(&nodes[1]).await],
+        ["a=1", ""]
+    );
     assert_eq!(nodes[0].state(), PeerState::Down(Reason::Killed(9)));
     assert!(nodes[2].priv_dir()?.join("a").exists());
     Ok(())
@@ -87,27 +105,46 @@ async fn misuse_is_refused_by_name() -> peer::Result {
         (plain.power_off().await.unwrap_err(), "add `disks`"),
         (plain.disk().hold_syncs().await.unwrap_err(), "add `disks`"),
         (shell.disk().fill().await.unwrap_err(), "add `fillable`"),
-        (ct_peer!({ disk: true, current_dir: priv_dir()? }).await.unwrap_err(), "remove `current_dir`"),
-        (ct_peer!({ disk: true, on: Host::command("env") }).await.unwrap_err(), "on this machine"),
+        (
+            ct_peer!({ disk: true, current_dir: priv_dir()? })
+                .await
+                .unwrap_err(),
+            "remove `current_dir`",
+        ),
+        (
+            ct_peer!({ disk: true, on: Host::command("env") })
+                .await
+                .unwrap_err(),
+            "on this machine",
+        ),
     ] {
         assert!(error.is_bad_option(), "{error}");
         says(error, &[hint]);
     }
     assert_eq!(plain.state(), PeerState::Running);
-    says(shell.disk().held().await.unwrap_err(), &["`hold_syncs` was not called"]);
+    says(
+        shell.disk().held().await.unwrap_err(),
+        &["`hold_syncs` was not called"],
+    );
     Ok(())
 }
 
 #[remote]
 async fn start_nested() -> String {
-    peer::start(StartOptions::new().disk(true)).await.unwrap_err().to_string()
+    peer::start(StartOptions::new().disk(true))
+        .await
+        .unwrap_err()
+        .to_string()
 }
 
 #[peer_test(nodes = 1, disks)]
 async fn a_second_seccomp_listener_is_refused_by_name(nodes: Nodes) -> peer::Result {
     says(
         nodes[0].call(start_nested, ()).await?,
-        &["the kernel refuses the seccomp listener that the option `disk` needs", "WSL2"],
+        &[
+            "the kernel refuses the seccomp listener that the option `disk` needs",
+            "WSL2",
+        ],
     );
     Ok(())
 }
@@ -117,8 +154,12 @@ mod descriptors {
     use super::*;
 
     fn handles(name: &str) -> usize {
-        let targets = fs::read_dir("/proc/self/fd").unwrap().filter_map(|fd| fd.ok()?.path().read_link().ok());
-        targets.filter(|target| target.to_string_lossy().contains(name)).count()
+        let targets = fs::read_dir("/proc/self/fd")
+            .unwrap()
+            .filter_map(|fd| fd.ok()?.path().read_link().ok());
+        targets
+            .filter(|target| target.to_string_lossy().contains(name))
+            .count()
     }
 
     #[peer_test]
@@ -147,10 +188,15 @@ mod in_a_network {
     async fn disks_work_alike(nodes: Nodes) -> peer::Result {
         nodes[0].call(save, (true,)).await?;
         nodes[0].disk().fill().await?;
-        says(nodes[0].call(save, (true,)).await.unwrap_err(), &["No space left"]);
+        says(
+            nodes[0].call(save, (true,)).await.unwrap_err(),
+            &["No space left"],
+        );
         assert_eq!(survivors(&nodes[0]).await, "a=1");
 
-        let shell = after("mkdir d; put d/a 1; sync d/a; printf 2 | dd of=$PWD/b oflag=sync; put c 3").await;
+        let shell =
+            after("mkdir d; put d/a 1; sync d/a; printf 2 | dd of=$PWD/b oflag=sync; put c 3")
+                .await;
         assert!(!shell.ip().is_loopback());
         shell.restart().await?;
         run(&shell, "mv d/a .; sync d; rm b").await;

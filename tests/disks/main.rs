@@ -2,7 +2,12 @@
 //!
 //! `DISK_ROUNDS=100` cuts the power of each database that many times, and `DISK_SEED` selects other moments.
 //! `DISK_STATES=5000` explores at least that many crash states of SQLite.
-#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "tests"
+)]
 
 mod calls;
 mod databases;

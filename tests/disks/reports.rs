@@ -9,8 +9,12 @@ use crate::shell::after;
 #[peer_test]
 #[ignore = "another test runs it"]
 async fn fails_after_a_power_loss() -> peer::Result {
-    let synced = "put log 1; put old 2; put cut 34; put new 5; put ../x 6; sync log old cut new ../x";
-    let shell = after(&format!("{synced}; put log 789; rm old; : >cut; mv new state; put vote 0")).await;
+    let synced =
+        "put log 1; put old 2; put cut 34; put new 5; put ../x 6; sync log old cut new ../x";
+    let shell = after(&format!(
+        "{synced}; put log 789; rm old; : >cut; mv new state; put vote 0"
+    ))
+    .await;
     shell.disk().hold_syncs().await?;
     assert_eq!(shell.power_off().await?.bytes(), 0);
     Ok(())
@@ -18,16 +22,18 @@ async fn fails_after_a_power_loss() -> peer::Result {
 
 #[peer_test]
 async fn the_report_lists_what_each_file_lost() {
-    run(&mut driven!("fails_after_a_power_loss")).failed().says(&[
-        "syncs are held",
-        "outside its directory, where no disk fault applies",
-        "power loss: 5 files changed, 4 bytes lost",
-        r#""cut" regained 2 truncated bytes"#,
-        r#""log" lost 3 bytes"#,
-        r#""old" is back (its removal was not synced)"#,
-        r#""state" is "new" again (the rename was not synced)"#,
-        r#""vote" lost 1 byte and is gone (its name was not synced)"#,
-    ]);
+    run(&mut driven!("fails_after_a_power_loss"))
+        .failed()
+        .says(&[
+            "syncs are held",
+            "outside its directory, where no disk fault applies",
+            "power loss: 5 files changed, 4 bytes lost",
+            r#""cut" regained 2 truncated bytes"#,
+            r#""log" lost 3 bytes"#,
+            r#""old" is back (its removal was not synced)"#,
+            r#""state" is "new" again (the rename was not synced)"#,
+            r#""vote" lost 1 byte and is gone (its name was not synced)"#,
+        ]);
 }
 
 #[remote]
@@ -54,16 +60,30 @@ async fn crashes_while_syncs_are_held(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn a_traced_node_with_a_held_sync_has_a_crash_site() {
-    let line = 1 + include_str!("reports.rs").lines().position(|line| line.contains("process::abort")).unwrap();
-    run(&mut driven!("crashes_while_syncs_are_held")).failed().says(&["SIGABRT", &format!("reports.rs:{line}")]);
+    let line = 1 + include_str!("reports.rs")
+        .lines()
+        .position(|line| line.contains("process::abort"))
+        .unwrap();
+    run(&mut driven!("crashes_while_syncs_are_held"))
+        .failed()
+        .says(&["SIGABRT", &format!("reports.rs:{line}")]);
 }
 
 #[peer_test]
 async fn a_power_loss_says_what_it_could_not_test() -> peer::Result {
-    says(after("put ../a 1").await.power_off().await?, &["the node has no file in its directory"]);
-    let loss = after("printf 1 | dd of=a oflag=dsync; put a 2").await.power_off().await?;
+    says(
+        after("put ../a 1").await.power_off().await?,
+        &["the node has no file in its directory"],
+    );
+    let loss = after("printf 1 | dd of=a oflag=dsync; put a 2")
+        .await
+        .power_off()
+        .await?;
     assert!(loss.had_files() && loss.exempt() == [std::path::Path::new("a")]);
-    says(loss, &["nothing lost, 1 file not tested", r#""a" was not tested"#]);
+    says(
+        loss,
+        &["nothing lost, 1 file not tested", r#""a" was not tested"#],
+    );
     Ok(())
 }
 
@@ -79,12 +99,18 @@ async fn crashes_before_a_power_loss(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn a_power_loss_hides_no_crash() {
-    assert_eq!(failed_result(&mut driven!("crashes_before_a_power_loss"))["verdict"], "crashed");
+    assert_eq!(
+        failed_result(&mut driven!("crashes_before_a_power_loss"))["verdict"],
+        "crashed"
+    );
 }
 
 #[peer_test]
 async fn a_deleted_file_reports_its_lost_truncation() -> peer::Result {
-    let loss = after("put log 12345; sync log; truncate -s 2 log; rm log").await.power_off().await?;
+    let loss = after("put log 12345; sync log; truncate -s 2 log; rm log")
+        .await
+        .power_off()
+        .await?;
     says(loss, &[r#""log" regained 3 truncated bytes and is back"#]);
     Ok(())
 }
@@ -100,7 +126,10 @@ async fn times_out_in_a_held_sync(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn a_call_that_times_out_in_a_held_sync_has_its_line() {
-    let line = 1 + include_str!("reports.rs").lines().position(|line| line.contains("sync_all")).unwrap();
+    let line = 1 + include_str!("reports.rs")
+        .lines()
+        .position(|line| line.contains("sync_all"))
+        .unwrap();
     run(&mut driven!("times_out_in_a_held_sync"))
         .failed()
         .says(&["holding or delaying a sync", &format!("reports.rs:{line}")]);
@@ -114,7 +143,10 @@ async fn fails_after_a_triggered_fault(nodes: Nodes) -> peer::Result {
         Err("the node is down".into())
     };
     let schedule = "peer schedule 4\npower_off it for 1min when synced *.log\nwait 1min\nend";
-    peer::nemesis::Nemesis::new(&nodes).schedule(schedule).run(Duration::ZERO, workload).await
+    peer::nemesis::Nemesis::new(&nodes)
+        .schedule(schedule)
+        .run(Duration::ZERO, workload)
+        .await
 }
 
 #[remote]
@@ -124,9 +156,15 @@ fn sync_log() {
 
 #[peer_test]
 async fn a_triggered_disk_fault_has_one_band_which_names_the_synced_file() {
-    let report = run(&mut driven!("fails_after_a_triggered_fault")).failed().stdout;
-    let bands: Vec<_> =
-        report.lines().skip_while(|line| *line != "faults:").skip(1).take_while(|line| !line.is_empty()).collect();
+    let report = run(&mut driven!("fails_after_a_triggered_fault"))
+        .failed()
+        .stdout;
+    let bands: Vec<_> = report
+        .lines()
+        .skip_while(|line| *line != "faults:")
+        .skip(1)
+        .take_while(|line| !line.is_empty())
+        .collect();
     assert_eq!(bands.len(), 1, "{report}");
     says(bands[0], &["power loss", r#"after it synced "17.log""#]);
 }

@@ -7,9 +7,12 @@ use peer::prelude::*;
 use support::DEADLINE;
 
 pub(crate) fn options() -> StartOptions {
-    let script =
-        r#"put() { printf %s "$2" >>"$1"; }; while read -r line; do (set -e; eval "$line"); echo "status $?"; done"#;
-    StartOptions::new().program(("sh", ["-c", script])).env_var("LC_ALL", "C").input(Input::Fed).disk(true)
+    let script = r#"put() { printf %s "$2" >>"$1"; }; while read -r line; do (set -e; eval "$line"); echo "status $?"; done"#;
+    StartOptions::new()
+        .program(("sh", ["-c", script]))
+        .env_var("LC_ALL", "C")
+        .input(Input::Fed)
+        .disk(true)
 }
 
 /// Waits for the end of a script. The error is its output.
@@ -64,7 +67,11 @@ pub(crate) fn list(directory: &Path) -> String {
             _ => name,
         }
     };
-    let mut entries: Vec<_> = fs::read_dir(directory).unwrap().map(Result::unwrap).map(describe).collect();
+    let mut entries: Vec<_> = fs::read_dir(directory)
+        .unwrap()
+        .map(Result::unwrap)
+        .map(describe)
+        .collect();
     entries.sort();
     entries.join(" ")
 }

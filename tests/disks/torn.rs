@@ -31,7 +31,10 @@ async fn torn(script: &str, seed: u64) -> peer::Result<(String, PowerLoss)> {
 
 #[peer_test]
 async fn names_lengths_and_pages_vary_separately() -> peer::Result {
-    let (script, mut seen) = ("put config old; put safe 1; sync; put new new; mv new config", BTreeSet::new());
+    let (script, mut seen) = (
+        "put config old; put safe 1; sync; put new new; mv new config",
+        BTreeSet::new(),
+    );
     for seed in 0..24 {
         let (left, loss) = torn(script, seed).await?;
         assert_eq!(loss.seed(), Some(seed));
@@ -56,7 +59,11 @@ async fn data_that_is_durable_without_a_sync_is_not_torn() -> peer::Result {
     let mut seen = BTreeSet::new();
     for seed in 0..10 {
         std::fs::write(priv_dir()?.join("old"), "2")?;
-        seen.insert(torn("printf 1 | dd of=a oflag=dsync; mv ../old b", seed).await?.0);
+        seen.insert(
+            torn("printf 1 | dd of=a oflag=dsync; mv ../old b", seed)
+                .await?
+                .0,
+        );
     }
     assert_eq!(Vec::from_iter(seen), ["a=1", "a=1 b=2"]);
     Ok(())
@@ -78,7 +85,14 @@ async fn a_file_with_shifted_data_is_kept_or_lost_as_a_whole() -> peer::Result {
             let loss = shell.power_off().await?;
             let left = list(&shell.priv_dir()?);
             assert!(left == written || left == synced, "{mode}: {loss}");
-            says(&loss, &[if left == written { "kept the shift of its data" } else { "lost the shift of its data" }]);
+            says(
+                &loss,
+                &[if left == written {
+                    "kept the shift of its data"
+                } else {
+                    "lost the shift of its data"
+                }],
+            );
             seen.insert(left);
         }
         assert_eq!(seen.len(), 2, "{mode}");
@@ -98,5 +112,7 @@ async fn heals_before_the_power_loss() -> peer::Result {
 
 #[peer_test]
 async fn a_test_that_has_torn_nothing_says_so() {
-    run(&mut driven!("heals_before_the_power_loss")).passed().says(&["nothing was torn"]);
+    run(&mut driven!("heals_before_the_power_loss"))
+        .passed()
+        .says(&["nothing was torn"]);
 }

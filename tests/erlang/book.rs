@@ -16,13 +16,22 @@ async fn the_examples_are_those_of_the_book() {
             .collect()
     };
     let here = code(include_str!("book.rs"));
-    let blocks = include_str!("../../docs/src/erlang.md").split("```").filter(|block| block.starts_with("rust"));
+    let blocks = include_str!("../../docs/src/erlang.md")
+        .split("```")
+        .filter(|block| block.starts_with("rust"));
     let blocks: Vec<_> = blocks.filter(|block| !block.contains(NOT_RUN)).collect();
     assert!(!blocks.is_empty());
     for block in blocks {
         let (attributes, example) = block.split_once('\n').unwrap();
-        assert!(attributes.contains("no_run"), "add `no_run` to this example:\n{example}");
-        assert!(here.contains(&code(example)), "copy this example into {}:\n{example}", file!());
+        assert!(
+            attributes.contains("no_run"),
+            "add `no_run` to this example:\n{example}"
+        );
+        assert!(
+            here.contains(&code(example)),
+            "copy this example into {}:\n{example}",
+            file!()
+        );
     }
 }
 
@@ -40,7 +49,10 @@ async fn a_list_has_a_sum() -> peer::Result {
 async fn an_exception_has_a_reason() -> peer::Result {
     installed("erl", "erlang-base");
     let node = ct_peer!({ erlang: Erlang::new() }).await?;
-    let error = node.apply::<(), _>("erlang", "throw", (Atom::new("sold_out"),)).await.unwrap_err();
+    let error = node
+        .apply::<(), _>("erlang", "throw", (Atom::new("sold_out"),))
+        .await
+        .unwrap_err();
     let exception = error.exception().expect("the function throws");
     assert_eq!(exception.class(), Class::Throw);
     assert_eq!(exception.reason::<Atom>()?, "sold_out");
@@ -66,8 +78,13 @@ async fn erlang_sends_a_message() -> peer::Result {
     let mut inbox = node.process();
     inbox.register("inbox")?;
     let beam = ct_peer!({ erlang: Erlang::new().cluster(&node) }).await?;
-    let _: Atom = beam.eval(format!("{{inbox, {}}} ! hello", node.name())).await?;
-    assert_eq!(inbox.receive::<Atom>(Duration::from_secs(5)).await?, "hello");
+    let _: Atom = beam
+        .eval(format!("{{inbox, {}}} ! hello", node.name()))
+        .await?;
+    assert_eq!(
+        inbox.receive::<Atom>(Duration::from_secs(5)).await?,
+        "hello"
+    );
     Ok(())
 }
 
@@ -82,7 +99,10 @@ async fn rust_answers_a_genserver_call() -> peer::Result {
         stock.reply(&caller, &item.len()).await
     });
     let shop = ct_peer!({ erlang: Erlang::new().elixir().cluster(&node) }).await?;
-    let call = format!(r#"GenServer.call({{:stock, :"{}"}}, "tea")"#, node.name().as_str());
+    let call = format!(
+        r#"GenServer.call({{:stock, :"{}"}}, "tea")"#,
+        node.name().as_str()
+    );
     assert_eq!(shop.eval::<u32>(call).await?, 3);
     Ok(server.await??)
 }
@@ -97,7 +117,12 @@ async fn erlang_calls_a_rust_node() -> peer::Result {
     installed("erl", "erlang-base");
     let ledger = ct_peer!({ connection: Connection::Distribution }).await?;
     let shop = ct_peer!({ erlang: Erlang::new(), connection: Connection::Distribution }).await?;
-    let balance: u32 = shop.eval(format!("erpc:call('{}', ledger, balance, [])", ledger.node())).await?;
+    let balance: u32 = shop
+        .eval(format!(
+            "erpc:call('{}', ledger, balance, [])",
+            ledger.node()
+        ))
+        .await?;
     assert_eq!(balance, 42);
     Ok(())
 }

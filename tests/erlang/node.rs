@@ -1,5 +1,10 @@
 //! The node that OTP's `peer` starts in `tests/erlang/otp`. The README there says what its functions do.
-#![allow(missing_docs, clippy::print_stdout, clippy::unwrap_used, reason = "a test program")]
+#![allow(
+    missing_docs,
+    clippy::print_stdout,
+    clippy::unwrap_used,
+    reason = "a test program"
+)]
 #![allow(
     clippy::disallowed_methods,
     clippy::zombie_processes,
@@ -58,7 +63,9 @@ fn print_bytes(from: From, descriptor: u8, bytes: Vec<u8>) {
         From::Node => write(std::io::stderr().as_fd(), &bytes),
         From::Child => {
             let octal: String = bytes.iter().map(|byte| format!("\\{byte:03o}")).collect();
-            let status = Command::new("sh").args(["-c", &format!("printf '{octal}' >&{descriptor}")]).status();
+            let status = Command::new("sh")
+                .args(["-c", &format!("printf '{octal}' >&{descriptor}")])
+                .status();
             assert!(status.unwrap().success());
         }
     }
@@ -66,7 +73,9 @@ fn print_bytes(from: From, descriptor: u8, bytes: Vec<u8>) {
 
 /// Writes past the buffers of the standard library.
 fn write(descriptor: std::os::fd::BorrowedFd<'_>, bytes: &[u8]) {
-    File::from(descriptor.try_clone_to_owned().unwrap()).write_all(bytes).unwrap();
+    File::from(descriptor.try_clone_to_owned().unwrap())
+        .write_all(bytes)
+        .unwrap();
 }
 
 /// A node of a cluster has processes, to which others can send. Any other has only mailboxes.
@@ -77,7 +86,9 @@ fn wait_for_message(to: Pid) -> Pid {
         let task = process.pid().clone();
         let own = task.clone();
         std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .build()
+                .unwrap();
             runtime.block_on(async {
                 let message: Term = process.receive(Duration::from_secs(60)).await.unwrap();
                 node.send(&to, &(own, message)).await.unwrap();
@@ -89,8 +100,12 @@ fn wait_for_message(to: Pid) -> Pid {
     let task = inbox.address().pid();
     let own = task.clone();
     std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let message = runtime.block_on(inbox.recv_within(Duration::from_secs(60))).unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
+        let message = runtime
+            .block_on(inbox.recv_within(Duration::from_secs(60)))
+            .unwrap();
         peer::node::origin().unwrap().send(to, (own, message));
     });
     task
@@ -113,10 +128,17 @@ fn exit(status: i32) {
 
 #[remote]
 fn block(milliseconds: u64) {
-    let resume =
-        format!("sleep {}; kill -CONT {}", Duration::from_millis(milliseconds).as_secs_f64(), std::process::id());
+    let resume = format!(
+        "sleep {}; kill -CONT {}",
+        Duration::from_millis(milliseconds).as_secs_f64(),
+        std::process::id()
+    );
     let mut helper = Command::new("sh");
-    helper.args(["-c", &resume]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    helper
+        .args(["-c", &resume])
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     helper.spawn().unwrap();
     kill_process(getpid(), Signal::STOP).unwrap();
 }
@@ -124,7 +146,11 @@ fn block(milliseconds: u64) {
 fn main() {
     let _node = peer::node::enter();
     let args: Vec<String> = std::env::args().collect();
-    let value = |flag: &str| args.iter().position(|arg| arg == flag).map(|at| args[at + 1].clone());
+    let value = |flag: &str| {
+        args.iter()
+            .position(|arg| arg == flag)
+            .map(|at| args[at + 1].clone())
+    };
     if let Some(text) = value("--print") {
         print!("{text}");
         std::io::stdout().flush().unwrap();

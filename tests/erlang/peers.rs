@@ -19,16 +19,31 @@ pub(crate) fn missing(why: &str) -> ! {
 async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
     let folder = Path::new(FOLDER);
     let mut command = prefix.to_vec();
-    command.extend([folder.join("otp/run"), "/usr/lib/erlang".into(), example("peer_node")]);
+    command.extend([
+        folder.join("otp/run"),
+        "/usr/lib/erlang".into(),
+        example("peer_node"),
+    ]);
     let options = StartOptions::new().program((command.remove(0), command));
     let suite = peer::start_link(options.env([("CARGO_TARGET_DIR", peer::priv_dir()?)])).await?;
     let reason = suite.gone().await;
-    let output: Vec<String> = suite.output().iter().map(|line| line.text().to_owned()).collect();
+    let output: Vec<String> = suite
+        .output()
+        .iter()
+        .map(|line| line.text().to_owned())
+        .collect();
     let complete = output.iter().find(|line| line.contains("TEST COMPLETE"));
     let passed = complete.is_some_and(|line| line.contains(" 0 failed") && !line.contains(" 0 ok"));
-    assert!(passed && reason == Reason::Exited(0), "{reason}:\n{}", output.join("\n"));
+    assert!(
+        passed && reason == Reason::Exited(0),
+        "{reason}:\n{}",
+        output.join("\n")
+    );
     // A case may need an option that an old release lacks. Any other skip must not pass unseen.
-    if let Some(skipped) = output.iter().find(|line| line.starts_with("skipped ") && !line.contains("has no option")) {
+    if let Some(skipped) = output
+        .iter()
+        .find(|line| line.starts_with("skipped ") && !line.contains("has no option"))
+    {
         missing(&format!("the suite {skipped}"));
     }
     Ok(())
@@ -36,9 +51,12 @@ async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
 
 /// The command that runs others with the Erlang of another Debian. Ignores the test if that is not here.
 fn debian_prefix(debian: &str) -> [PathBuf; 2] {
-    let debians = std::env::var_os("DEBIANS").map_or_else(|| "/var/cache/peer-debian".into(), PathBuf::from);
+    let debians =
+        std::env::var_os("DEBIANS").map_or_else(|| "/var/cache/peer-debian".into(), PathBuf::from);
     if !debians.join(debian).join("usr/bin/erl").exists() {
-        missing(&format!("there is no Erlang of Debian {debian}; run `tests/erlang/debian {debian}` as root"));
+        missing(&format!(
+            "there is no Erlang of Debian {debian}; run `tests/erlang/debian {debian}` as root"
+        ));
     }
     [Path::new(FOLDER).join("debian"), debian.into()]
 }
@@ -65,7 +83,9 @@ async fn from_erlang(code: &str) -> peer::Result<Term> {
     let erl = peer::start_link(StartOptions::new().erlang(Erlang::new())).await?;
     let node = example("peer_node");
     let dump = peer::priv_dir()?.join("dump");
-    let code = code.replace("NODE", &format!("{node:?}")).replace("FILE", &format!("{dump:?}"));
+    let code = code
+        .replace("NODE", &format!("{node:?}"))
+        .replace("FILE", &format!("{dump:?}"));
     let result = erl.eval(code).await?;
     erl.stop().await?;
     Ok(result)
@@ -73,13 +93,17 @@ async fn from_erlang(code: &str) -> peer::Result<Term> {
 
 #[peer_test]
 async fn a_crash_has_a_dump() -> peer::Result {
-    let start = "{ok, P, _} = peer:start(#{exec => NODE, connection => standard_io, peer_down => continue,
+    let start =
+        "{ok, P, _} = peer:start(#{exec => NODE, connection => standard_io, peer_down => continue,
         args => [\"-env\", \"ERL_CRASH_DUMP\", FILE]}),";
     let wait =
         "(fun Wait() -> case peer:get_state(P) of {down, Reason} -> Reason; _ -> timer:sleep(10), Wait() end end)(),
         {ok, Dump} = file:read_file(FILE), binary_to_list(Dump)";
     // It prints nothing: OTP's control process crashes if it answers an I/O request of a node that has ended.
-    let aborted = from_erlang(&format!("{start} peer:cast(P, peer_node, abort, []), {wait}")).await?;
+    let aborted = from_erlang(&format!(
+        "{start} peer:cast(P, peer_node, abort, []), {wait}"
+    ))
+    .await?;
     let text: String = aborted.get()?;
     assert!(text.contains("Slogan: killed by signal 06"), "{text}");
     Ok(())
@@ -89,7 +113,9 @@ async fn a_crash_has_a_dump() -> peer::Result {
 async fn a_program_with_such_arguments_stays_a_program() -> peer::Result {
     let program = (example("peer_node"), ["-user", "peer", "--print", "mine"]);
     // Its main prints, with all of its arguments.
-    let program = StartOptions::new().program(program).ready(Ready::Line("mine"));
+    let program = StartOptions::new()
+        .program(program)
+        .ready(Ready::Line("mine"));
     peer::start_link(program).await?.kill().await?;
     Ok(())
 }
@@ -97,14 +123,26 @@ async fn a_program_with_such_arguments_stays_a_program() -> peer::Result {
 #[peer_test]
 async fn peer_otp_is_a_switch() -> peer::Result {
     let program = (example("peer_node"), ["-user", "peer", "--print", "mine"]);
-    let options =
-        |value| StartOptions::new().program(program.clone()).env([("PEER_OTP", value)]).ready(Ready::Line("mine"));
+    let options = |value| {
+        StartOptions::new()
+            .program(program.clone())
+            .env([("PEER_OTP", value)])
+            .ready(Ready::Line("mine"))
+    };
     for off in ["", "0", "Off"] {
         peer::start_link(options(off)).await?.kill().await?;
     }
     // A peer ends with its standard input, and prints through its origin.
-    assert!(peer::start_link(options("Yes")).await.unwrap_err().is_boot_failed());
-    says(peer::start_link(options("perhaps")).await.unwrap_err(), &["PEER_OTP", "perhaps"]);
+    assert!(
+        peer::start_link(options("Yes"))
+            .await
+            .unwrap_err()
+            .is_boot_failed()
+    );
+    says(
+        peer::start_link(options("perhaps")).await.unwrap_err(),
+        &["PEER_OTP", "perhaps"],
+    );
     Ok(())
 }
 
@@ -123,10 +161,19 @@ async fn native_records_are_terms_and_structs() -> peer::Result {
         let exec = (&debian, [release.as_path(), "erl".as_ref()]);
         let node = ct_peer!({ erlang: Erlang::new(), exec: exec, connection: connection }).await?;
         let () = node.eval(module).timeout(DEADLINE).await?;
-        assert_eq!(node.apply::<Point, _>("geo", "new", ()).await?, Point { x: 1, y: "two".to_owned() });
+        assert_eq!(
+            node.apply::<Point, _>("geo", "new", ()).await?,
+            Point {
+                x: 1,
+                y: "two".to_owned()
+            }
+        );
         let record: Term = node.apply("geo", "new", ()).await?;
         assert_eq!(record.to_string(), "#geo:point{x = 1,y = two}");
-        assert_eq!(node.apply::<Term, _>("erlang", "hd", ([&record],)).await?, record);
+        assert_eq!(
+            node.apply::<Term, _>("erlang", "hd", ([&record],)).await?,
+            record
+        );
     }
     Ok(())
 }
@@ -135,12 +182,25 @@ async fn native_records_are_terms_and_structs() -> peer::Result {
 async fn run_origin_in(debian: &str) -> peer::Result {
     let prefix = debian_prefix(debian);
     let tests = std::env::current_exe()?;
-    let run = StartOptions::new().program((prefix[0].clone(), [prefix[1].as_path(), &tests, "origin::".as_ref()]));
+    let run = StartOptions::new().program((
+        prefix[0].clone(),
+        [prefix[1].as_path(), &tests, "origin::".as_ref()],
+    ));
     let run = peer::start_link(run).await?;
     let reason = run.gone().await;
-    let output: Vec<String> = run.output().iter().map(|line| line.text().to_owned()).collect();
-    let has_run = output.iter().any(|line| line.starts_with("test result: ok.") && !line.contains(" 0 passed"));
-    assert!(has_run && reason == Reason::Exited(0), "{reason}:\n{}", output.join("\n"));
+    let output: Vec<String> = run
+        .output()
+        .iter()
+        .map(|line| line.text().to_owned())
+        .collect();
+    let has_run = output
+        .iter()
+        .any(|line| line.starts_with("test result: ok.") && !line.contains(" 0 passed"));
+    assert!(
+        has_run && reason == Reason::Exited(0),
+        "{reason}:\n{}",
+        output.join("\n")
+    );
     Ok(())
 }
 

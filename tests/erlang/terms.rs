@@ -39,13 +39,17 @@ fn kind(random: &mut StdRng) -> Kind {
         0 => Kind::NoData,
         1 => Kind::One(Box::new(kind(random))),
         2 => Kind::Two(random.random(), random.random()),
-        _ => Kind::Fields { any: Term::new(&(random.random::<i64>(), "any")).unwrap() },
+        _ => Kind::Fields {
+            any: Term::new(&(random.random::<i64>(), "any")).unwrap(),
+        },
     }
 }
 
 fn value(random: &mut StdRng) -> Value {
     fn text(random: &mut StdRng) -> String {
-        (0..random.random_range(0..9)).map(|_| random.random::<char>()).collect()
+        (0..random.random_range(0..9))
+            .map(|_| random.random::<char>())
+            .collect()
     }
     Value {
         integers: (
@@ -55,13 +59,28 @@ fn value(random: &mut StdRng) -> Value {
             random.random(),
         ),
         float: random.random::<f64>() * 1e30,
-        texts: (random.random(), text(random), Charlist::new(text(random)), Atom::new(text(random))),
-        bytes: (0..random.random_range(0..9)).map(|_| random.random()).collect(),
-        words: (0..random.random_range(0..9)).map(|_| random.random_range(0..300)).collect(),
+        texts: (
+            random.random(),
+            text(random),
+            Charlist::new(text(random)),
+            Atom::new(text(random)),
+        ),
+        bytes: (0..random.random_range(0..9))
+            .map(|_| random.random())
+            .collect(),
+        words: (0..random.random_range(0..9))
+            .map(|_| random.random_range(0..300))
+            .collect(),
         option: [None, Some(None), Some(Some(random.random()))][random.random_range(0..3)],
-        result: if random.random() { Ok(()) } else { Err(text(random)) },
+        result: if random.random() {
+            Ok(())
+        } else {
+            Err(text(random))
+        },
         kind: kind(random),
-        map: (0..random.random_range(0..4)).map(|key| ((text(random), key), vec![None, Some(key)])).collect(),
+        map: (0..random.random_range(0..4))
+            .map(|key| ((text(random), key), vec![None, Some(key)]))
+            .collect(),
         next: random.random_ratio(1, 3).then(|| Box::new(value(random))),
     }
 }
@@ -102,15 +121,31 @@ async fn terms_are_the_same_on_both_sides() -> peer::Result {
     let erlang = peer::start_link(erlang).await?;
 
     let terms = read(&folder.join("terms"));
-    let terms = terms.iter().map(|bytes| Term::from_binary(bytes).unwrap_or_else(|error| panic!("{error}: {bytes:?}")));
+    let terms = terms
+        .iter()
+        .map(|bytes| Term::from_binary(bytes).unwrap_or_else(|error| panic!("{error}: {bytes:?}")));
     let terms: Vec<_> = terms.collect();
-    write(&folder.join("terms.again"), terms.iter().map(Term::to_binary));
-    write(&folder.join("texts"), terms.iter().filter(|term| is_data(term)).map(|term| term.to_string().into_bytes()));
+    write(
+        &folder.join("terms.again"),
+        terms.iter().map(Term::to_binary),
+    );
+    write(
+        &folder.join("texts"),
+        terms
+            .iter()
+            .filter(|term| is_data(term))
+            .map(|term| term.to_string().into_bytes()),
+    );
     let seed = rand::random();
     println!("the seed of the values is {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let values: Vec<_> = (0..terms.len() / 10).map(|_| value(&mut random)).collect();
-    write(&folder.join("values"), values.iter().map(|value| Term::new(value).unwrap().to_binary()));
+    write(
+        &folder.join("values"),
+        values
+            .iter()
+            .map(|value| Term::new(value).unwrap().to_binary()),
+    );
 
     erlang.input("go\n")?;
     let reason = erlang.gone().await;
@@ -130,7 +165,10 @@ fn is_data(term: &Term) -> bool {
         Term::Pid(_) | Term::Port(..) | Term::Reference(_) | Term::Function(_) => false,
         Term::Tuple(items) | Term::List(items) => items.iter().all(is_data),
         Term::ImproperList(items, tail) => items.iter().all(is_data) && is_data(tail),
-        Term::Map(pairs) => pairs.0.iter().all(|(key, value)| is_data(key) && is_data(value)),
+        Term::Map(pairs) => pairs
+            .0
+            .iter()
+            .all(|(key, value)| is_data(key) && is_data(value)),
         _ => true,
     }
 }

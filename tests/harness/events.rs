@@ -10,18 +10,27 @@ pub(crate) const JSON: &str = "--format=json";
 
 /// Parses the output: each line is an object.
 pub(crate) fn events(ran: &Ran) -> Vec<Value> {
-    ran.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}"))).collect()
+    ran.stdout
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}")))
+        .collect()
 }
 
 /// The results of tests and hooks, in their order.
 pub(crate) fn results(ran: &Ran) -> Vec<Value> {
-    events(ran).into_iter().filter(|event| event["verdict"].is_string()).collect()
+    events(ran)
+        .into_iter()
+        .filter(|event| event["verdict"].is_string())
+        .collect()
 }
 
 /// Asserts that a test or a hook has this verdict, and returns its result.
 #[track_caller]
 pub(crate) fn assert_verdict(ran: &Ran, name: &str, verdict: &str) -> Value {
-    let result = results(ran).into_iter().find(|result| result["name"] == name).unwrap_or_default();
+    let result = results(ran)
+        .into_iter()
+        .find(|result| result["name"] == name)
+        .unwrap_or_default();
     assert_eq!(result["verdict"], verdict, "{name}: {}", ran.text());
     result
 }
@@ -30,7 +39,11 @@ pub(crate) fn assert_verdict(ran: &Ran, name: &str, verdict: &str) -> Value {
 #[track_caller]
 pub(crate) fn assert_interrupted(ran: &Ran, failed: u32, not_begun: u32) {
     let totals = events(ran).pop().unwrap();
-    assert!(totals["event"] == "failed" && totals["interrupted"] == true, "{}", ran.text());
+    assert!(
+        totals["event"] == "failed" && totals["interrupted"] == true,
+        "{}",
+        ran.text()
+    );
     let counts = ["passed", "failed", "ignored", "not_begun"].map(|count| totals[count].clone());
     assert_eq!(counts, [0, failed, 0, not_begun], "{}", ran.text());
 }

@@ -37,7 +37,12 @@ fn compare_with(scenario: &str, passes: bool, arguments: &[&str]) {
         (outcome(scenario, &in_order), side_by_side.join().unwrap())
     });
     let (ran, text) = one_by_one;
-    assert_eq!(ran.code, Some(if passes { 0 } else { 101 }), "{}", ran.text());
+    assert_eq!(
+        ran.code,
+        Some(if passes { 0 } else { 101 }),
+        "{}",
+        ran.text()
+    );
     golden::assert_same(&text, scenario, &ran);
     let (ran, text) = side_by_side;
     golden::assert_same_tests(&text, scenario, &ran);
@@ -139,20 +144,51 @@ fn a_panic_is_reported_with_its_test() {
     let (ran, text) = outcome("panics", &["--test-threads=1"]);
     golden::assert_same(&text, "panics", &ran);
     // Standard error has only the panic that belongs to no test.
-    assert_eq!(ran.stderr.matches("panicked at").count(), 1, "{}", ran.stderr);
+    assert_eq!(
+        ran.stderr.matches("panicked at").count(),
+        1,
+        "{}",
+        ran.stderr
+    );
     ran.says(&[elsewhere, "on another thread"]);
-    let many = run(&mut groups(&["--ignored", "--exact", "panics::fails_after_many"])).failed();
+    let many = run(&mut groups(&[
+        "--ignored",
+        "--exact",
+        "panics::fails_after_many",
+    ]))
+    .failed();
     many.says(&["  no quorum at last\n", "(45 earlier panics were dropped)"]);
-    assert_eq!(many.stdout.matches("  of three").count(), 255, "{}", many.text());
+    assert_eq!(
+        many.stdout.matches("  of three").count(),
+        255,
+        "{}",
+        many.text()
+    );
     let traced = run(groups(&["--exact", "panics::fails_by_itself"]).env("RUST_BACKTRACE", "1"));
-    traced.says(&["  no quorum\n  of three\n  backtrace:\n", "suite_groups::panics::ask_for_a_quorum\n"]);
+    traced.says(&[
+        "  no quorum\n  of three\n  backtrace:\n",
+        "suite_groups::panics::ask_for_a_quorum\n",
+    ]);
     assert!(
-        !["peer_runtime::", "peer_node::", "peer_base::"].iter().any(|own| traced.text().contains(own)),
+        !["peer_runtime::", "peer_node::", "peer_base::"]
+            .iter()
+            .any(|own| traced.text().contains(own)),
         "{}",
         traced.text()
     );
-    let shown = run(&mut groups(&["--exact", "panics::catches_it", "--nocapture"])).passed();
-    assert!(shown.stderr.contains("panicked at tests/suites/groups/panics.rs:"), "{}", shown.stderr);
+    let shown = run(&mut groups(&[
+        "--exact",
+        "panics::catches_it",
+        "--nocapture",
+    ]))
+    .passed();
+    assert!(
+        shown
+            .stderr
+            .contains("panicked at tests/suites/groups/panics.rs:"),
+        "{}",
+        shown.stderr
+    );
 }
 
 #[test]
@@ -162,12 +198,33 @@ fn control_characters_of_other_programs_are_escaped() {
     let red = "| \u{1b}[1;31mERROR no disk\u{1b}[0m\n";
     // Skips a panic with `--nocapture`: the standard library prints its message unescaped.
     for shows in [&[][..], &["--nocapture", "--skip=controls::panics"]] {
-        let plain = run(&mut groups(&[&["controls::"], shows].concat())).failed().text();
+        let plain = run(&mut groups(&[&["controls::"], shows].concat()))
+            .failed()
+            .text();
         assert!(plain.chars().all(is_shown), "{plain:?}");
-        support::says(&plain, &["| ERROR no disk\n", r"| \u{1b}[?1049h\u{1b}[2J\u{1b}]0;mine\u{7}starts"]);
-        support::says(&plain, &[r"mine\u{7}no quorum", r"mine\u{7}no tun device here; but another one"]);
-        let coloured = run(&mut groups(&[&["controls::", "--color=always"], shows].concat())).failed().text();
-        assert!(coloured.contains(red) && !coloured.contains("\u{1b}[?") && !coloured.contains('\r'), "{coloured:?}");
+        support::says(
+            &plain,
+            &[
+                "| ERROR no disk\n",
+                r"| \u{1b}[?1049h\u{1b}[2J\u{1b}]0;mine\u{7}starts",
+            ],
+        );
+        support::says(
+            &plain,
+            &[
+                r"mine\u{7}no quorum",
+                r"mine\u{7}no tun device here; but another one",
+            ],
+        );
+        let coloured = run(&mut groups(
+            &[&["controls::", "--color=always"], shows].concat(),
+        ))
+        .failed()
+        .text();
+        assert!(
+            coloured.contains(red) && !coloured.contains("\u{1b}[?") && !coloured.contains('\r'),
+            "{coloured:?}"
+        );
     }
 }
 
@@ -176,8 +233,15 @@ fn output_of_group_nodes_is_shown_at_once() {
     let test = "nodes::of_a_group::passes";
     let shown = run(&mut groups(&["--exact", test, "--nocapture"])).passed();
     for said in ["before the first test", "in the test that passes"] {
-        let is_it = |line: &&str| line.starts_with("suite_groups-") && line.ends_with(&format!(" | {said}"));
-        assert_eq!(shown.stderr.lines().filter(is_it).count(), 1, "{}", shown.text());
+        let is_it = |line: &&str| {
+            line.starts_with("suite_groups-") && line.ends_with(&format!(" | {said}"))
+        };
+        assert_eq!(
+            shown.stderr.lines().filter(is_it).count(),
+            1,
+            "{}",
+            shown.text()
+        );
     }
 }
 
@@ -187,9 +251,19 @@ fn tests_continue_when_output_is_not_read() {
     let said = || trace.recv_timeout(DEADLINE).unwrap();
     assert_eq!([said(), said()], ["Passed", "TimedOut(300ms)"]);
     let ran = output(child);
-    ran.says(&["[peer] ", " lines were dropped here: standard output was read too slowly"]);
-    has_line(&ran.stdout, &["unread::of_a_test::hangs", "FAILED", "300ms"]);
-    let shown = ran.stderr.lines().filter(|line| line.contains(" | 000")).count();
+    ran.says(&[
+        "[peer] ",
+        " lines were dropped here: standard output was read too slowly",
+    ]);
+    has_line(
+        &ran.stdout,
+        &["unread::of_a_test::hangs", "FAILED", "300ms"],
+    );
+    let shown = ran
+        .stderr
+        .lines()
+        .filter(|line| line.contains(" | 000"))
+        .count();
     assert!((1..20 << 6).contains(&shown), "{shown} lines");
     assert!(is_gone(node));
 }
@@ -206,28 +280,59 @@ fn a_blocked_thread_is_reported_with_its_hook() {
         std::thread::spawn(move || run(&mut command))
     };
     // A thread that is only left behind fails nothing, and gets a note.
-    let noted = [("by_what_a_hook_left::", "init_per_group"), ("by_what_a_test_left", "")]
-        .map(|(scenario, hook)| (start(scenario), format!("abandoned::{scenario}{hook}")));
+    let noted = [
+        ("by_what_a_hook_left::", "init_per_group"),
+        ("by_what_a_test_left", ""),
+    ]
+    .map(|(scenario, hook)| (start(scenario), format!("abandoned::{scenario}{hook}")));
     let failed = [
         ("by_an_init::", "init_per_group", None),
         ("by_an_end::", "end_per_group", None),
-        ("by_an_end_of_a_test::", "passes", Some("abandoned::by_an_end_of_a_test::end_per_testcase")),
+        (
+            "by_an_end_of_a_test::",
+            "passes",
+            Some("abandoned::by_an_end_of_a_test::end_per_testcase"),
+        ),
         ("by_what_was_returned::", "init_per_group", None),
     ]
-    .map(|(scenario, unit, hook)| (start(scenario), format!("abandoned::{scenario}{unit}"), hook));
+    .map(|(scenario, unit, hook)| {
+        (
+            start(scenario),
+            format!("abandoned::{scenario}{unit}"),
+            hook,
+        )
+    });
     for (run, name, hook) in failed {
         let ran = run.join().unwrap().failed();
         let result = assert_verdict(&ran, &name, "timed_out");
         let report = string(&result["stdout"]);
-        assert!(result["abandoned"] == true && mentions(report, "300ms") && ran.stderr.is_empty(), "{}", ran.text());
-        assert_eq!(mentions(report, "`Drop`"), name.contains("by_what_was_returned"), "{report}");
-        let [line] = lines_with(report, &[ABANDONED_AFTER])[..] else { panic!("{report}") };
-        assert!(hook.map_or(!line.contains("abandoned::"), |hook| line.contains(hook)), "{report}");
+        assert!(
+            result["abandoned"] == true && mentions(report, "300ms") && ran.stderr.is_empty(),
+            "{}",
+            ran.text()
+        );
+        assert_eq!(
+            mentions(report, "`Drop`"),
+            name.contains("by_what_was_returned"),
+            "{report}"
+        );
+        let [line] = lines_with(report, &[ABANDONED_AFTER])[..] else {
+            panic!("{report}")
+        };
+        assert!(
+            hook.map_or(!line.contains("abandoned::"), |hook| line.contains(hook)),
+            "{report}"
+        );
     }
     for (run, name) in noted {
         let ran = run.join().unwrap().passed();
         has_line(&ran.stderr, &[&name, "10s"]);
-        assert_eq!((ran.stderr.lines().count(), results(&ran).len()), (1, 1), "{}", ran.text());
+        assert_eq!(
+            (ran.stderr.lines().count(), results(&ran).len()),
+            (1, 1),
+            "{}",
+            ran.text()
+        );
     }
 }
 
@@ -238,7 +343,10 @@ fn a_shared_cluster_that_crashes_fails_its_group() {
 
 #[test]
 fn rounds_end_when_their_condition_is_met() {
-    let (ran, text) = outcome("repeat", &["--test-threads=1", "--skip=by_chance", "--skip=own_seed"]);
+    let (ran, text) = outcome(
+        "repeat",
+        &["--test-threads=1", "--skip=by_chance", "--skip=own_seed"],
+    );
     assert_eq!(ran.code, Some(101), "{}", ran.text());
     golden::assert_same(&text, "repeat", &ran);
     compare("conditions", false);
@@ -249,7 +357,10 @@ fn time_traps_are_the_nearest_ones() {
     compare("traps", false);
     let test = "traps::no_trap::of_the_test_counts_all_the_same";
     let longer = run(groups(&["--exact", test, JSON]).env("PEER_TIMETRAP_FACTOR", "3")).failed();
-    has_line(string(&assert_verdict(&longer, test, "timed_out")["cause"]), &["1.2s"]);
+    has_line(
+        string(&assert_verdict(&longer, test, "timed_out")["cause"]),
+        &["1.2s"],
+    );
 }
 
 #[test]
@@ -257,7 +368,10 @@ fn parallel_tests_overlap_and_later_tests_wait() {
     // Two tests wait for each other, so they pass only if they overlap.
     let (ran, happened) = golden::traced(&mut groups(&["parallel::"]));
     assert_eq!(ran.code, Some(0), "{}", ran.text());
-    assert_eq!(happened, "around_a_group: nested end_per_group\naround_a_group: after\n");
+    assert_eq!(
+        happened,
+        "around_a_group: nested end_per_group\naround_a_group: after\n"
+    );
 }
 
 /// A running scenario.
@@ -273,15 +387,27 @@ struct Started {
 fn started(arguments: &[&str]) -> Started {
     let folder = Folder::new();
     let trace = folder.fifo("trace");
-    let lines = std::fs::File::options().read(true).write(true).open(&trace).unwrap();
+    let lines = std::fs::File::options()
+        .read(true)
+        .write(true)
+        .open(&trace)
+        .unwrap();
     let mut command = Command::new(executable("suite_groups"));
-    command.args(arguments).env("TRACE", &trace).env("RUST_BACKTRACE", "0");
-    without_harness(&mut command).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+        .args(arguments)
+        .env("TRACE", &trace)
+        .env("RUST_BACKTRACE", "0");
+    without_harness(&mut command)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     let child = command.spawn().unwrap();
     let (said, trace) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let _folder = folder;
-        BufReader::new(lines).lines().map_while(Result::ok).all(|line| said.send(line).is_ok())
+        BufReader::new(lines)
+            .lines()
+            .map_while(Result::ok)
+            .all(|line| said.send(line).is_ok())
     });
     let node = trace.recv_timeout(DEADLINE).unwrap();
     let node = node.strip_prefix("node ").unwrap().parse().unwrap();
@@ -293,7 +419,9 @@ fn interrupt(child: &Child) {
 }
 
 fn output(child: Child) -> Ran {
-    within("the end of the run", move || Ran::new(&child.wait_with_output().unwrap()))
+    within("the end of the run", move || {
+        Ran::new(&child.wait_with_output().unwrap())
+    })
 }
 
 fn is_gone(node: u32) -> bool {
@@ -315,7 +443,10 @@ fn an_interrupt_stops_the_run_and_leaves_no_process() {
 fn after_an_interrupt_ends_run_and_nothing_else_does() {
     let Started { child, trace, node } = started(&["interrupted::in_a_group", JSON]);
     interrupt(&child);
-    assert_eq!(trace.recv_timeout(DEADLINE).unwrap(), format!("end_per_group {node}"));
+    assert_eq!(
+        trace.recv_timeout(DEADLINE).unwrap(),
+        format!("end_per_group {node}")
+    );
     let ran = output(child);
     assert_verdict(&ran, "interrupted::in_a_group::awaits_too", "interrupted");
     assert!(trace.try_recv().is_err() && is_gone(node));
@@ -343,7 +474,11 @@ fn tests_below_an_interrupted_init_do_not_start() {
     let Started { child, node, .. } = started(&["interrupted::in_an_init", JSON]);
     interrupt(&child);
     let ran = output(child);
-    assert_verdict(&ran, "interrupted::in_an_init::init_per_group", "interrupted");
+    assert_verdict(
+        &ran,
+        "interrupted::in_an_init::init_per_group",
+        "interrupted",
+    );
     assert_interrupted(&ran, 1, 2);
     assert!(is_gone(node));
 }
@@ -354,8 +489,15 @@ fn after_an_interrupt_an_end_hook_has_a_short_limit() {
     interrupt(&child);
     assert_eq!(trace.recv_timeout(DEADLINE).unwrap(), "end_per_group");
     let ran = output(child);
-    let end = assert_verdict(&ran, "interrupted::its_end_hangs::end_per_group", "timed_out");
-    let location = location_in("groups/interrupted.rs", &["mod its_end_hangs", "fn end_per_group"]);
+    let end = assert_verdict(
+        &ran,
+        "interrupted::its_end_hangs::end_per_group",
+        "timed_out",
+    );
+    let location = location_in(
+        "groups/interrupted.rs",
+        &["mod its_end_hangs", "fn end_per_group"],
+    );
     support::says(&end["cause"], &[&location, "s after the interrupt"]);
     assert_interrupted(&ran, 2, 0);
     assert!(is_gone(node));
@@ -367,10 +509,18 @@ fn an_interrupt_does_not_wait_for_abandoned_threads() {
     assert_eq!(trace.recv_timeout(DEADLINE).unwrap(), "end_per_testcase");
     interrupt(&child);
     let ran = output(child);
-    let result = assert_verdict(&ran, "interrupted::given_up_before_it::blocks_its_thread_too", "timed_out");
+    let result = assert_verdict(
+        &ran,
+        "interrupted::given_up_before_it::blocks_its_thread_too",
+        "timed_out",
+    );
     has_line(string(&result["cause"]), &["300ms"]);
     // A run that waits for a thread gives up after 10 s, and says so.
-    assert!(result["abandoned"] == true && !mentions(&ran.text(), "10s") && is_gone(node), "{}", ran.text());
+    assert!(
+        result["abandoned"] == true && !mentions(&ran.text(), "10s") && is_gone(node),
+        "{}",
+        ran.text()
+    );
 }
 
 #[test]
@@ -394,7 +544,10 @@ fn a_shuffled_order_is_the_same_for_the_same_seed() {
     let order = |seed: u32| shuffled("by_chance", seed, "PEER_SEED").0;
     let first = order(1);
     assert_eq!(first, order(1));
-    assert_eq!(shuffled("by_chance", 1, "--shuffle").0, shuffled("by_chance", 1, "--shuffle").0);
+    assert_eq!(
+        shuffled("by_chance", 1, "--shuffle").0,
+        shuffled("by_chance", 1, "--shuffle").0
+    );
     assert!((2..10).any(|seed| order(seed) != first));
     // The tests of a nested group stay together.
     let place = |name: &str| first.lines().position(|line| line.ends_with(name)).unwrap();
@@ -402,18 +555,32 @@ fn a_shuffled_order_is_the_same_for_the_same_seed() {
 }
 
 /// Runs shuffled tests with these arguments and `PEER_SEED`. Returns their trace, and the seed that the run reports.
-fn shuffled_lines(filter: &str, arguments: &[&str], seed: Option<&str>) -> (Vec<String>, Option<u64>) {
+fn shuffled_lines(
+    filter: &str,
+    arguments: &[&str],
+    seed: Option<&str>,
+) -> (Vec<String>, Option<u64>) {
     let mut command = groups(&[&["--test-threads=1", filter], arguments].concat());
     command.envs(seed.map(|seed| ("PEER_SEED", seed)));
     let (happened, reported) = traced(command);
-    (happened.lines().map(|line| line.rsplit_once("shuffles::").unwrap().1.to_owned()).collect(), reported)
+    (
+        happened
+            .lines()
+            .map(|line| line.rsplit_once("shuffles::").unwrap().1.to_owned())
+            .collect(),
+        reported,
+    )
 }
 
 /// Returns the consecutive lines of a group, without its name.
 fn together<'a>(lines: &'a [String], group: &str) -> Vec<&'a str> {
     let is_of = |line: &&String| line.starts_with(group);
     let first = lines.iter().position(|line| is_of(&line)).unwrap();
-    lines[first..].iter().take_while(is_of).map(|line| &line[group.len()..]).collect()
+    lines[first..]
+        .iter()
+        .take_while(is_of)
+        .map(|line| &line[group.len()..])
+        .collect()
 }
 
 #[test]
@@ -425,20 +592,38 @@ fn each_round_has_an_order_of_its_own_and_a_nested_group_stays_together() {
     // Each round has 4 tests, a group of 4 between its hooks, and a group of 6.
     let rounds: Vec<&[String]> = lines.chunks(16).collect();
     assert_eq!(rounds.len(), 3, "{lines:?}");
-    assert!(rounds[0] != rounds[1] && rounds[1] != rounds[2], "{lines:?}");
+    assert!(
+        rounds[0] != rounds[1] && rounds[1] != rounds[2],
+        "{lines:?}"
+    );
     let sorted = |mut lines: Vec<&str>| {
         lines.sort_unstable();
         lines.concat()
     };
     for round in &rounds {
-        assert_eq!(together(round, "outer::listed::"), ["init", "a", "b", "c", "d", "end"], "{round:?}");
-        assert_eq!(sorted(together(round, "outer::mixed::")), "abcdef", "{round:?}");
+        assert_eq!(
+            together(round, "outer::listed::"),
+            ["init", "a", "b", "c", "d", "end"],
+            "{round:?}"
+        );
+        assert_eq!(
+            sorted(together(round, "outer::mixed::")),
+            "abcdef",
+            "{round:?}"
+        );
     }
     let (lines, seed) = shuffled_lines("shuffles::outer", &["--shuffle=7"], Some("8"));
     assert_eq!(seed, Some(7));
-    assert_eq!(lines, shuffled_lines("shuffles::outer", &["--shuffle=7"], None).0);
+    assert_eq!(
+        lines,
+        shuffled_lines("shuffles::outer", &["--shuffle=7"], None).0
+    );
     // `--shuffle` keeps the order of a sequence that has no `shuffle` itself.
-    assert!(lines.chunks(16).all(|round| together(round, "outer::listed::") == ["init", "a", "b", "c", "d", "end"]));
+    assert!(
+        lines
+            .chunks(16)
+            .all(|round| together(round, "outer::listed::") == ["init", "a", "b", "c", "d", "end"])
+    );
 }
 
 #[test]

@@ -4,7 +4,13 @@
 //! writes the golden files again; read every line of the difference.
 //!
 //! Only `wording.rs` pins the sentences of a report. Other tests check typed fields and the data of their suite.
-#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "tests"
+)]
 
 mod bundles;
 mod commands;

@@ -13,7 +13,11 @@ use crate::events::{failure, list, string};
 
 fn stock(name: &str) -> Command {
     let mut command = command(executable("suite_ranks"));
-    command.args(["--include-ignored", "--exact", &format!("everywhere::{name}")]);
+    command.args([
+        "--include-ignored",
+        "--exact",
+        &format!("everywhere::{name}"),
+    ]);
     command
 }
 
@@ -27,7 +31,13 @@ fn case(name: &str) -> Ran {
 fn fails_in(name: &str, rank: usize, cause: &str) -> (Ran, Value) {
     let (ran, summary) = failure(stock(name));
     ran.says(&[string(&summary["cause"])]);
-    has_line(string(&summary["cause"]), &[&location(&format!("async fn {name}(")), &format!("nodes[{rank}]")]);
+    has_line(
+        string(&summary["cause"]),
+        &[
+            &location(&format!("async fn {name}(")),
+            &format!("nodes[{rank}]"),
+        ],
+    );
     says(&summary["headline"], &[cause]);
     (ran, summary)
 }
@@ -41,15 +51,24 @@ fn the_first_cause_is_reported_with_its_rank() {
     let (ran, summary) = fails_in("fails_in_one_rank", 1, "invalid digit found in string");
     says(&summary["location"], &[&location("parse()?")]);
     has_line(&ran.text(), &["1", "about to fail"]);
-    let waits = list(&summary["nodes"]).iter().map(|node| string(&node["barriers"][0]).contains("`all`"));
-    assert_eq!(waits.collect::<Vec<_>>(), [true, false, true], "{summary:#}");
+    let waits = list(&summary["nodes"])
+        .iter()
+        .map(|node| string(&node["barriers"][0]).contains("`all`"));
+    assert_eq!(
+        waits.collect::<Vec<_>>(),
+        [true, false, true],
+        "{summary:#}"
+    );
     // The ranks that had not finished.
     has_line(string(&summary["cause"]), &["0", "2"]);
 
     let (ran, summary) = fails_in("panics_in_one_rank", 1, "three are a quorum");
     says(&summary["location"], &[&location("three are a quorum")]);
     // A frame of the remote backtrace, and the output of the node.
-    says(&summary["cause"], &[&format!("/{}", location("three are a quorum"))]);
+    says(
+        &summary["cause"],
+        &[&format!("/{}", location("three are a quorum"))],
+    );
     has_line(&ran.text(), &["nodes[1]", "right: 3"]);
 
     fails_in("aborts_in_one_rank", 0, &Reason::Killed(6).to_string());
@@ -64,7 +83,10 @@ fn a_symptom_does_not_replace_the_first_cause() {
         ("aborts_first", &Reason::Killed(6).to_string()),
     ] {
         let (_, summary) = fails_in(name, 0, cause);
-        has_line(string(&summary["cause"]), &["nodes[1]", "the connection was lost"]);
+        has_line(
+            string(&summary["cause"]),
+            &["nodes[1]", "the connection was lost"],
+        );
     }
 }
 
@@ -73,10 +95,15 @@ fn a_trap_says_which_ranks_still_run_and_where_they_wait() {
     let (ran, summary) = failure(stock("hangs_in_one_rank"));
     assert_eq!(summary["verdict"], "timed_out");
     has_line(&ran.text(), &["everywhere::hangs_in_one_rank", "2s"]);
-    let [finished, blocked, waiting] = list(&summary["nodes"]) else { panic!("{summary:#}") };
+    let [finished, blocked, waiting] = list(&summary["nodes"]) else {
+        panic!("{summary:#}")
+    };
     assert_eq!(finished["calls"], Value::Null);
     for (node, rank) in [(blocked, "1"), (waiting, "2")] {
-        has_line(string(&node["calls"][0]), &["suite_ranks::everywhere::hangs_in_one_rank", rank]);
+        has_line(
+            string(&node["calls"][0]),
+            &["suite_ranks::everywhere::hangs_in_one_rank", rank],
+        );
         ran.says(&[string(&node["calls"][0])]);
     }
     says(&waiting["barriers"], &["`end`"]);
@@ -88,7 +115,9 @@ fn hooks_run_around_ranks() {
     case("hooks::passes").passed();
     // nextest sets this variable, and runs each test in its own process.
     let mut command = command(executable("suite_ranks"));
-    let command = command.args(["--ignored", "--exact", "everywhere::hooks::passes"]).env("NEXTEST", "1");
+    let command = command
+        .args(["--ignored", "--exact", "everywhere::hooks::passes"])
+        .env("NEXTEST", "1");
     run(command).passed().says(&["1 passed"]);
 }
 
@@ -103,7 +132,11 @@ fn everywhere_tests_support_barriers_skips_and_expected_panics() {
     case("skips_in_one_rank").passed().says(&["1 passed"]);
     case("panics_as_expected").passed().says(&["1 passed"]);
     // Libtest prints these two messages.
-    case("panics_otherwise").failed().says(&["panic did not contain expected string", "no leader"]);
-    case("does_not_panic").failed().says(&["did not panic as expected"]);
+    case("panics_otherwise")
+        .failed()
+        .says(&["panic did not contain expected string", "no leader"]);
+    case("does_not_panic")
+        .failed()
+        .says(&["did not panic as expected"]);
     case("passes").passed().says(&["1 passed"]);
 }

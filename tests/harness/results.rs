@@ -49,11 +49,19 @@ fn place(text: &str) -> String {
 /// running node. The printed report must have the cause and the nodes of the summary. Returns both.
 fn reports(name: &str, verdict: &str, nodes: &[Option<Reason>]) -> [(Ran, Value); 2] {
     [stock(), suite()].map(|exe| {
-        let (ran, summary) = failure(harness(exe, &["--ignored", "--exact", &format!("cases::{name}")]));
-        assert!(summary["verdict"] == verdict && list(&summary["nodes"]).len() == nodes.len(), "{summary:#}");
+        let (ran, summary) = failure(harness(
+            exe,
+            &["--ignored", "--exact", &format!("cases::{name}")],
+        ));
+        assert!(
+            summary["verdict"] == verdict && list(&summary["nodes"]).len() == nodes.len(),
+            "{summary:#}"
+        );
         ran.says(&[string(&summary["cause"])]);
         for (node, reason) in list(&summary["nodes"]).iter().zip(nodes) {
-            let state = reason.as_ref().map_or_else(|| "running".to_owned(), Reason::to_string);
+            let state = reason
+                .as_ref()
+                .map_or_else(|| "running".to_owned(), Reason::to_string);
             says(&node["state"], &[&state]);
             has_line(&ran.text(), &[string(&node["name"]), &state]);
         }
@@ -61,8 +69,13 @@ fn reports(name: &str, verdict: &str, nodes: &[Option<Reason>]) -> [(Ran, Value)
     })
 }
 
-const PASSING: [&str; 5] =
-    ["nested::passes_too", "passes", "passes_by_any_panic", "passes_by_its_panic", "passes_over_tcp"];
+const PASSING: [&str; 5] = [
+    "nested::passes_too",
+    "passes",
+    "passes_by_any_panic",
+    "passes_by_its_panic",
+    "passes_over_tcp",
+];
 
 #[test]
 fn passing_tests_pass_under_both_harnesses_and_print_nothing() {
@@ -70,9 +83,15 @@ fn passing_tests_pass_under_both_harnesses_and_print_nothing() {
         let ran = ran.passed();
         ran.says(&["test result: ok. 5 passed; 0 failed; 18 ignored"]);
         for name in PASSING {
-            let line =
-                ran.stdout.lines().find(|line| line.starts_with("test") && line.contains(&format!("cases::{name} ")));
-            assert!(line.is_some_and(|line| line.ends_with("... ok")), "{name}: {}", ran.text());
+            let line = ran
+                .stdout
+                .lines()
+                .find(|line| line.starts_with("test") && line.contains(&format!("cases::{name} ")));
+            assert!(
+                line.is_some_and(|line| line.ends_with("... ok")),
+                "{name}: {}",
+                ran.text()
+            );
         }
         assert!(!ran.text().contains("hello from a node"), "{}", ran.text());
     }
@@ -87,16 +106,30 @@ fn the_list_is_the_list() {
         assert!(!ran.stdout.contains("cases::passes"), "{}", ran.stdout);
     }
     let all = run(&mut harness(suite(), &["--list"])).passed();
-    names.extend(all.stdout.lines().filter(|line| !line.contains("passes")).map(str::to_owned));
+    names.extend(
+        all.stdout
+            .lines()
+            .filter(|line| !line.contains("passes"))
+            .map(str::to_owned),
+    );
     let mut listed: Vec<&str> = all.stdout.lines().collect();
     assert_eq!(listed.len(), 23, "{}", all.stdout);
-    assert!(listed.iter().all(|line| line.starts_with("cases::") && line.ends_with(": test")), "{}", all.stdout);
+    assert!(
+        listed
+            .iter()
+            .all(|line| line.starts_with("cases::") && line.ends_with(": test")),
+        "{}",
+        all.stdout
+    );
     listed.sort_unstable();
     names.sort_unstable();
     assert_eq!(listed, names);
     // `--list` starts no node and prints nothing else: `PEER_BOOT_DEBUG` would show the steps of a boot.
     let debugged = run(harness(suite(), &["--list"]).env("PEER_BOOT_DEBUG", "1")).passed();
-    assert_eq!((debugged.stdout, debugged.stderr), (all.stdout, String::new()));
+    assert_eq!(
+        (debugged.stdout, debugged.stderr),
+        (all.stdout, String::new())
+    );
     // nextest lists tests with these arguments.
     let terse = run(&mut harness(suite(), &["--list", "--format", "terse"])).passed();
     assert_eq!(terse.stdout.lines().count(), 23);
@@ -113,7 +146,11 @@ fn filters_exact_and_skip_choose() {
         (&["--exact", "passes"], 0),
     ] {
         for ran in both(arguments) {
-            let ran = if passed == 0 { ran.passed_without_tests() } else { ran.passed() };
+            let ran = if passed == 0 {
+                ran.passed_without_tests()
+            } else {
+                ran.passed()
+            };
             ran.says(&[&format!("test result: ok. {passed} passed; 0 failed")]);
         }
     }
@@ -133,14 +170,29 @@ fn ignored_tests_run_when_they_are_asked_for() {
 
 #[test]
 fn nocapture_shows_what_nodes_print_with_their_names() {
-    for (test, node, said) in [("passes", "passes-", "passing"), ("passes_over_tcp", "passes_over_tcp-", "by TCP")] {
+    for (test, node, said) in [
+        ("passes", "passes-", "passing"),
+        ("passes_over_tcp", "passes_over_tcp-", "by TCP"),
+    ] {
         for ran in both(&["--exact", &format!("cases::{test}"), "--nocapture"]) {
             let ran = ran.passed();
             let said = format!("| hello from a node: {said}");
             let lines = ran.stderr.lines().filter(|line| line.contains(&said));
-            let nodes: Vec<&str> = lines.map(|line| line.split_once(" | ").unwrap().0).collect();
-            assert_eq!(nodes.len(), if test == "passes" { 2 } else { 1 }, "{}", ran.text());
-            assert!(nodes.iter().all(|name| name.contains(&format!("-cases-{node}"))), "{nodes:?}");
+            let nodes: Vec<&str> = lines
+                .map(|line| line.split_once(" | ").unwrap().0)
+                .collect();
+            assert_eq!(
+                nodes.len(),
+                if test == "passes" { 2 } else { 1 },
+                "{}",
+                ran.text()
+            );
+            assert!(
+                nodes
+                    .iter()
+                    .all(|name| name.contains(&format!("-cases-{node}"))),
+                "{nodes:?}"
+            );
             assert!(nodes.len() == 1 || nodes[0] != nodes[1], "{nodes:?}");
         }
     }
@@ -151,8 +203,15 @@ fn control_characters_of_other_programs_are_escaped() {
     for shows in ["--nocapture", "--test-threads=1"] {
         for ran in both(&["--exact", "cases::says_commands", "--ignored", shows]) {
             let ran = ran.failed();
-            ran.says(&[r"| hello from a node: \u{1b}[?1049h10%\r20%", r"  as it has\u{9b}2J to"]);
-            assert!(ran.text().chars().all(|c| !c.is_control() || c == '\n'), "{:?}", ran.text());
+            ran.says(&[
+                r"| hello from a node: \u{1b}[?1049h10%\r20%",
+                r"  as it has\u{9b}2J to",
+            ]);
+            assert!(
+                ran.text().chars().all(|c| !c.is_control() || c == '\n'),
+                "{:?}",
+                ran.text()
+            );
         }
     }
 }
@@ -170,17 +229,39 @@ fn tests_run_beside_each_other_or_one_after_the_other() {
 
 #[test]
 fn a_failed_assertion_is_reported_with_its_line_and_all_nodes() {
-    for (ran, summary) in reports("fails_by_assertion", "failed", &[Some(Reason::Stopped), None]) {
+    for (ran, summary) in reports(
+        "fails_by_assertion",
+        "failed",
+        &[Some(Reason::Stopped), None],
+    ) {
         let (line, report) = (place("assert_eq!(nodes.len(), 3"), ran.text());
         says(&summary["location"], &[&line]);
-        says(&summary["cause"], &["cases::fails_by_assertion", &line, "three are a quorum", "left: 2", "right: 3"]);
+        says(
+            &summary["cause"],
+            &[
+                "cases::fails_by_assertion",
+                &line,
+                "three are a quorum",
+                "left: 2",
+                "right: 3",
+            ],
+        );
         // Options with default values are not shown.
-        assert!(summary["nodes"][0]["options"] == "{}" && !report.contains("{}"), "{report}");
+        assert!(
+            summary["nodes"][0]["options"] == "{}" && !report.contains("{}"),
+            "{report}"
+        );
         // The command line of a running node is not shown.
-        let (stopped, running) = report.split_once(string(&summary["nodes"][1]["name"])).unwrap();
+        let (stopped, running) = report
+            .split_once(string(&summary["nodes"][1]["name"]))
+            .unwrap();
         says(
             stopped,
-            &["-cases-fails_by_assertion-", string(&summary["nodes"][0]["command_line"]), "--peer-node=1:self"],
+            &[
+                "-cases-fails_by_assertion-",
+                string(&summary["nodes"][0]["command_line"]),
+                "--peer-node=1:self",
+            ],
         );
         assert!(!running.contains("--peer-node"), "{running}");
         has_line(&report, &["nodes[1]", "hello from a node: about to fail"]);
@@ -191,16 +272,29 @@ fn a_failed_assertion_is_reported_with_its_line_and_all_nodes() {
 fn a_question_mark_is_reported_with_its_line() {
     for (ran, summary) in reports("fails_at_question_mark", "failed", &[None]) {
         says(&summary["location"], &[&place("parse()?")]);
-        says(&summary["cause"], &[&place("parse()?"), "invalid digit found in string"]);
+        says(
+            &summary["cause"],
+            &[&place("parse()?"), "invalid digit found in string"],
+        );
         ran.says(&["| hello from a node: before the question mark"]);
     }
     for (_, summary) in reports("fails_in_a_call", "failed", &[None]) {
-        let (call, panic) = (place("call(boom, ()).await?;"), place("panic!(\"a remote panic\")"));
+        let (call, panic) = (
+            place("call(boom, ()).await?;"),
+            place("panic!(\"a remote panic\")"),
+        );
         says(&summary["location"], &[&call]);
         // The last part is a frame of the remote backtrace.
         says(
             string(&summary["cause"]),
-            &[&call, "::boom`", "nodes[0]", &panic, "a remote panic", &format!("/{panic}")],
+            &[
+                &call,
+                "::boom`",
+                "nodes[0]",
+                &panic,
+                "a remote panic",
+                &format!("/{panic}"),
+            ],
         );
     }
 }
@@ -208,8 +302,16 @@ fn a_question_mark_is_reported_with_its_line() {
 #[test]
 fn the_options_of_a_node_are_reported_and_secrets_are_not() {
     for (ran, _) in reports("fails_with_options", "failed", &[None, None]) {
-        ran.says(&["as it has to", "args: [\"--shard\", \"a b\"]", "env: [SECRET]"]);
-        ran.says(&["connection: Tcp(0)", "frame_limit: 9999", "| hello from a node: tuned"]);
+        ran.says(&[
+            "as it has to",
+            "args: [\"--shard\", \"a b\"]",
+            "env: [SECRET]",
+        ]);
+        ran.says(&[
+            "connection: Tcp(0)",
+            "frame_limit: 9999",
+            "| hello from a node: tuned",
+        ]);
         assert!(!ran.text().contains("hidden"), "{}", ran.text());
     }
 }
@@ -217,30 +319,53 @@ fn the_options_of_a_node_are_reported_and_secrets_are_not() {
 #[test]
 fn should_panic_works_with_and_without_a_message() {
     for ran in case("does_not_panic") {
-        ran.failed().says(&["0 passed; 1 failed", &place("async fn does_not_panic")]);
+        ran.failed()
+            .says(&["0 passed; 1 failed", &place("async fn does_not_panic")]);
     }
     for ran in case("panics_otherwise") {
         ran.failed().says(&["something else", "no quorum"]);
     }
     // A time-out is not the expected panic.
     for ran in case("takes_too_long_to_panic") {
-        has_line(&ran.failed().text(), &["cases::takes_too_long_to_panic", "300ms"]);
+        has_line(
+            &ran.failed().text(),
+            &["cases::takes_too_long_to_panic", "300ms"],
+        );
     }
 }
 
 #[test]
 fn a_skip_is_no_failure_even_with_should_panic() {
     let [stock, ours] = case("skips_itself").map(Ran::passed);
-    stock.says(&["cases::skips_itself - should panic ... ok", "1 passed; 0 failed"]);
-    ours.says(&["ignored, there is no tun device here", "0 passed; 0 failed; 1 ignored"]);
-    let shown = run(&mut harness(self::stock(), &["--ignored", "--show-output", "--exact", "cases::skips_itself"]));
-    shown.passed().says(&["[peer] `cases::skips_itself` skipped: there is no tun device here\n"]);
+    stock.says(&[
+        "cases::skips_itself - should panic ... ok",
+        "1 passed; 0 failed",
+    ]);
+    ours.says(&[
+        "ignored, there is no tun device here",
+        "0 passed; 0 failed; 1 ignored",
+    ]);
+    let shown = run(&mut harness(
+        self::stock(),
+        &[
+            "--ignored",
+            "--show-output",
+            "--exact",
+            "cases::skips_itself",
+        ],
+    ));
+    shown
+        .passed()
+        .says(&["[peer] `cases::skips_itself` skipped: there is no tun device here\n"]);
 }
 
 #[test]
 fn a_timetrap_is_reported_with_the_nodes_as_they_were() {
     for (ran, summary) in reports("takes_too_long", "timed_out", &[None]) {
-        has_line(string(&summary["cause"]), &[&place("async fn takes_too_long("), "3s"]);
+        has_line(
+            string(&summary["cause"]),
+            &[&place("async fn takes_too_long("), "3s"],
+        );
         ran.says(&["| hello from a node: before the trap"]);
     }
 }
@@ -250,12 +375,24 @@ fn a_lost_link_fails_the_test_with_a_report() {
     // The other node went down too, but that does not fail the test.
     let nodes = [Some(Reason::Exited(4)), Some(Reason::Exited(5))];
     for (ran, summary) in reports("is_taken_down_by_a_peer", "failed", &nodes) {
-        has_line(string(&summary["cause"]), &["cases::is_taken_down_by_a_peer", wording::WENT_DOWN]);
+        has_line(
+            string(&summary["cause"]),
+            &["cases::is_taken_down_by_a_peer", wording::WENT_DOWN],
+        );
         says(&summary["cause"], &[&Reason::Exited(5).to_string()]);
         ran.says(&["peer_down: Crash", "args: [\"--crashing\"]"]);
         // The report shows each fact about a node once.
-        for (said, times) in [("--peer-node=1:self --crashing", 1), ("| halting", 2), ("peer_down: ", 1)] {
-            assert_eq!(ran.text().matches(said).count(), times, "`{said}` in {}", ran.text());
+        for (said, times) in [
+            ("--peer-node=1:self --crashing", 1),
+            ("| halting", 2),
+            ("peer_down: ", 1),
+        ] {
+            assert_eq!(
+                ran.text().matches(said).count(),
+                times,
+                "`{said}` in {}",
+                ran.text()
+            );
         }
     }
 }
@@ -264,7 +401,12 @@ fn a_lost_link_fails_the_test_with_a_report() {
 fn a_blocked_thread_is_abandoned_and_cannot_use_nodes() {
     let runs = [stock(), suite()].map(|exe| {
         std::thread::spawn(|| {
-            let arguments = ["--ignored", "cases::blocks", "--test-threads=1", "--nocapture"];
+            let arguments = [
+                "--ignored",
+                "cases::blocks",
+                "--test-threads=1",
+                "--nocapture",
+            ];
             run(&mut harness(exe, &arguments))
         })
     });
@@ -283,19 +425,29 @@ fn every_step_of_a_boot_is_shown_when_asked_for() {
             let arguments = ["--exact", &format!("cases::{name}"), "--nocapture"];
             let ran = run(harness(exe, &arguments).env("PEER_BOOT_DEBUG", "1")).passed();
             let mut rest = ran.stderr.as_str();
-            for step in
-                [": spawned as os pid ", ": hello received", ": started", &format!(": down: {}", Reason::ScopeEnded)]
-            {
-                let Some((line, after)) = rest.split_once(step) else { panic!("no `{step}` in {}", ran.text()) };
+            for step in [
+                ": spawned as os pid ",
+                ": hello received",
+                ": started",
+                &format!(": down: {}", Reason::ScopeEnded),
+            ] {
+                let Some((line, after)) = rest.split_once(step) else {
+                    panic!("no `{step}` in {}", ran.text())
+                };
                 let (_, time) = line.rsplit_once("boot +").unwrap();
                 assert!(time.trim_end_matches("ms").parse::<f64>().is_ok(), "{time}");
                 rest = after;
             }
             ran.says(&["read the boot specification", "hello said"]);
-            assert_eq!(ran.text().contains(": connected"), name == "passes_over_tcp");
+            assert_eq!(
+                ran.text().contains(": connected"),
+                name == "passes_over_tcp"
+            );
         }
     }
-    let quiet = run(harness(stock(), &["--exact", "cases::passes", "--nocapture"]).env("PEER_BOOT_DEBUG", "0"));
+    let quiet = run(
+        harness(stock(), &["--exact", "cases::passes", "--nocapture"]).env("PEER_BOOT_DEBUG", "0"),
+    );
     assert!(!quiet.passed().text().contains("boot +"));
 }
 
@@ -303,7 +455,9 @@ fn every_step_of_a_boot_is_shown_when_asked_for() {
 fn a_hook_that_panics_is_not_the_panic_that_a_test_should_end_with() {
     let arguments = ["--ignored", "--exact", "cases::below_a_panic::should_panic"];
     for exe in [stock(), suite()] {
-        run(harness(exe, &arguments).env("NEXTEST", "1")).failed().says(&["below_a_panic::init_per_group`", "no disk"]);
+        run(harness(exe, &arguments).env("NEXTEST", "1"))
+            .failed()
+            .says(&["below_a_panic::init_per_group`", "no disk"]);
     }
 }
 
@@ -313,17 +467,33 @@ fn a_group_with_hooks_runs_under_every_runner() {
     run(&mut harness(suite(), &arguments)).passed();
     run(&mut harness(stock(), &arguments)).passed();
     for exe in [stock(), suite()] {
-        let shown = run(harness(exe, &[&arguments[..], &["--nocapture"]].concat()).env("NEXTEST", "1")).passed();
-        let lines = shown.stderr.lines().filter(|line| line.ends_with("| hello from a node: of the group"));
+        let shown =
+            run(harness(exe, &[&arguments[..], &["--nocapture"]].concat()).env("NEXTEST", "1"))
+                .passed();
+        let lines = shown
+            .stderr
+            .lines()
+            .filter(|line| line.ends_with("| hello from a node: of the group"));
         assert_eq!(lines.count(), 1, "{}", shown.text());
     }
 }
 
 /// Runs a test with rounds under stock libtest. Returns its output, and the numbers of the rounds that ran.
 fn rounds(name: &str) -> (Ran, Vec<u32>) {
-    let ran = run(&mut harness(stock(), &["--ignored", "--show-output", "--exact", &format!("rounds::{name}")]));
+    let ran = run(&mut harness(
+        stock(),
+        &[
+            "--ignored",
+            "--show-output",
+            "--exact",
+            &format!("rounds::{name}"),
+        ],
+    ));
     let text = ran.text();
-    let rounds = text.lines().filter_map(|line| line.strip_prefix("this is round ")?.parse().ok()).collect();
+    let rounds = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("this is round ")?.parse().ok())
+        .collect();
     (ran, rounds)
 }
 
@@ -332,15 +502,35 @@ fn stock_libtest_runs_the_rounds_of_a_test() {
     // `failed` has the data of the line that numbers the round or the attempt.
     // Libtest prints the messages about `should_panic`.
     for (name, failed, all, parts) in [
-        ("until_any_fail", Some(["3", "5"]), &[1, 2, 3][..], &["that is enough"][..]),
+        (
+            "until_any_fail",
+            Some(["3", "5"]),
+            &[1, 2, 3][..],
+            &["that is enough"][..],
+        ),
         // A failed round fails the test, as under `peer::main!()`.
         ("until_any_ok", Some(["1", "5"]), &[1, 2], &["too early"]),
         ("until_all_ok", None, &[1], &[]),
-        ("fails_once", Some(["2", "3"]), &[1, 2, 3], &["the second one"]),
+        (
+            "fails_once",
+            Some(["2", "3"]),
+            &[1, 2, 3],
+            &["the second one"],
+        ),
         ("skips_once", None, &[1, 2, 3], &["not twice"]),
-        ("skips_behind_a_failure", Some(["2", "not twice"]), &[1, 2], &["the first one"]),
+        (
+            "skips_behind_a_failure",
+            Some(["2", "not twice"]),
+            &[1, 2],
+            &["the first one"],
+        ),
         ("panics_each_time", None, &[1, 2, 3], &[]),
-        ("panics_but_once", Some(["2", "3"]), &[1, 2, 3], &["did not panic as expected"]),
+        (
+            "panics_but_once",
+            Some(["2", "3"]),
+            &[1, 2, 3],
+            &["did not panic as expected"],
+        ),
         (
             "panics_otherwise_once",
             Some(["1", "3"]),
@@ -349,9 +539,15 @@ fn stock_libtest_runs_the_rounds_of_a_test() {
         ),
     ] {
         let (ran, rounds) = rounds(name);
-        let ran = if failed.is_none() { ran.passed() } else { ran.failed() };
+        let ran = if failed.is_none() {
+            ran.passed()
+        } else {
+            ran.failed()
+        };
         let is_numbered = |data: [&str; 2]| {
-            lines_with(&ran.text(), &data).iter().any(|line| !line.contains(".rs:") && !line.starts_with("test result"))
+            lines_with(&ran.text(), &data)
+                .iter()
+                .any(|line| !line.contains(".rs:") && !line.starts_with("test result"))
         };
         assert!(failed.is_none_or(is_numbered), "{name}: {}", ran.text());
         assert_eq!(rounds, all, "{name}: {}", ran.text());
@@ -361,9 +557,23 @@ fn stock_libtest_runs_the_rounds_of_a_test() {
 
 #[test]
 fn the_output_of_passing_tests_is_shown_with_nocapture() {
-    let shown = run(&mut harness(stock(), &["--exact", "cases::passes", "--show-output"])).passed();
-    let (_, shown) = shown.stdout.split_once("---- cases::passes stdout ----\n").unwrap();
-    assert_eq!(shown.lines().filter(|line| line.ends_with("| hello from a node: passing")).count(), 2, "{shown}");
+    let shown = run(&mut harness(
+        stock(),
+        &["--exact", "cases::passes", "--show-output"],
+    ))
+    .passed();
+    let (_, shown) = shown
+        .stdout
+        .split_once("---- cases::passes stdout ----\n")
+        .unwrap();
+    assert_eq!(
+        shown
+            .lines()
+            .filter(|line| line.ends_with("| hello from a node: passing"))
+            .count(),
+        2,
+        "{shown}"
+    );
 }
 
 #[test]
@@ -372,11 +582,18 @@ fn a_group_with_rounds_needs_a_harness_even_in_a_process_of_its_own() {
         let arguments = ["--ignored", "--exact", &format!("rounds::repeated::{name}")];
         for nextest in [None, Some(("NEXTEST", "1"))] {
             let ran = run(harness(stock(), &arguments).envs(nextest)).failed();
-            ran.says(&["in a group that is repeated, which stock libtest does not support", "harness = false"]);
+            ran.says(&[
+                "in a group that is repeated, which stock libtest does not support",
+                "harness = false",
+            ]);
         }
     }
     // A shuffled group has no order that stock libtest could break.
-    run(&mut harness(stock(), &["--ignored", "--exact", "rounds::shuffled::is_run"])).passed();
+    run(&mut harness(
+        stock(),
+        &["--ignored", "--exact", "rounds::shuffled::is_run"],
+    ))
+    .passed();
 }
 
 #[test]

@@ -5,7 +5,8 @@ mod endings;
 
 use support::dumps::location_in;
 use support::runs::{
-    has_line, interrupted, interrupted_twice, lines_with, own, own_with, says_where_they_were, stock, stock_with,
+    has_line, interrupted, interrupted_twice, lines_with, own, own_with, says_where_they_were,
+    stock, stock_with,
 };
 use support::{Folder, says};
 
@@ -13,8 +14,13 @@ use crate::events::{JSON, assert_interrupted, assert_verdict, string};
 
 #[test]
 fn under_stock_libtest_other_tests_finish_and_a_hanging_test_is_named() {
-    let ran = stock(&["hanging::passes", "with_a_limit", "--format=pretty"]).ended().failed();
-    ran.says(&["test hanging::passes ... ok", "test hanging::passes_too ... ok"]);
+    let ran = stock(&["hanging::passes", "with_a_limit", "--format=pretty"])
+        .ended()
+        .failed();
+    ran.says(&[
+        "test hanging::passes ... ok",
+        "test hanging::passes_too ... ok",
+    ]);
     ran.says(&["\n    hanging::with_a_limit::awaits\n    hanging::with_a_limit::blocks\n"]);
     ran.says(&["test result: FAILED. 2 passed; 2 failed; 0 ignored"]);
     says_where_they_were(&ran, "suite_hanging_stock");
@@ -23,9 +29,18 @@ fn under_stock_libtest_other_tests_finish_and_a_hanging_test_is_named() {
 #[test]
 fn under_peer_main_other_tests_finish_and_a_hanging_test_is_named() {
     let ran = own(&["hanging::passes", "with_a_limit"]).ended().failed();
-    ran.says(&["test hanging::passes ... ok", "test hanging::passes_too ... ok"]);
+    ran.says(&[
+        "test hanging::passes ... ok",
+        "test hanging::passes_too ... ok",
+    ]);
     for test in ["awaits", "blocks"] {
-        has_line(&ran.stdout, &[&format!("test hanging::with_a_limit::{test} ... FAILED"), "3s"]);
+        has_line(
+            &ran.stdout,
+            &[
+                &format!("test hanging::with_a_limit::{test} ... FAILED"),
+                "3s",
+            ],
+        );
         ran.says(&[&format!("\n    hanging::with_a_limit::{test}\n")]);
     }
     ran.says(&["test result: FAILED. 2 passed; 2 failed; 0 ignored"]);
@@ -34,7 +49,10 @@ fn under_peer_main_other_tests_finish_and_a_hanging_test_is_named() {
 
 #[test]
 fn a_running_test_says_where_its_nodes_are_when_it_is_asked() {
-    for mut run in [own(&["without_one::awaits"]), stock(&["without_one::awaits"])] {
+    for mut run in [
+        own(&["without_one::awaits"]),
+        stock(&["without_one::awaits"]),
+    ] {
         run.hangs(1);
         run.quit();
         run.says("[peer] hanging::without_one::awaits has been running for ");
@@ -49,16 +67,28 @@ fn a_running_test_says_where_its_nodes_are_when_it_is_asked() {
 fn an_interrupt_ends_stock_libtest_at_once() {
     let ran = interrupted(stock(&["without_one"]), 2);
     // libtest does not handle the signal, so it prints no summary.
-    assert!(ran.code.is_none() && !ran.text().contains("test result"), "{}", ran.text());
+    assert!(
+        ran.code.is_none() && !ran.text().contains("test result"),
+        "{}",
+        ran.text()
+    );
 }
 
 #[test]
 fn an_interrupt_stops_peer_main_after_cargo_has_exited() {
     let ran = interrupted(own(&["without_one", JSON]), 2);
     assert_eq!(ran.code, None, "{}", ran.text());
-    let [awaits, blocks] =
-        ["awaits", "blocks"].map(|test| assert_verdict(&ran, &format!("hanging::without_one::{test}"), "interrupted"));
-    says(&awaits["nodes"][0]["calls"], &["suite_hanging::hanging::never_answers"]);
+    let [awaits, blocks] = ["awaits", "blocks"].map(|test| {
+        assert_verdict(
+            &ran,
+            &format!("hanging::without_one::{test}"),
+            "interrupted",
+        )
+    });
+    says(
+        &awaits["nodes"][0]["calls"],
+        &["suite_hanging::hanging::never_answers"],
+    );
     assert_eq!(blocks["abandoned"], true);
     assert_interrupted(&ran, 2, 0);
 }
@@ -71,13 +101,32 @@ fn an_interrupt_stops_peer_main_despite_blocked_threads() {
         let end = format!("hanging::ends_block{group}::end_per_group");
         let module = format!("mod {}", end.rsplit("::").nth(1).unwrap());
         let location = location_in("hanging/hanging.rs", &[&module, "fn end_per_group"]);
-        has_line(string(&assert_verdict(&ran, &end, "timed_out")["cause"]), &[&end, &location]);
+        has_line(
+            string(&assert_verdict(&ran, &end, "timed_out")["cause"]),
+            &[&end, &location],
+        );
     }
-    let test = assert_verdict(&ran, "hanging::ends_block::two::three::four::blocks", "interrupted");
-    let (report, end) = (string(&test["stdout"]), "hanging::ends_block::two::three::four::end_per_testcase");
-    has_line(report, &[end, &location_in("hanging/hanging.rs", &["fn end_per_testcase"])]);
+    let test = assert_verdict(
+        &ran,
+        "hanging::ends_block::two::three::four::blocks",
+        "interrupted",
+    );
+    let (report, end) = (
+        string(&test["stdout"]),
+        "hanging::ends_block::two::three::four::end_per_testcase",
+    );
+    has_line(
+        report,
+        &[
+            end,
+            &location_in("hanging/hanging.rs", &["fn end_per_testcase"]),
+        ],
+    );
     // One line is about the failure of the hook, and one about its thread.
-    assert!(test["abandoned"] == true && lines_with(report, &[end]).len() == 2, "{report}");
+    assert!(
+        test["abandoned"] == true && lines_with(report, &[end]).len() == 2,
+        "{report}"
+    );
     assert_interrupted(&ran, 5, 0);
 }
 
@@ -101,7 +150,10 @@ fn a_test_that_waits_for_other_runs_says_so() {
     std::fs::create_dir(&slots).unwrap();
     let holder = own_with(Some(&slots), &["without_one::awaits"]);
     holder.hangs(1);
-    let (mut own, mut stock) = (own_with(Some(&slots), &tests), stock_with(Some(&slots), &tests));
+    let (mut own, mut stock) = (
+        own_with(Some(&slots), &tests),
+        stock_with(Some(&slots), &tests),
+    );
     own.says(
         "test hanging::passes has been waiting for 10s for 1 of the 1 node slots that all runs of this user share",
     );

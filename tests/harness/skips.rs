@@ -5,13 +5,20 @@ use support::{command, run};
 
 #[test]
 fn a_skip_shows_its_reason_and_fails_on_request() {
-    let (stock, tun) = (executable("suite_main_stock"), "there is no tun device here");
+    let (stock, tun) = (
+        executable("suite_main_stock"),
+        "there is no tun device here",
+    );
     for (exe, test, why) in [
         (&stock, "cases::skips_itself", tun),
         (&stock, "rounds::skips_once", "not twice"),
         (&executable("suite_main"), "cases::skips_itself", tun),
     ] {
-        let with = |value| run(command(exe).args(["--ignored", "--exact", test]).env("PEER_FAIL_ON_SKIP", value));
+        let with = |value| {
+            run(command(exe)
+                .args(["--ignored", "--exact", test])
+                .env("PEER_FAIL_ON_SKIP", value))
+        };
         with("No").passed().says(&[why]);
         let failed = with("1").failed();
         failed.says(&[&format!("PEER_FAIL_ON_SKIP forbids this skip: {why}")]);
@@ -32,12 +39,23 @@ fn skips_of_inits_and_ranks_fail_on_request() {
 
 #[test]
 fn an_ignored_test_is_no_skip() {
-    run(suite("suite_main", &["cases::skips_itself"]).env("PEER_FAIL_ON_SKIP", "1")).passed().says(&["1 ignored"]);
+    run(suite("suite_main", &["cases::skips_itself"]).env("PEER_FAIL_ON_SKIP", "1"))
+        .passed()
+        .says(&["1 ignored"]);
 }
 
 #[test]
 fn with_fail_fast_no_test_starts_after_a_failure() {
-    let arguments = ["--ignored", "--test-threads=1", "fails_by_assertion", "fails_at_question_mark"];
-    run(&mut suite("suite_main", &arguments)).failed().says(&["2 failed"]);
-    run(suite("suite_main", &arguments).arg("--fail-fast")).failed().says(&["0 passed; 1 failed"]);
+    let arguments = [
+        "--ignored",
+        "--test-threads=1",
+        "fails_by_assertion",
+        "fails_at_question_mark",
+    ];
+    run(&mut suite("suite_main", &arguments))
+        .failed()
+        .says(&["2 failed"]);
+    run(suite("suite_main", &arguments).arg("--fail-fast"))
+        .failed()
+        .says(&["0 passed; 1 failed"]);
 }

@@ -12,7 +12,12 @@ use support::suite::suite;
 fn compare(chosen: &str, passes: bool) {
     let mut suite = suite("suite_whole", &["--test-threads=1"]);
     let (ran, text) = Scenario::new("whole", "whole").run(suite.env("SUITE", chosen));
-    assert_eq!(ran.code, Some(if passes { 0 } else { 101 }), "{}", ran.text());
+    assert_eq!(
+        ran.code,
+        Some(if passes { 0 } else { 101 }),
+        "{}",
+        ran.text()
+    );
     golden::assert_same(&text, &format!("whole/{}", chosen.replace(' ', "_")), &ran);
 }
 
@@ -24,7 +29,13 @@ fn the_hooks_of_a_suite_are_the_first_and_the_last() {
 #[test]
 fn hooks_around_nothing_do_not_run() {
     let (ran, trace) = golden::traced(&mut suite("suite_whole", &["no test has this name"]));
-    assert!(ran.passed_without_tests().stdout.contains("running 0 tests") && trace.is_empty(), "{trace}");
+    assert!(
+        ran.passed_without_tests()
+            .stdout
+            .contains("running 0 tests")
+            && trace.is_empty(),
+        "{trace}"
+    );
 }
 
 #[test]
@@ -42,7 +53,14 @@ fn a_failed_end_per_suite_fails_the_run() {
 
 #[test]
 fn the_limit_of_the_suite_is_for_what_has_no_other() {
-    for what in ["test", "init_per_group", "end_per_group", "nested", "hurries", "hurries_more"] {
+    for what in [
+        "test",
+        "init_per_group",
+        "end_per_group",
+        "nested",
+        "hurries",
+        "hurries_more",
+    ] {
         compare(&format!("{what} hangs"), false);
     }
 }
@@ -59,21 +77,44 @@ fn limits_and_skips_hold_under_the_stock_harness_and_under_nextest_too() {
         // nextest runs each test in a process of its own.
         support::run(suite.env("SUITE", chosen).env("NEXTEST", "1"))
     };
-    run("test passes", "whole::before_the_group").passed().says(&[" 1 passed"]);
+    run("test passes", "whole::before_the_group")
+        .passed()
+        .says(&[" 1 passed"]);
     for init in ["init_per_suite", "init_per_group"] {
-        run(&format!("{init} skips"), "whole::group::nested").passed().says(&["no license here"]);
+        run(&format!("{init} skips"), "whole::group::nested")
+            .passed()
+            .says(&["no license here"]);
     }
-    has_line(&run("test hangs", "whole::before_the_group").failed().text(), &["2s"]);
-    has_line(&run("init_per_suite hangs", "whole::before_the_group").failed().text(), &["2s"]);
-    has_line(&run("hurries hangs", "whole::group::hurried::hurries").failed().text(), &["300ms"]);
-    run("test lacks room", "whole::before_the_group").failed().says(&["Too many open files"]);
+    has_line(
+        &run("test hangs", "whole::before_the_group").failed().text(),
+        &["2s"],
+    );
+    has_line(
+        &run("init_per_suite hangs", "whole::before_the_group")
+            .failed()
+            .text(),
+        &["2s"],
+    );
+    has_line(
+        &run("hurries hangs", "whole::group::hurried::hurries")
+            .failed()
+            .text(),
+        &["300ms"],
+    );
+    run("test lacks room", "whole::before_the_group")
+        .failed()
+        .says(&["Too many open files"]);
     let stock = |test| support::run(suite("suite_stock", &["--exact", test]).env("SUITE", ""));
     stock("whole::before_the_group").passed();
-    stock("whole::group::nested").failed().says(&["`sequence`", "harness = false"]);
+    stock("whole::group::nested")
+        .failed()
+        .says(&["`sequence`", "harness = false"]);
 }
 
 #[test]
 fn a_strict_suite_answers_for_the_last_stop_of_its_statics() {
-    run(&mut suite("suite_strict", &[])).failed().says(&[&Reason::Exited(3).to_string(), "peer::Warning::Stop"]);
+    run(&mut suite("suite_strict", &[]))
+        .failed()
+        .says(&[&Reason::Exited(3).to_string(), "peer::Warning::Stop"]);
     run(suite("suite_strict", &[]).env("ALLOWS", "1")).passed();
 }

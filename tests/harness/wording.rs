@@ -6,7 +6,9 @@ use peer::{Reason, TestStatus};
 use support::suite::suite;
 
 use crate::facts::REASONS;
-use crate::golden::{self, TRACE, with_source, without_frames, without_names, without_number, without_runner};
+use crate::golden::{
+    self, TRACE, with_source, without_frames, without_names, without_number, without_runner,
+};
 
 /// Separates the output before a failure from the output after it.
 pub(crate) const FAILURE_MARK: &str = "---- the failure ----";
@@ -77,29 +79,52 @@ const EXAMPLES: [(&str, &[&str]); 6] = [
             "everywhere::does_not_panic",
         ],
     ),
-    ("limits", &["blocked::its_thread::is_blocked", "blocked::its_thread::is_skipped", "traps::in_a_helper"]),
+    (
+        "limits",
+        &[
+            "blocked::its_thread::is_blocked",
+            "blocked::its_thread::is_skipped",
+            "traps::in_a_helper",
+        ],
+    ),
 ];
 
 #[test]
 fn each_kind_of_report_has_its_words() {
     // The runs mostly wait, so they run at the same time.
     let runs = EXAMPLES.map(|(name, tests)| {
-        let mut command = suite("suite_groups", &["--include-ignored", "--test-threads=1", "--exact"]);
-        (name, std::thread::spawn(move || golden::traced(command.args(tests))))
+        let mut command = suite(
+            "suite_groups",
+            &["--include-ignored", "--test-threads=1", "--exact"],
+        );
+        (
+            name,
+            std::thread::spawn(move || golden::traced(command.args(tests))),
+        )
     });
     for (name, (ran, trace)) in runs.map(|(name, run)| (name, run.join().unwrap())) {
-        golden::assert_same(&plain(&format!("{}{TRACE}\n{trace}", ran.stdout)), &format!("wording/{name}"), &ran);
+        golden::assert_same(
+            &plain(&format!("{}{TRACE}\n{trace}", ran.stdout)),
+            &format!("wording/{name}"),
+            &ran,
+        );
     }
 }
 
 #[test]
 fn each_status_has_its_words() {
-    let failed = |place: Option<&str>| TestStatus::Failed { reason: "no quorum".into(), place: place.map(Into::into) };
+    let failed = |place: Option<&str>| TestStatus::Failed {
+        reason: "no quorum".into(),
+        place: place.map(Into::into),
+    };
     for (status, words) in [
         (TestStatus::Passed, "passed"),
         (failed(None), "failed: no quorum"),
         (failed(Some("kv.rs:7:5")), "failed at kv.rs:7:5: no quorum"),
-        (TestStatus::TimedOut(Duration::from_secs(2)), "timed out after 2s"),
+        (
+            TestStatus::TimedOut(Duration::from_secs(2)),
+            "timed out after 2s",
+        ),
         (TestStatus::Skipped("not here".into()), "skipped: not here"),
     ] {
         assert_eq!(status.to_string(), words);
@@ -123,7 +148,9 @@ fn each_exit_reason_has_its_words() {
 fn plain(text: &str) -> String {
     let mut lines = Vec::new();
     // Exit reasons have their own test.
-    let text = REASONS.iter().fold(without_frames(text), |text, it| text.replace(&it.to_string(), &format!("{it:?}")));
+    let text = REASONS.iter().fold(without_frames(text), |text, it| {
+        text.replace(&it.to_string(), &format!("{it:?}"))
+    });
     // The place of the mark of the failure among the lines of the nodes depends on timing. `lanes.rs` checks it.
     for line in text.lines().filter(|line| !line.contains(FAILURE_MARK)) {
         let mut line = line.to_owned();
@@ -147,7 +174,9 @@ fn plain(text: &str) -> String {
             line = format!("{before}rerun: {}", without_runner(command));
         }
         // Of two nodes that crash at once, either may be named first.
-        let line = line.replace("`node#1`", "`node#N`").replace("`node#2`", "`node#N`");
+        let line = line
+            .replace("`node#1`", "`node#N`")
+            .replace("`node#2`", "`node#N`");
         lines.push(with_source(&without_names(&without_time(&line))));
     }
     lines.join("\n") + "\n"
@@ -161,9 +190,14 @@ fn without_time(line: &str) -> String {
         return format!("N.NNNs later, {rest}");
     }
     let text = line.trim_start();
-    let is_time = |word: &str| word.strip_suffix('s').is_some_and(|seconds| seconds.parse::<f64>().is_ok());
+    let is_time = |word: &str| {
+        word.strip_suffix('s')
+            .is_some_and(|seconds| seconds.parse::<f64>().is_ok())
+    };
     match text.split_once(' ') {
-        Some((time, rest)) if text.len() < line.len() && is_time(time) => format!("   N.NNNs {rest}"),
+        Some((time, rest)) if text.len() < line.len() && is_time(time) => {
+            format!("   N.NNNs {rest}")
+        }
         _ => line.to_owned(),
     }
 }

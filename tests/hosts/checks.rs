@@ -26,7 +26,10 @@ pub(crate) fn variable(name: String) -> Option<String> {
 
 #[remote]
 pub(crate) fn directory() -> (PathBuf, PathBuf) {
-    (std::env::current_dir().unwrap(), priv_dir().unwrap().canonicalize().unwrap())
+    (
+        std::env::current_dir().unwrap(),
+        priv_dir().unwrap().canonicalize().unwrap(),
+    )
 }
 
 #[remote]
@@ -63,7 +66,10 @@ fn watch_time() {
     std::thread::spawn(move || {
         loop {
             let now = Instant::now();
-            LONGEST.fetch_max((now - last).as_millis().try_into().unwrap(), Ordering::Relaxed);
+            LONGEST.fetch_max(
+                (now - last).as_millis().try_into().unwrap(),
+                Ordering::Relaxed,
+            );
             last = now;
             std::thread::yield_now();
         }
@@ -80,8 +86,24 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 /// Arguments that a shell would change.
 fn hostile() -> Vec<OsString> {
-    let texts = ["", " ", "a b", "it's", "\"", "$HOME", "*", "\n", "\\", "--peer-node=1:self", "a;b"];
-    texts.into_iter().map(OsString::from).chain([OsStr::from_bytes(b"\xff\xfe").to_owned()]).collect()
+    let texts = [
+        "",
+        " ",
+        "a b",
+        "it's",
+        "\"",
+        "$HOME",
+        "*",
+        "\n",
+        "\\",
+        "--peer-node=1:self",
+        "a;b",
+    ];
+    texts
+        .into_iter()
+        .map(OsString::from)
+        .chain([OsStr::from_bytes(b"\xff\xfe").to_owned()])
+        .collect()
 }
 
 /// Starts a node there, and uses all that a test can do with a node.
@@ -89,25 +111,48 @@ pub(crate) async fn works(host: Host) -> peer::Result {
     let seed = peer::priv_dir()?.join("seed");
     std::fs::create_dir(&seed)?;
     std::fs::write(seed.join("rows"), "41")?;
-    let options = StartOptions::new().on(host).name(ct_peer_name!()).args(hostile()).own_dir(true).files([seed]);
+    let options = StartOptions::new()
+        .on(host)
+        .name(ct_peer_name!())
+        .args(hostile())
+        .own_dir(true)
+        .files([seed]);
     let peer = peer::start_link(options.env([("COLOUR", "red")])).await?;
     assert_eq!(peer.call(arguments, ()).await?, hostile());
-    assert_eq!(peer.call(variable, ("COLOUR".to_owned(),)).await?.as_deref(), Some("red"));
+    assert_eq!(
+        peer.call(variable, ("COLOUR".to_owned(),))
+            .await?
+            .as_deref(),
+        Some("red")
+    );
 
-    let libraries = peer.call(variable, ("LD_LIBRARY_PATH".to_owned(),)).await?.unwrap_or_default();
-    assert!(!libraries.contains("peer-portable"), "programs of the host would load {libraries}");
+    let libraries = peer
+        .call(variable, ("LD_LIBRARY_PATH".to_owned(),))
+        .await?
+        .unwrap_or_default();
+    assert!(
+        !libraries.contains("peer-portable"),
+        "programs of the host would load {libraries}"
+    );
     assert_eq!(peer.os_pid(), None);
 
     // Its own directory, also after a restart.
     let (working, own) = peer.call(directory, ()).await?;
     assert_eq!(working, own);
     assert_eq!(own.file_name().unwrap(), peer.name());
-    assert_eq!(peer.call(read, ("seed/rows".to_owned(),)).await?.as_deref(), Some("41"));
-    peer.call(write, ("data".to_owned(), "42".to_owned())).await?;
+    assert_eq!(
+        peer.call(read, ("seed/rows".to_owned(),)).await?.as_deref(),
+        Some("41")
+    );
+    peer.call(write, ("data".to_owned(), "42".to_owned()))
+        .await?;
     peer.kill().await?;
     assert_eq!(peer.state(), PeerState::Down(Reason::Killed(9)));
     peer.restart().await?;
-    assert_eq!(peer.call(read, ("data".to_owned(),)).await?.as_deref(), Some("42"));
+    assert_eq!(
+        peer.call(read, ("data".to_owned(),)).await?.as_deref(),
+        Some("42")
+    );
 
     // Calls, also large ones, output and panics.
     let large: Vec<u8> = (0..3 << 20).map(|n: u32| n.to_le_bytes()[0]).collect();
@@ -121,11 +166,20 @@ pub(crate) async fn works(host: Host) -> peer::Result {
     // A pause holds the process there.
     peer.call(watch_time, ()).await?;
     peer.pause().await?;
-    assert!(peer.call(longest, ()).timeout(PAUSE).await.unwrap_err().is_timeout());
+    assert!(
+        peer.call(longest, ())
+            .timeout(PAUSE)
+            .await
+            .unwrap_err()
+            .is_timeout()
+    );
     peer.resume().await?;
     // Its thread may notice the pause only now.
-    let stood_still =
-        async || peer.call(longest, ()).await.is_ok_and(|longest| u128::from(longest) >= PAUSE.as_millis());
+    let stood_still = async || {
+        peer.call(longest, ())
+            .await
+            .is_ok_and(|longest| u128::from(longest) >= PAUSE.as_millis())
+    };
     peer::eventually(DEADLINE, stood_still).await?;
 
     peer.signal(Signal::Term)?;
@@ -184,18 +238,39 @@ pub(crate) mod driven {
 /// Checks that reports begin with the line at which a node there hangs, or where its task panicked.
 pub(crate) fn reports_begin_with_the_line(parts: &[String]) {
     let source = include_str!("checks.rs");
-    let line = |mark: &str| source.lines().position(|line| line.ends_with(&format!("// <- {mark}"))).unwrap() + 1;
+    let line = |mark: &str| {
+        source
+            .lines()
+            .position(|line| line.ends_with(&format!("// <- {mark}")))
+            .unwrap()
+            + 1
+    };
     let cases = [
-        ("blocks", format!("`hosts::checks::driven::lock_twice`, at tests/hosts/checks.rs:{}:", line("blocked"))),
-        ("panics", format!("tests/hosts/checks.rs:{}:", line("panics"))),
+        (
+            "blocks",
+            format!(
+                "`hosts::checks::driven::lock_twice`, at tests/hosts/checks.rs:{}:",
+                line("blocked")
+            ),
+        ),
+        (
+            "panics",
+            format!("tests/hosts/checks.rs:{}:", line("panics")),
+        ),
     ];
     for (test, says) in cases {
         let mut command = command(std::env::current_exe().unwrap());
         command.args(["--ignored", "--exact", &format!("checks::driven::{test}")]);
-        command.env("HOSTS_HOST", &parts[0]).env("HOSTS_ARGS", parts[1..].join("\n"));
+        command
+            .env("HOSTS_HOST", &parts[0])
+            .env("HOSTS_ARGS", parts[1..].join("\n"));
         let ran = run(&mut command).failed();
         let (_, report) = ran.stdout.split_once(" ----\n").unwrap();
         let begin = report.lines().next().unwrap();
-        assert!(begin.contains(&says), "`{says}` is missing at the beginning:\n{}", ran.text());
+        assert!(
+            begin.contains(&says),
+            "`{says}` is missing at the beginning:\n{}",
+            ran.text()
+        );
     }
 }

@@ -20,9 +20,15 @@ async fn both_sides_notice_a_cut() -> peer::Result {
     let at = Instant::now();
     let reason = peer.gone().await;
     assert!(matches!(reason, Reason::HostLost(_)), "{reason}");
-    says(&reason, &["lost the connection to host ssh:hu@sshd: no heartbeat for 15s"]);
+    says(
+        &reason,
+        &["lost the connection to host ssh:hu@sshd: no heartbeat for 15s"],
+    );
     assert!(at.elapsed() < LIMIT, "{:?}", at.elapsed());
-    peer::eventually(LIMIT.saturating_sub(at.elapsed()), async || parent(there).is_none()).await?;
+    peer::eventually(LIMIT.saturating_sub(at.elapsed()), async || {
+        parent(there).is_none()
+    })
+    .await?;
     Ok(())
 }
 
@@ -34,6 +40,9 @@ async fn a_stop_does_not_succeed_over_a_cut() -> peer::Result {
     let error = peer.stop().await.unwrap_err();
     let reason = peer.gone().await;
     assert!(matches!(reason, Reason::HostLost(_)), "{reason}");
-    says(error, &[&Reason::HostLost("ssh:hu@sshd".to_owned()).to_string()]);
+    says(
+        error,
+        &[&Reason::HostLost("ssh:hu@sshd".to_owned()).to_string()],
+    );
     Ok(())
 }

@@ -35,7 +35,10 @@ impl Image {
         drop(Self::empty()?);
         let root = Folder::new();
         std::fs::copy(installed("busybox", "busybox-static"), root.path("busybox"))?;
-        let packed = command("sh").args(["-ec", &format!("{script}\ntar c .")]).current_dir(root.path("")).output()?;
+        let packed = command("sh")
+            .args(["-ec", &format!("{script}\ntar c .")])
+            .current_dir(root.path(""))
+            .output()?;
         assert!(packed.status.success(), "{script}");
         Self::import("docker", &packed.stdout, instructions)
     }
@@ -43,13 +46,24 @@ impl Image {
     fn import(engine: &'static str, archive: &[u8], instructions: &[&str]) -> peer::Result<Self> {
         let tag = peer::random_name("peer-empty").to_lowercase();
         let mut import = Command::new(engine);
-        import.arg("import").args(instructions.iter().map(|instruction| format!("--change={instruction}")));
-        import.args(["-", &tag]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+        import.arg("import").args(
+            instructions
+                .iter()
+                .map(|instruction| format!("--change={instruction}")),
+        );
+        import
+            .args(["-", &tag])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
         let mut import = import.spawn()?;
         std::io::Write::write_all(&mut import.stdin.take().unwrap(), archive)?;
         let imported = import.wait_with_output()?;
         if !imported.status.success() {
-            let why = format!("{engine} does not work: {}", String::from_utf8_lossy(&imported.stderr).trim());
+            let why = format!(
+                "{engine} does not work: {}",
+                String::from_utf8_lossy(&imported.stderr).trim()
+            );
             assert!(std::env::var_os("CI").is_none(), "{why}");
             peer::skip(why);
         }
@@ -62,25 +76,37 @@ impl Image {
     }
 
     pub(crate) fn host(&self) -> Host {
-        self.name().parse::<Host>().unwrap().args(["--network=none"])
+        self.name()
+            .parse::<Host>()
+            .unwrap()
+            .args(["--network=none"])
     }
 }
 
 impl Drop for Image {
     fn drop(&mut self) {
-        let _ = Command::new(self.engine).args(["rmi", "--force", &self.tag]).stdout(Stdio::null()).status();
+        let _ = Command::new(self.engine)
+            .args(["rmi", "--force", &self.tag])
+            .stdout(Stdio::null())
+            .status();
     }
 }
 
 /// The names of the containers of a filter, in any state.
 fn containers(filter: &str) -> String {
-    let listed = Command::new("docker").args(["ps", "--all", "--filter", filter, "--format={{.Names}}"]).output();
+    let listed = Command::new("docker")
+        .args(["ps", "--all", "--filter", filter, "--format={{.Names}}"])
+        .output();
     String::from_utf8(listed.unwrap().stdout).unwrap()
 }
 
 /// Runs a command of Docker that must succeed, and returns its output.
 pub(crate) fn docker(args: &[&str]) -> String {
-    run(command("docker").args(args)).passed().stdout.trim().to_owned()
+    run(command("docker").args(args))
+        .passed()
+        .stdout
+        .trim()
+        .to_owned()
 }
 
 /// An argument that labels containers, and a function that lists them.
@@ -100,7 +126,10 @@ struct Bystander(String);
 impl Bystander {
     fn start(image: &str) -> Self {
         let name = peer::random_name("bystander");
-        let created = Command::new("docker").args(["create", "--name", &name, image, "/none"]).output().unwrap();
+        let created = Command::new("docker")
+            .args(["create", "--name", &name, image, "/none"])
+            .output()
+            .unwrap();
         assert!(created.status.success(), "{created:?}");
         Self(name)
     }
@@ -112,7 +141,9 @@ impl Bystander {
 
 impl Drop for Bystander {
     fn drop(&mut self) {
-        let _ = Command::new("docker").args(["rm", "--force", &self.0]).output();
+        let _ = Command::new("docker")
+            .args(["rm", "--force", &self.0])
+            .output();
     }
 }
 
@@ -135,8 +166,16 @@ mod in_docker {
         let large = peer::priv_dir()?.join("large");
         std::fs::write(&large, vec![0; 1 << 20])?;
         let host = image.host().args(["--tmpfs=/tmp:size=64k"]);
-        let error = ct_peer!({ on: host, own_dir: true, files: [large] }).await.unwrap_err();
-        says(error, &["cannot copy files to host `docker:", "/large`: No space left on device"]);
+        let error = ct_peer!({ on: host, own_dir: true, files: [large] })
+            .await
+            .unwrap_err();
+        says(
+            error,
+            &[
+                "cannot copy files to host `docker:",
+                "/large`: No space left on device",
+            ],
+        );
         Ok(())
     }
 
@@ -170,15 +209,25 @@ mod in_docker {
     }
 
     #[peer_test(timetrap = "5m")]
-    async fn no_container_survives_an_origin_that_is_killed_while_it_starts_one(image: &Image) -> peer::Result {
+    async fn no_container_survives_an_origin_that_is_killed_while_it_starts_one(
+        image: &Image,
+    ) -> peer::Result {
         let (bystander, (label, list)) = (Bystander::start(&image.tag), labelled());
-        kills::nothing_remains(&image.name(), &["--network=none", &label], |command| command, list).await?;
+        kills::nothing_remains(
+            &image.name(),
+            &["--network=none", &label],
+            |command| command,
+            list,
+        )
+        .await?;
         assert!(bystander.is_there());
         Ok(())
     }
 
     #[peer_test(timetrap = "3m")]
-    async fn a_paused_or_stopped_container_with_a_name_of_the_user_is_removed(image: &Image) -> peer::Result {
+    async fn a_paused_or_stopped_container_with_a_name_of_the_user_is_removed(
+        image: &Image,
+    ) -> peer::Result {
         let ((label, list), name) = (labelled(), peer::random_name("mine"));
         for (action, kills_client) in [("pause", false), ("pause", true), ("kill", false)] {
             let args = ["--network=none", &label, "--name", &name];
@@ -196,16 +245,28 @@ mod in_docker {
 
     #[peer_test(timetrap = "3m")]
     async fn a_failed_removal_is_reported(image: &Image) -> peer::Result {
-        let path = wrap("docker", "test $1 != rm || export DOCKER_HOST=unix://$0.missing")?;
+        let path = wrap(
+            "docker",
+            "test $1 != rm || export DOCKER_HOST=unix://$0.missing",
+        )?;
         let (label, list) = labelled();
         let args = ["--network=none", "--rm=false", &label];
         let passed = run(drive("failures::driven", &image.name(), &args).env("PATH", &path));
-        let killed = Origin::spawn(&image.name(), &args, |command| command.env("PATH", &path))?.started().kill();
-        let left: Vec<_> = list().lines().map(|name| docker(&["rm", "--force", name])).collect();
+        let killed = Origin::spawn(&image.name(), &args, |command| command.env("PATH", &path))?
+            .started()
+            .kill();
+        let left: Vec<_> = list()
+            .lines()
+            .map(|name| docker(&["rm", "--force", name]))
+            .collect();
         // The newest container comes first.
         assert_eq!(left.len(), 2);
         for (ran, name) in [killed, passed.passed()].iter().zip(left) {
-            ran.says(&[&format!("container {name}: "), ".missing", "run `docker rm --force --volumes "]);
+            ran.says(&[
+                &format!("container {name}: "),
+                ".missing",
+                "run `docker rm --force --volumes ",
+            ]);
         }
         Ok(())
     }
@@ -215,8 +276,14 @@ mod in_docker {
         let lost = "export DOCKER_HOST=unix://$0.missing";
         // The guard kills the first two commands after 10 s each.
         let hangs = "{ mkdir $0.1 || mkdir $0.2; } 2>/dev/null && exec sleep 100";
-        for (fault, words) in [(lost, kills::NOT_REMOVED), (hangs, "has timed out, and continues")] {
-            let path = wrap("docker", &format!("if test -e $0.ran; then {fault}; fi; test $1 != run || touch $0.ran"))?;
+        for (fault, words) in [
+            (lost, kills::NOT_REMOVED),
+            (hangs, "has timed out, and continues"),
+        ] {
+            let path = wrap(
+                "docker",
+                &format!("if test -e $0.ran; then {fault}; fi; test $1 != run || touch $0.ran"),
+            )?;
             let mut command = drive("failures::driven", &image.name(), &["--network=none"]);
             run(command.env("PATH", path)).passed().says(&[words]);
         }
@@ -226,7 +293,11 @@ mod in_docker {
     #[peer_test(timetrap = "3m")]
     async fn a_kill_during_a_pull_is_no_leak() -> peer::Result {
         let registry = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-        let origin = Origin::spawn(&format!("docker:{}/silent", registry.local_addr()?), &[], |command| command)?;
+        let origin = Origin::spawn(
+            &format!("docker:{}/silent", registry.local_addr()?),
+            &[],
+            |command| command,
+        )?;
         let _pull = registry.accept().await?;
         assert_eq!(origin.kill().stderr, "");
         Ok(())

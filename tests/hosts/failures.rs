@@ -25,7 +25,12 @@ async fn driven() -> peer::Result {
 }
 
 /// Starts a node on the host. `expected` has the verdict, and then parts of the report.
-pub(crate) fn fails(host: &str, args: &[&str], expected: &[&str], set: impl FnOnce(&mut Command) -> &mut Command) {
+pub(crate) fn fails(
+    host: &str,
+    args: &[&str],
+    expected: &[&str],
+    set: impl FnOnce(&mut Command) -> &mut Command,
+) {
     let result = failed_result(set(&mut drive("failures::driven", host, args)));
     let report = result["stdout"].as_str().unwrap();
     assert_eq!(result["verdict"], expected[0], "{report}");
@@ -41,21 +46,55 @@ fn as_it_is(command: &mut Command) -> &mut Command {
 async fn ssh() -> peer::Result {
     let sshd = Sshd::start()?;
     let parts = sshd.parts("hu");
-    let [host, f, config] = &*parts else { unreachable!() };
-    let with = |more: &[&str], says: &[&str]| fails(host, &[&[&**f, config], more].concat(), says, as_it_is);
+    let [host, f, config] = &*parts else {
+        unreachable!()
+    };
+    let with = |more: &[&str], says: &[&str]| {
+        fails(host, &[&[&**f, config], more].concat(), says, as_it_is)
+    };
     let closed = peer::free_port()?.to_string();
     with(
         &["-p", &closed],
-        &[INFRASTRUCTURE, "cannot reach host `", "Connection refused", "the host's server is running"],
+        &[
+            INFRASTRUCTURE,
+            "cannot reach host `",
+            "Connection refused",
+            "the host's server is running",
+        ],
     );
-    fails("ssh:none@sshd", &[f, config], &[FAILED, "Permission denied (", "`ssh-agent`"], as_it_is);
-    with(&["-o", "UserKnownHostsFile=/none"], &[FAILED, "Host key verification failed", "connect once by hand"]);
+    fails(
+        "ssh:none@sshd",
+        &[f, config],
+        &[FAILED, "Permission denied (", "`ssh-agent`"],
+        as_it_is,
+    );
+    with(
+        &["-o", "UserKnownHostsFile=/none"],
+        &[
+            FAILED,
+            "Host key verification failed",
+            "connect once by hand",
+        ],
+    );
     let changed = peer::priv_dir()?.join("known_hosts");
     std::fs::write(&changed, sshd.known_hosts_of_another()?)?;
     let changed = format!("UserKnownHostsFile={}", changed.display());
-    with(&["-o", &changed], &[FAILED, "REMOTE HOST IDENTIFICATION HAS CHANGED", "`ssh-keygen -R HOST`"]);
-    with(&["-o", "HostName=none.invalid"], &[FAILED, "Could not resolve hostname", "check the name"]);
-    with(&["-o", "ProxyCommand=none-such"], &[FAILED, "install the program that `ProxyCommand` names"]);
+    with(
+        &["-o", &changed],
+        &[
+            FAILED,
+            "REMOTE HOST IDENTIFICATION HAS CHANGED",
+            "`ssh-keygen -R HOST`",
+        ],
+    );
+    with(
+        &["-o", "HostName=none.invalid"],
+        &[FAILED, "Could not resolve hostname", "check the name"],
+    );
+    with(
+        &["-o", "ProxyCommand=none-such"],
+        &[FAILED, "install the program that `ProxyCommand` names"],
+    );
     Ok(())
 }
 
@@ -65,8 +104,17 @@ async fn a_host_that_says_nothing() -> peer::Result {
     sshd.cut();
     let parts = sshd.parts("hu");
     let begin = std::time::Instant::now();
-    fails(&parts[0], &[&parts[1], &parts[2]], &[INFRASTRUCTURE, "timed out", "does not answer"], as_it_is);
-    assert!(begin.elapsed() < Duration::from_secs(12), "{:?}: two attempts of 5 s each", begin.elapsed());
+    fails(
+        &parts[0],
+        &[&parts[1], &parts[2]],
+        &[INFRASTRUCTURE, "timed out", "does not answer"],
+        as_it_is,
+    );
+    assert!(
+        begin.elapsed() < Duration::from_secs(12),
+        "{:?}: two attempts of 5 s each",
+        begin.elapsed()
+    );
     Ok(())
 }
 
@@ -74,33 +122,63 @@ async fn a_host_that_says_nothing() -> peer::Result {
 async fn docker() -> peer::Result {
     let image = Image::empty()?;
     let name = image.name();
-    fails("docker:localhost:1/none-such", &[], &[FAILED, "Unable to find image", NO_IMAGE], as_it_is);
-    let says = [INFRASTRUCTURE, "Cannot connect to the Docker daemon", "DOCKER_HOST"];
-    fails(&name, &[], &says, |command| command.env("DOCKER_HOST", "unix:///none"));
+    fails(
+        "docker:localhost:1/none-such",
+        &[],
+        &[FAILED, "Unable to find image", NO_IMAGE],
+        as_it_is,
+    );
+    let says = [
+        INFRASTRUCTURE,
+        "Cannot connect to the Docker daemon",
+        "DOCKER_HOST",
+    ];
+    fails(&name, &[], &says, |command| {
+        command.env("DOCKER_HOST", "unix:///none")
+    });
     fails(&name, &["-t"], &[FAILED, "TTY", "remove `-t`"], as_it_is);
-    fails(&name, &["--network=none-such"], &[FAILED, "network none-such not found"], as_it_is);
+    fails(
+        &name,
+        &["--network=none-such"],
+        &[FAILED, "network none-such not found"],
+        as_it_is,
+    );
     Ok(())
 }
 
 #[peer_test]
 async fn a_launcher_that_is_not_installed() {
-    let error = ct_peer!({ on: Host::command("none-such") }).await.unwrap_err();
+    let error = ct_peer!({ on: Host::command("none-such") })
+        .await
+        .unwrap_err();
     says(
         error,
-        &["cannot reach host `\"none-such\"`: cannot execute `none-such`", "install `none-such` on this machine"],
+        &[
+            "cannot reach host `\"none-such\"`: cannot execute `none-such`",
+            "install `none-such` on this machine",
+        ],
     );
 }
 
 #[peer_test]
 async fn a_launcher_that_prints_for_ever() -> peer::Result {
-    let babble = Host::command(("sh", ["-c", "head -c 300000000 /dev/zero; head -c 300000000 /dev/zero >&2; exit 7"]));
+    let babble = Host::command((
+        "sh",
+        [
+            "-c",
+            "head -c 300000000 /dev/zero; head -c 300000000 /dev/zero >&2; exit 7",
+        ],
+    ));
     let other = ct_peer!().await?;
     let failed = tokio::spawn(ct_peer!({ on: babble }));
     // The I/O thread is free for others.
     for _ in 0..100 {
         other.call(crate::checks::pid, ()).await?;
     }
-    says(failed.await?.unwrap_err(), &[&format!("ended: {}", Reason::Exited(7))]);
+    says(
+        failed.await?.unwrap_err(),
+        &[&format!("ended: {}", Reason::Exited(7))],
+    );
     Ok(())
 }
 
@@ -108,13 +186,23 @@ async fn a_launcher_that_prints_for_ever() -> peer::Result {
 async fn a_missing_client_has_its_hint() -> peer::Result {
     let folder = priv_dir()?;
     for program in ["sh", "timeout", "date", "grep"] {
-        std::os::unix::fs::symlink(support::installed::installed(program, "coreutils"), folder.join(program))?;
+        std::os::unix::fs::symlink(
+            support::installed::installed(program, "coreutils"),
+            folder.join(program),
+        )?;
     }
-    for (host, client) in [("ssh:db", "ssh"), ("docker:db", "docker"), ("srun", "srun"), ("kubectl:db.yaml", "kubectl")]
-    {
-        fails(host, &[], &[FAILED, &format!("install `{client}` on this machine")], |command| {
-            command.env("PATH", &folder)
-        });
+    for (host, client) in [
+        ("ssh:db", "ssh"),
+        ("docker:db", "docker"),
+        ("srun", "srun"),
+        ("kubectl:db.yaml", "kubectl"),
+    ] {
+        fails(
+            host,
+            &[],
+            &[FAILED, &format!("install `{client}` on this machine")],
+            |command| command.env("PATH", &folder),
+        );
     }
     Ok(())
 }
@@ -122,5 +210,8 @@ async fn a_missing_client_has_its_hint() -> peer::Result {
 #[peer_test]
 async fn the_wait_for_a_host_can_be_set() {
     let silent = Host::command(("sh", ["-c", "exec sleep 1000"])).timeout(Duration::from_secs(1));
-    says(ct_peer!({ on: silent }).await.unwrap_err(), &["within 1s", "`Host::timeout`"]);
+    says(
+        ct_peer!({ on: silent }).await.unwrap_err(),
+        &["within 1s", "`Host::timeout`"],
+    );
 }

@@ -9,12 +9,27 @@ use crate::{checks, prefix};
 
 async fn reports_its_error(host: Host) -> peer::Result {
     let peer = ct_peer!({ on: host }).await?;
-    let keeper = Pid::from_raw(parent(peer.call(checks::pid, ()).await?).unwrap().cast_signed()).unwrap();
+    let keeper = Pid::from_raw(
+        parent(peer.call(checks::pid, ()).await?)
+            .unwrap()
+            .cast_signed(),
+    )
+    .unwrap();
     // `poll` refuses more descriptors than this limit.
-    prlimit(Some(keeper), Resource::Nofile, Rlimit { current: Some(1), maximum: Some(1) })?;
+    prlimit(
+        Some(keeper),
+        Resource::Nofile,
+        Rlimit {
+            current: Some(1),
+            maximum: Some(1),
+        },
+    )?;
     let _ = kill_process(keeper, rustix::process::Signal::CHILD); // Wakes it, unless it has failed already.
     assert_eq!(peer.gone().await, Reason::KeeperLost);
-    says(peer.call(checks::pid, ()).await.unwrap_err(), &["the keeper failed: poll: Invalid argument"]);
+    says(
+        peer.call(checks::pid, ()).await.unwrap_err(),
+        &["the keeper failed: poll: Invalid argument"],
+    );
     Ok(())
 }
 
@@ -27,5 +42,7 @@ async fn driven() -> peer::Result {
 
 #[peer_test]
 async fn the_error_of_a_keeper_is_reported() {
-    run(&mut drive("keeper::driven", "here", &[])).passed().says(&[" 1 passed"]);
+    run(&mut drive("keeper::driven", "here", &[]))
+        .passed()
+        .says(&[" 1 passed"]);
 }

@@ -44,26 +44,49 @@ async fn driven() -> peer::Result {
 pub(crate) struct Origin(Child);
 
 impl Origin {
-    pub(crate) fn spawn(host: &str, args: &[&str], set: impl Fn(&mut Command) -> &mut Command) -> peer::Result<Self> {
-        let mut command = select(Command::new(std::env::current_exe()?), "kills::driven", host, args);
-        set(without_harness(&mut command)).arg("--nocapture").stdout(Stdio::piped()).stderr(Stdio::piped());
+    pub(crate) fn spawn(
+        host: &str,
+        args: &[&str],
+        set: impl Fn(&mut Command) -> &mut Command,
+    ) -> peer::Result<Self> {
+        let mut command = select(
+            Command::new(std::env::current_exe()?),
+            "kills::driven",
+            host,
+            args,
+        );
+        set(without_harness(&mut command))
+            .arg("--nocapture")
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         Ok(Self(command.spawn()?))
     }
 
     /// Waits for its node. The time limit of its test ends the wait.
     pub(crate) fn started(mut self) -> Self {
-        let (mut output, mut text) = (BufReader::new(self.0.stdout.as_mut().unwrap()), String::new());
+        let (mut output, mut text) = (
+            BufReader::new(self.0.stdout.as_mut().unwrap()),
+            String::new(),
+        );
         while !text.contains(STARTED) {
-            assert_ne!(output.read_line(&mut text).unwrap(), 0, "no node has started:\n{text}");
+            assert_ne!(
+                output.read_line(&mut text).unwrap(),
+                0,
+                "no node has started:\n{text}"
+            );
         }
         self
     }
 
     /// Kills its descendants with this name. Returns how many there were.
     pub(crate) fn kill_clients(&self, name: &str) -> usize {
-        let is_it = |pid: &u32| std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|it| it.trim() == name);
+        let is_it = |pid: &u32| {
+            std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|it| it.trim() == name)
+        };
         let clients: Vec<_> = descendants(self.0.id()).into_iter().filter(is_it).collect();
-        clients.iter().for_each(|pid| crate::survivors::kill(*pid, rustix::process::Signal::KILL));
+        clients
+            .iter()
+            .for_each(|pid| crate::survivors::kill(*pid, rustix::process::Signal::KILL));
         clients.len()
     }
 
@@ -91,7 +114,11 @@ pub(crate) async fn nothing_remains(
         let origin = Origin::spawn(host, args, &set)?;
         pass(start.mul_f64(random.random())).await;
         let ran = origin.kill();
-        assert!(ran.code.is_none() && !ran.stderr.contains(NOT_REMOVED), "{}", ran.text());
+        assert!(
+            ran.code.is_none() && !ran.stderr.contains(NOT_REMOVED),
+            "{}",
+            ran.text()
+        );
     }
     // No event says that nothing more is being created.
     pass(Duration::from_secs(3)).await;
@@ -99,6 +126,10 @@ pub(crate) async fn nothing_remains(
 }
 
 pub(crate) async fn becomes_empty(list: impl Fn() -> String) -> peer::Result {
-    let is_empty = async || Some(list()).filter(|left| !left.is_empty()).map_or(Ok(()), Err);
+    let is_empty = async || {
+        Some(list())
+            .filter(|left| !left.is_empty())
+            .map_or(Ok(()), Err)
+    };
     Ok(peer::eventually(DEADLINE, is_empty).await?)
 }

@@ -14,7 +14,8 @@ use crate::machine::wrap_in;
 use crate::placed;
 use crate::survivors::drive;
 
-const INSTALL: &str = "install etcd, kubernetes-server, kubernetes-node and kubernetes-client from conda-forge";
+const INSTALL: &str =
+    "install etcd, kubernetes-server, kubernetes-node and kubernetes-client from conda-forge";
 const BUSYBOX: &str = "image: 'localhost/busybox:1'";
 
 pub(crate) struct Cluster {
@@ -27,12 +28,17 @@ impl Cluster {
         for program in ["etcd", "kube-apiserver", "kubelet", "kubectl"] {
             installed_by(program, INSTALL);
         }
-        for (program, package) in [("containerd", "containerd"), ("busybox", "busybox-static"), ("openssl", "openssl")]
-        {
+        for (program, package) in [
+            ("containerd", "containerd"),
+            ("busybox", "busybox-static"),
+            ("openssl", "openssl"),
+        ] {
             installed(program, package);
         }
         needs_root("start a kubelet");
-        let cluster = Self { folder: priv_dir()? };
+        let cluster = Self {
+            folder: priv_dir()?,
+        };
         ct_peer!({
             program: concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts/kubernetes"),
             args: [&cluster.folder],
@@ -42,7 +48,11 @@ impl Cluster {
         })
         .await?;
         let template = cluster.template("name: db-0", BUSYBOX)?;
-        cluster.kubectl(&["create", "--filename", template.trim_start_matches("kubectl:")]);
+        cluster.kubectl(&[
+            "create",
+            "--filename",
+            template.trim_start_matches("kubectl:"),
+        ]);
         cluster.kubectl(&["wait", "--for=condition=Ready", "pod/db-0"]);
         Ok(cluster)
     }
@@ -50,9 +60,13 @@ impl Cluster {
     /// Writes the manifest of a pod, and returns it as `PEER_PLACEMENT` names it.
     fn template(&self, metadata: &str, container: &str) -> peer::Result<String> {
         let path = self.folder.join(peer::random_name("pod") + ".yaml");
-        let spec =
-            format!("nodeName: lab, hostNetwork: true, restartPolicy: Never, containers: [{{name: db, {container}}}]");
-        std::fs::write(&path, format!("apiVersion: v1\nkind: Pod\nmetadata: {{{metadata}}}\nspec: {{{spec}}}\n"))?;
+        let spec = format!(
+            "nodeName: lab, hostNetwork: true, restartPolicy: Never, containers: [{{name: db, {container}}}]"
+        );
+        std::fs::write(
+            &path,
+            format!("apiVersion: v1\nkind: Pod\nmetadata: {{{metadata}}}\nspec: {{{spec}}}\n"),
+        )?;
         Ok(format!("kubectl:{}", path.display()))
     }
 
@@ -66,7 +80,11 @@ impl Cluster {
     }
 
     fn kubectl(&self, args: &[&str]) -> String {
-        let ran = self.configure(&mut Command::new("kubectl")).args(args).output().unwrap();
+        let ran = self
+            .configure(&mut Command::new("kubectl"))
+            .args(args)
+            .output()
+            .unwrap();
         assert!(ran.status.success(), "{ran:?}");
         String::from_utf8(ran.stdout).unwrap()
     }
@@ -89,53 +107,121 @@ mod in_kubernetes {
     #[peer_test(weight = 4)]
     async fn all_works_in_pods_from_a_template(cluster: &Cluster) -> peer::Result {
         let template = cluster.template("", BUSYBOX)?;
-        run(cluster.configure(&mut drive("checks::driven::all_works", &template, &["--namespace=lab"]))).passed();
+        run(cluster.configure(&mut drive(
+            "checks::driven::all_works",
+            &template,
+            &["--namespace=lab"],
+        )))
+        .passed();
         Ok(())
     }
 
     #[peer_test(weight = 4)]
     async fn each_failure_has_its_hint(cluster: &Cluster) -> peer::Result {
-        let fails = |host: &str, args, says: &[&str]| fails(host, args, says, |command| cluster.configure(command));
-        fails("kubectl:none-such", &[], &[FAILED, "(NotFound)", "check the name of the pod"]);
-        fails("kubectl:none-such.yaml", &[], &[FAILED, "none-such.yaml\" does not exist"]);
-        fails("kubectl:db-0", &["--server=https://127.0.0.1:1"], &[INFRASTRUCTURE, "`kubectl cluster-info`"]);
-        fails(&cluster.template("", "image: 'localhost:1/none-such'")?, &[], &[FAILED, "check the image"]);
+        let fails = |host: &str, args, says: &[&str]| {
+            fails(host, args, says, |command| cluster.configure(command))
+        };
+        fails(
+            "kubectl:none-such",
+            &[],
+            &[FAILED, "(NotFound)", "check the name of the pod"],
+        );
+        fails(
+            "kubectl:none-such.yaml",
+            &[],
+            &[FAILED, "none-such.yaml\" does not exist"],
+        );
+        fails(
+            "kubectl:db-0",
+            &["--server=https://127.0.0.1:1"],
+            &[INFRASTRUCTURE, "`kubectl cluster-info`"],
+        );
+        fails(
+            &cluster.template("", "image: 'localhost:1/none-such'")?,
+            &[],
+            &[FAILED, "check the image"],
+        );
         let ends = cluster.template("", &format!("{BUSYBOX}, command: ['true']"))?;
         fails(&ends, &[], &[FAILED, "a command that keeps it running"]);
-        let with_sidecar =
-            cluster.template("", &format!("{BUSYBOX}, command: ['true']}}, {{name: sidecar, {BUSYBOX}"))?;
-        fails(&with_sidecar, &[], &[FAILED, "a command that keeps it running"]);
+        let with_sidecar = cluster.template(
+            "",
+            &format!("{BUSYBOX}, command: ['true']}}, {{name: sidecar, {BUSYBOX}"),
+        )?;
+        fails(
+            &with_sidecar,
+            &[],
+            &[FAILED, "a command that keeps it running"],
+        );
         Ok(())
     }
 
     #[peer_test(timetrap = "5m", weight = 4)]
     async fn origins_are_killed_while_they_start_a_pod(cluster: &Cluster) -> peer::Result {
         let template = cluster.template("namespace: lab, labels: {case: killed}", BUSYBOX)?;
-        let pods = || cluster.kubectl(&["get", "pods", "--namespace=lab", "--selector=case=killed", "--output=name"]);
+        let pods = || {
+            cluster.kubectl(&[
+                "get",
+                "pods",
+                "--namespace=lab",
+                "--selector=case=killed",
+                "--output=name",
+            ])
+        };
         kills::nothing_remains(&template, &[], |command| cluster.configure(command), pods).await
     }
 
     #[peer_test(weight = 4, timetrap = "2m")]
     async fn a_start_waits_while_the_registry_is_busy(cluster: &Cluster) -> peer::Result {
         // The registry of the cluster refuses each request.
-        let template = cluster.template("labels: {case: busy}", "image: 'localhost:5000/busy:1'")?;
+        let template =
+            cluster.template("labels: {case: busy}", "image: 'localhost:5000/busy:1'")?;
         let origin = kills::Origin::spawn(&template, &[], |command| cluster.configure(command))?;
-        let waiting = || cluster.kubectl(&["get", "pods", "--selector=case=busy", "--output=jsonpath={..waiting}"]);
+        let waiting = || {
+            cluster.kubectl(&[
+                "get",
+                "pods",
+                "--selector=case=busy",
+                "--output=jsonpath={..waiting}",
+            ])
+        };
         for state in ["Too Many Requests", "ImagePullBackOff"] {
             peer::eventually(DEADLINE, async || waiting().contains(state)).await?;
         }
-        cluster.kubectl(&["set", "image", "pods", "--selector=case=busy", "db=localhost/busybox:1"]);
+        cluster.kubectl(&[
+            "set",
+            "image",
+            "pods",
+            "--selector=case=busy",
+            "db=localhost/busybox:1",
+        ]);
         origin.started().kill();
         Ok(())
     }
 
     #[peer_test(weight = 4)]
     async fn a_failed_deletion_is_reported(cluster: &Cluster) -> peer::Result {
-        let path = wrap_in(&cluster.path(), "kubectl", r#"test $1 != delete || set -- "$@" --context=expired"#)?;
+        let path = wrap_in(
+            &cluster.path(),
+            "kubectl",
+            r#"test $1 != delete || set -- "$@" --context=expired"#,
+        )?;
         let template = cluster.template("labels: {peer: stays}", BUSYBOX)?;
         let ran = run(drive("failures::driven", &template, &[]).env("PATH", path));
-        says(cluster.kubectl(&["delete", "pods", "--selector=peer=stays", "--now", "--wait=false"]), &["deleted"]);
-        ran.passed().says(&["pod peer-", "expired", "run `kubectl delete pod --namespace=default peer-"]);
+        says(
+            cluster.kubectl(&[
+                "delete",
+                "pods",
+                "--selector=peer=stays",
+                "--now",
+                "--wait=false",
+            ]),
+            &["deleted"],
+        );
+        ran.passed().says(&[
+            "pod peer-",
+            "expired",
+            "run `kubectl delete pod --namespace=default peer-",
+        ]);
         Ok(())
     }
 
@@ -143,8 +229,13 @@ mod in_kubernetes {
     async fn an_origin_is_killed_after_its_template_is_gone(cluster: &Cluster) -> peer::Result {
         let template = cluster.template("labels: {case: gone}", BUSYBOX)?;
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["--exact", "placed_suite::calls::reach_all"]).env("PEER_PLACEMENT", &template);
-        let mut origin = cluster.configure(without_harness(&mut command)).stdout(Stdio::null()).spawn()?;
+        command
+            .args(["--exact", "placed_suite::calls::reach_all"])
+            .env("PEER_PLACEMENT", &template);
+        let mut origin = cluster
+            .configure(without_harness(&mut command))
+            .stdout(Stdio::null())
+            .spawn()?;
         let pods = || cluster.kubectl(&["get", "pods", "--selector=case=gone", "--output=name"]);
         peer::eventually(DEADLINE, async || !pods().is_empty()).await?;
         std::fs::remove_file(template.trim_start_matches("kubectl:"))?;
@@ -155,10 +246,12 @@ mod in_kubernetes {
 
     #[end_per_group]
     async fn only_the_running_pod_is_left(cluster: &Cluster) -> peer::Result {
-        let pods = async || match &*cluster.kubectl(&["get", "pods", "--all-namespaces", "--output=name"]) {
-            "pod/db-0\n" => Ok(()),
-            left => Err(left.to_owned()),
-        };
+        let pods =
+            async || match &*cluster.kubectl(&["get", "pods", "--all-namespaces", "--output=name"])
+            {
+                "pod/db-0\n" => Ok(()),
+                left => Err(left.to_owned()),
+            };
         peer::eventually(DEADLINE, pods).await?;
         // A killed cluster would leave the control groups of the pod.
         cluster.kubectl(&["delete", "pod", "db-0", "--now", "--timeout=30s"]);

@@ -8,7 +8,10 @@ use support::*;
 pub(crate) fn wrap_in(path: &str, program: &str, script: &str) -> peer::Result<String> {
     let folder = peer::priv_dir()?.join(peer::random_name("bin"));
     fs::create_dir(&folder)?;
-    write_program(&folder.join(program), &format!("#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {program} \"$@\"\n"));
+    write_program(
+        &folder.join(program),
+        &format!("#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {program} \"$@\"\n"),
+    );
     Ok(format!("{}:{path}", folder.display()))
 }
 

@@ -32,7 +32,14 @@ struct Containers<'a>(&'a str);
 
 impl Drop for Containers<'_> {
     fn drop(&mut self) {
-        for id in docker(&["ps", "--all", "--quiet", &format!("--filter=ancestor={}", self.0)]).lines() {
+        for id in docker(&[
+            "ps",
+            "--all",
+            "--quiet",
+            &format!("--filter=ancestor={}", self.0),
+        ])
+        .lines()
+        {
             docker(&["rm", "--force", id]);
         }
     }
@@ -60,15 +67,32 @@ async fn docker_example() -> peer::Result {
     // Find the IP address of the second node, and make it known to the first one.
     let eth0 = r#"{ok, Ips} = inet:getifaddrs(), proplists:get_value(addr, proplists:get_value("eth0", Ips))"#;
     let ip: Term = peer2.eval(eth0).timeout(DEADLINE).await?;
-    let _: Atom = peer.apply("inet_db", "set_lookup", (vec![Atom::new("file")],)).timeout(DEADLINE).await?;
-    let _: Atom =
-        peer.apply("inet_db", "add_host", (ip, vec![b"two".map(u32::from).to_vec()])).timeout(DEADLINE).await?;
+    let _: Atom = peer
+        .apply("inet_db", "set_lookup", (vec![Atom::new("file")],))
+        .timeout(DEADLINE)
+        .await?;
+    let _: Atom = peer
+        .apply(
+            "inet_db",
+            "add_host",
+            (ip, vec![b"two".map(u32::from).to_vec()]),
+        )
+        .timeout(DEADLINE)
+        .await?;
 
     // Join a cluster.
     let node2 = Atom::new(peer2.node());
-    assert!(peer.apply::<bool, _>("net_kernel", "connect_node", (node2,)).timeout(DEADLINE).await?);
+    assert!(
+        peer.apply::<bool, _>("net_kernel", "connect_node", (node2,))
+            .timeout(DEADLINE)
+            .await?
+    );
     let sees_the_first = async || {
-        let nodes: Vec<Atom> = peer2.apply("erlang", "nodes", ()).timeout(DEADLINE).await.unwrap();
+        let nodes: Vec<Atom> = peer2
+            .apply("erlang", "nodes", ())
+            .timeout(DEADLINE)
+            .await
+            .unwrap();
         nodes == [Atom::new("lambda@one")]
     };
     until("the cluster", sees_the_first).await;

@@ -87,21 +87,34 @@ mod calls {
 
     #[peer_test(nodes = 1)]
     async fn return_errors(nodes: Nodes) -> peer::Result {
-        let error = nodes[0].call(parse, ("http".to_owned(),)).await.unwrap_err();
-        assert!(error.is_returned() && error.to_string().contains("invalid digit"), "{error}");
+        let error = nodes[0]
+            .call(parse, ("http".to_owned(),))
+            .await
+            .unwrap_err();
+        assert!(
+            error.is_returned() && error.to_string().contains("invalid digit"),
+            "{error}"
+        );
         Ok(())
     }
 
     #[peer_test(nodes = 1)]
     async fn return_panics(nodes: Nodes) -> peer::Result {
         let error = nodes[0].call(refuse, ()).await.unwrap_err();
-        assert!(error.is_panic() && error.to_string().contains("placed_suite.rs"), "{error}");
+        assert!(
+            error.is_panic() && error.to_string().contains("placed_suite.rs"),
+            "{error}"
+        );
         Ok(())
     }
 
     #[peer_test(nodes = 1)]
     async fn time_out(nodes: Nodes) {
-        let error = nodes[0].call(never, ()).timeout(Duration::from_millis(50)).await.unwrap_err();
+        let error = nodes[0]
+            .call(never, ())
+            .timeout(Duration::from_millis(50))
+            .await
+            .unwrap_err();
         assert!(error.is_timeout(), "{error}");
     }
 
@@ -113,7 +126,8 @@ mod calls {
 
     #[peer_test]
     async fn reach_a_server() -> peer::Result {
-        let server = ct_peer!({ on: Host::placed(), exec: server(), args: ["--port", "0"] }).await?;
+        let server =
+            ct_peer!({ on: Host::placed(), exec: server(), args: ["--port", "0"] }).await?;
         assert_eq!(server.apply::<usize, _>("server", "rows", ()).await?, 0);
         Ok(())
     }
@@ -149,7 +163,14 @@ mod faults {
     #[peer_test(nodes = 1)]
     async fn pause(nodes: Nodes) -> peer::Result {
         nodes[0].pause().await?;
-        assert!(nodes[0].call(add, (2, 3)).timeout(Duration::from_millis(50)).await.unwrap_err().is_timeout());
+        assert!(
+            nodes[0]
+                .call(add, (2, 3))
+                .timeout(Duration::from_millis(50))
+                .await
+                .unwrap_err()
+                .is_timeout()
+        );
         nodes[0].resume().await?;
         assert_eq!(nodes[0].call(add, (2, 3)).await?, 5);
         Ok(())
@@ -204,9 +225,14 @@ mod barriers {
     #[peer_test(nodes = 3)]
     async fn hold_all(nodes: Nodes) -> peer::Result {
         let mut met = tokio::task::JoinSet::new();
-        nodes.iter().for_each(|node| drop(met.spawn(node.call(meet, ()))));
+        nodes
+            .iter()
+            .for_each(|node| drop(met.spawn(node.call(meet, ()))));
         let early = tokio::time::timeout(Duration::from_millis(500), met.join_next()).await;
-        assert!(early.is_err(), "a node has passed before the test arrived: {early:?}");
+        assert!(
+            early.is_err(),
+            "a node has passed before the test arrived: {early:?}"
+        );
         peer::barrier("met").await?;
         while let Some(met) = met.join_next().await {
             met??;
@@ -216,14 +242,22 @@ mod barriers {
 
     #[peer_test(nodes = 2)]
     async fn time_out(nodes: Nodes) {
-        let error = peer::barrier("met").timeout(Duration::from_millis(50)).await.unwrap_err();
-        assert!(error.is_timeout() && error.to_string().contains(nodes[1].name()), "{error}");
+        let error = peer::barrier("met")
+            .timeout(Duration::from_millis(50))
+            .await
+            .unwrap_err();
+        assert!(
+            error.is_timeout() && error.to_string().contains(nodes[1].name()),
+            "{error}"
+        );
     }
 
     #[peer_test(nodes = 2)]
     async fn are_enough_for_two(nodes: Nodes) -> peer::Result {
         for node in &nodes {
-            tokio::try_join!(node.call(meet_one, ()), async { peer::barrier("pair").parties(2).await })?;
+            tokio::try_join!(node.call(meet_one, ()), async {
+                peer::barrier("pair").parties(2).await
+            })?;
         }
         Ok(())
     }
@@ -316,7 +350,11 @@ mod places {
 
     #[remote]
     fn append(text: String) -> String {
-        let mut file = std::fs::File::options().create(true).append(true).open("log").unwrap();
+        let mut file = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open("log")
+            .unwrap();
         write!(file, "{text}").unwrap();
         std::fs::read_to_string("log").unwrap()
     }
@@ -332,7 +370,10 @@ mod places {
     #[remote]
     fn connect(port: u16) -> String {
         let mut said = String::new();
-        TcpStream::connect(("127.0.0.1", port)).unwrap().read_to_string(&mut said).unwrap();
+        TcpStream::connect(("127.0.0.1", port))
+            .unwrap()
+            .read_to_string(&mut said)
+            .unwrap();
         said
     }
 
@@ -367,7 +408,10 @@ mod places {
         }
         let peer = ct_peer!({ args: ["--shard", "a b"], env: [("COLOUR", "red")] }).await?;
         let (args, colour) = peer.call(both, ()).await?;
-        assert_eq!((args, colour.as_deref()), (vec!["--shard".into(), "a b".into()], Some("red")));
+        assert_eq!(
+            (args, colour.as_deref()),
+            (vec!["--shard".into(), "a b".into()], Some("red"))
+        );
         Ok(())
     }
 }
@@ -388,7 +432,9 @@ mod mailboxes {
     #[peer_test(nodes = 1)]
     async fn receive_from_nodes(nodes: Nodes) -> peer::Result {
         let reports = mailbox::<u64>("reports");
-        nodes[0].call(super::mailboxes::report, (reports.address(),)).await?;
+        nodes[0]
+            .call(super::mailboxes::report, (reports.address(),))
+            .await?;
         for n in 0..3 {
             assert_eq!(reports.recv().await?, n);
         }

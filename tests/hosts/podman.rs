@@ -10,7 +10,12 @@ use crate::kills;
 use crate::survivors::drive;
 
 /// Podman's defaults need a unified tree of control groups, and the right to raise limits.
-const ARGS: [&str; 4] = ["--network=none", "--runtime=runc", "--ulimit=nofile=1024", "--ulimit=nproc=4096"];
+const ARGS: [&str; 4] = [
+    "--network=none",
+    "--runtime=runc",
+    "--ulimit=nofile=1024",
+    "--ulimit=nproc=4096",
+];
 
 #[peer_group]
 mod in_podman {
@@ -25,30 +30,57 @@ mod in_podman {
 
     #[peer_test]
     async fn all_works(image: &Image) {
-        run(&mut drive("checks::driven::all_works", &image.name(), &ARGS)).passed();
+        run(&mut drive(
+            "checks::driven::all_works",
+            &image.name(),
+            &ARGS,
+        ))
+        .passed();
     }
 
     #[peer_test]
     async fn a_missing_image_has_its_hint() {
-        fails("podman:localhost:1/none-such", &ARGS, &[FAILED, NO_IMAGE], |command| command);
+        fails(
+            "podman:localhost:1/none-such",
+            &ARGS,
+            &[FAILED, NO_IMAGE],
+            |command| command,
+        );
     }
 
     #[peer_test(timetrap = "5m")]
     async fn origins_are_killed_while_they_start_a_container(image: &Image) -> peer::Result {
         let label = format!("label={}", peer::random_name("case"));
         let flag = format!("--{label}");
-        let list = || run(command("podman").args(["ps", "--all", "--quiet", "--filter", &label])).passed().stdout;
-        kills::nothing_remains(&image.name(), &[&ARGS[..], &[&flag]].concat(), |command| command, list).await
+        let list = || {
+            run(command("podman").args(["ps", "--all", "--quiet", "--filter", &label]))
+                .passed()
+                .stdout
+        };
+        kills::nothing_remains(
+            &image.name(),
+            &[&ARGS[..], &[&flag]].concat(),
+            |command| command,
+            list,
+        )
+        .await
     }
 
     #[end_per_group]
     async fn no_container_is_left(image: &Image) -> peer::Result {
         let containers = async || {
             let mut command = command("podman");
-            let listed = command.args(["ps", "--all", "--external"]).output().unwrap();
+            let listed = command
+                .args(["ps", "--all", "--external"])
+                .output()
+                .unwrap();
             assert!(listed.status.success(), "{listed:?}");
             let listed = String::from_utf8(listed.stdout).unwrap();
-            if listed.contains(image.name().trim_start_matches("podman:")) { Err(listed) } else { Ok(()) }
+            if listed.contains(image.name().trim_start_matches("podman:")) {
+                Err(listed)
+            } else {
+                Ok(())
+            }
         };
         Ok(peer::eventually(DEADLINE, containers).await?)
     }

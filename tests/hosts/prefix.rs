@@ -26,7 +26,8 @@ async fn all_works_behind_a_prefix() -> peer::Result {
 
 #[peer_test]
 async fn an_empty_input_on_a_host_is_dev_null() -> peer::Result {
-    let program = ct_peer!({ on: here()?, program: ("sh", ["-c", "[ /dev/stdin -ef /dev/null ]"]) }).await?;
+    let program =
+        ct_peer!({ on: here()?, program: ("sh", ["-c", "[ /dev/stdin -ef /dev/null ]"]) }).await?;
     assert_eq!(program.gone().await, Reason::Exited(0));
     Ok(())
 }
@@ -44,8 +45,16 @@ async fn a_crash_on_a_host_has_its_line() -> peer::Result {
 
 pub(crate) async fn a_crash_has_its_line(host: Host) -> peer::Result {
     let node = ct_peer!({ on: host }).await?;
-    let error = node.call(abort, ()).timeout(Duration::from_secs(30)).await.unwrap_err().to_string();
-    assert!(error.contains(&format!("(SIGABRT) at tests/hosts/prefix.rs:{ABORT_LINE}:")), "{error}");
+    let error = node
+        .call(abort, ())
+        .timeout(Duration::from_secs(30))
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains(&format!("(SIGABRT) at tests/hosts/prefix.rs:{ABORT_LINE}:")),
+        "{error}"
+    );
     Ok(())
 }
 
@@ -60,11 +69,19 @@ async fn driven_files() -> peer::Result {
 #[peer_test]
 async fn a_bundle_has_the_files_of_a_host() -> peer::Result {
     let mut test = command(std::env::current_exe()?);
-    test.args(["--ignored", "prefix::driven_files"]).env("PEER_DUMP_DIR", priv_dir()?).env("TMPDIR", priv_dir()?);
+    test.args(["--ignored", "prefix::driven_files"])
+        .env("PEER_DUMP_DIR", priv_dir()?)
+        .env("TMPDIR", priv_dir()?);
     let text = run(&mut test).failed().text();
-    let line = text.lines().find(|line| line.ends_with("/index.html")).ok_or(&*text)?;
+    let line = text
+        .lines()
+        .find(|line| line.ends_with("/index.html"))
+        .ok_or(&*text)?;
     let page = Path::new(line.trim_start_matches(|it| it != '/'));
-    let files = fs::read_dir(page.with_file_name("host-files"))?.next().ok_or("no node")??.path();
+    let files = fs::read_dir(page.with_file_name("host-files"))?
+        .next()
+        .ok_or("no node")??
+        .path();
     assert_eq!(fs::read_to_string(files.join("data/a%3Ab"))?, "7\n");
     assert!(fs::read_to_string(files.join("db.log"))?.ends_with("\n300000\n"));
     assert_eq!(fs::read_dir(files)?.count(), 2);

@@ -30,18 +30,36 @@ async fn keeps_host_and_data(host: Host, seeds: &Folder) -> peer::Result<Peer> {
     let seed = "seed".repeat(1 << 20);
     let files = ["data", "marker", "same", "added"].map(|name| seeds.path(name));
     files.iter().try_for_each(|file| fs::write(file, &seed))?;
-    let peer = ct_peer!({ on: host, own_dir: true, files: &files[..3], args: ["--bootstrap"] }).await?;
+    let peer =
+        ct_peer!({ on: host, own_dir: true, files: &files[..3], args: ["--bootstrap"] }).await?;
     let (node, ip) = (peer.node(), peer.ip());
     peer.call(use_data, ()).await?;
-    peer.restart_with(StartOptions::new().arg("--join").files(&files)).await?;
+    peer.restart_with(StartOptions::new().arg("--join").files(&files))
+        .await?;
     says(last_words(&peer).await, &["`files`", "`data`", "`marker`"]);
     peer.restart().await?;
     assert_eq!((peer.node(), peer.ip()), (node, ip));
     assert_eq!(peer.call(arguments, ()).await?, ["--join"]);
-    for (file, content) in [("data", Some("rows")), ("marker", None), ("added", Some(&seed))] {
-        assert!(peer.call(read, (file.to_owned(),)).timeout(DEADLINE).await?.as_deref() == content, "{file}");
+    for (file, content) in [
+        ("data", Some("rows")),
+        ("marker", None),
+        ("added", Some(&seed)),
+    ] {
+        assert!(
+            peer.call(read, (file.to_owned(),))
+                .timeout(DEADLINE)
+                .await?
+                .as_deref()
+                == content,
+            "{file}"
+        );
     }
-    says(peer.restart_with(StartOptions::new().on(Host::here())).await.unwrap_err(), &["option `on:"]);
+    says(
+        peer.restart_with(StartOptions::new().on(Host::here()))
+            .await
+            .unwrap_err(),
+        &["option `on:"],
+    );
     Ok(peer)
 }
 
@@ -51,17 +69,26 @@ async fn a_restart_and_a_new_start_keep_the_data_on_a_host() -> peer::Result {
     let old = keeps_host_and_data(here()?, &seeds).await?;
     old.stop().await?;
     let new = peer::start_link(old.options().clone()).await?;
-    assert_eq!(new.call(read, ("data".to_owned(),)).await?.as_deref(), Some("rows"));
+    assert_eq!(
+        new.call(read, ("data".to_owned(),)).await?.as_deref(),
+        Some("rows")
+    );
     says(last_words(&new).await, &["`files`", "`data`"]);
     // This host is the same machine, so the name is taken here, too.
-    assert!(refused(ct_peer!({ name: new.name(), on: Host::here() })).await.is_name_in_use());
+    assert!(
+        refused(ct_peer!({ name: new.name(), on: Host::here() }))
+            .await
+            .is_name_in_use()
+    );
     Ok(())
 }
 
 #[peer_test(timetrap = "5m")]
 async fn a_restart_with_other_options_keeps_the_container() -> peer::Result {
     let image = Image::empty()?;
-    keeps_host_and_data(image.host(), &Folder::new()).await.map(drop)
+    keeps_host_and_data(image.host(), &Folder::new())
+        .await
+        .map(drop)
 }
 
 #[peer_test(timetrap = "5m")]

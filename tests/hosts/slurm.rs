@@ -21,8 +21,12 @@ pub(crate) struct Slurm {
 impl Slurm {
     /// Starts the daemons. Ignores the test if they are not installed, or if this user may not start them.
     pub(crate) async fn start() -> peer::Result<Self> {
-        let [munged, slurmctld, slurmd] = [("munged", "munge"), ("slurmctld", "slurmctld"), ("slurmd", "slurmd")]
-            .map(|(name, of)| installed(name, of));
+        let [munged, slurmctld, slurmd] = [
+            ("munged", "munge"),
+            ("slurmctld", "slurmctld"),
+            ("slurmd", "slurmd"),
+        ]
+        .map(|(name, of)| installed(name, of));
         installed("srun", "slurm-client");
         needs_root("start the daemons of Slurm");
         let folder = peer::priv_dir()?;
@@ -31,9 +35,14 @@ impl Slurm {
         fs::set_permissions(at("key"), Permissions::from_mode(0o400))?;
         fs::create_dir(at("state"))?;
         // The paths of sockets are short.
-        let socket = std::env::temp_dir().join(peer::random_name("munge")).display().to_string();
+        let socket = std::env::temp_dir()
+            .join(peer::random_name("munge"))
+            .display()
+            .to_string();
         let socket = socket.replace("tests", "t");
-        let host = fs::read_to_string("/proc/sys/kernel/hostname")?.trim().to_owned();
+        let host = fs::read_to_string("/proc/sys/kernel/hostname")?
+            .trim()
+            .to_owned();
         fs::write(
             at("slurm.conf"),
             format!(
@@ -61,7 +70,10 @@ impl Slurm {
             format!("--log-file={}", at("munge.log")),
             format!("--seed-file={}", at("seed")),
         ];
-        let args = ["--force", "--foreground"].map(str::to_owned).into_iter().chain(munge);
+        let args = ["--force", "--foreground"]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(munge);
         ct_peer!({ program: munged, args: args, ready: Ready::Line("work threads") }).await?;
         let configuration = folder.join("slurm.conf");
         let env = || [("SLURM_CONF", configuration.as_os_str())];
@@ -69,15 +81,23 @@ impl Slurm {
             .await?;
         for machine in ["a", "b"] {
             let ready = Ready::Probe(("sh", ["-c", "sinfo --nodes=$0 | grep idle", machine]));
-            ct_peer!({ program: &slurmd, args: ["-D", "-N", machine], env: env(), ready: ready }).await?;
+            ct_peer!({ program: &slurmd, args: ["-D", "-N", machine], env: env(), ready: ready })
+                .await?;
         }
         Ok(Self { configuration })
     }
 
     /// The names of the jobs with this comment.
     fn jobs(&self, comment: &str) -> String {
-        let listed = run(command("squeue").arg("--format=%k %j").env("SLURM_CONF", self.configuration())).passed();
-        listed.stdout.lines().filter_map(|line| line.strip_prefix(comment)).collect()
+        let listed = run(command("squeue")
+            .arg("--format=%k %j")
+            .env("SLURM_CONF", self.configuration()))
+        .passed();
+        listed
+            .stdout
+            .lines()
+            .filter_map(|line| line.strip_prefix(comment))
+            .collect()
     }
 
     pub(crate) fn configuration(&self) -> &Path {
@@ -113,21 +133,37 @@ mod in_slurm {
 
     #[peer_test]
     async fn all_works(slurm: &Slurm) -> peer::Result {
-        run(drive("checks::driven::all_works", "srun", &["--quiet"]).env("SLURM_CONF", slurm.configuration())).passed();
+        run(drive("checks::driven::all_works", "srun", &["--quiet"])
+            .env("SLURM_CONF", slurm.configuration()))
+        .passed();
         Ok(())
     }
 
     #[peer_test(timetrap = "5m")]
-    async fn no_job_survives_an_origin_that_is_killed_while_it_starts_one(slurm: &Slurm) -> peer::Result {
+    async fn no_job_survives_an_origin_that_is_killed_while_it_starts_one(
+        slurm: &Slurm,
+    ) -> peer::Result {
         let (args, jobs) = (["--quiet", "--comment=killed"], || slurm.jobs("killed"));
-        kills::nothing_remains("srun", &args, |command| command.env("SLURM_CONF", slurm.configuration()), jobs).await
+        kills::nothing_remains(
+            "srun",
+            &args,
+            |command| command.env("SLURM_CONF", slurm.configuration()),
+            jobs,
+        )
+        .await
     }
 
     #[peer_test]
     async fn a_failed_cancellation_is_reported(slurm: &Slurm) -> peer::Result {
         let path = wrap("scancel", "set -- --none-such")?;
-        let origin = Origin::spawn("srun", &[], |it| it.env("SLURM_CONF", slurm.configuration()).env("PATH", &path))?;
-        origin.started().kill().says(&["job peer-", "--none-such", "run `scancel --name=peer-"]);
+        let origin = Origin::spawn("srun", &[], |it| {
+            it.env("SLURM_CONF", slurm.configuration())
+                .env("PATH", &path)
+        })?;
+        origin
+            .started()
+            .kill()
+            .says(&["job peer-", "--none-such", "run `scancel --name=peer-"]);
         Ok(())
     }
 
@@ -135,8 +171,10 @@ mod in_slurm {
     async fn a_job_with_a_name_of_the_user_ends_with_its_origin(slurm: &Slurm) -> peer::Result {
         let args = ["--comment=named", "--job-name=mine"];
         let env = [("SLURM_LABELIO", "1"), ("SLURM_STDINMODE", "none")];
-        let origin =
-            Origin::spawn("srun", &args, |it| it.env("SLURM_CONF", slurm.configuration()).envs(env))?.started();
+        let origin = Origin::spawn("srun", &args, |it| {
+            it.env("SLURM_CONF", slurm.configuration()).envs(env)
+        })?
+        .started();
         assert_eq!(slurm.jobs("named").trim(), "mine");
         origin.kill();
         kills::becomes_empty(|| slurm.jobs("named")).await
@@ -144,12 +182,23 @@ mod in_slurm {
 
     #[peer_test]
     async fn the_wait_in_the_queue_can_be_set(slurm: &Slurm) -> peer::Result {
-        let args = ["--comment=queued", "--job-name=mine", "--begin=now+1hour", "--exclusive"];
+        let args = [
+            "--comment=queued",
+            "--job-name=mine",
+            "--begin=now+1hour",
+            "--exclusive",
+        ];
         let mut command = drive("failures::driven", "srun", &args);
         command.env("SLURM_CONF", slurm.configuration());
-        let words = [crate::failures::INFRASTRUCTURE, "within 2s", "queued and waiting", "PEER_HOST_TIMEOUT"];
+        let words = [
+            crate::failures::INFRASTRUCTURE,
+            "within 2s",
+            "queued and waiting",
+            "PEER_HOST_TIMEOUT",
+        ];
         crate::failures::fails("srun", &args, &words, |it| {
-            it.env("SLURM_CONF", slurm.configuration()).env("PEER_HOST_TIMEOUT", "2 S")
+            it.env("SLURM_CONF", slurm.configuration())
+                .env("PEER_HOST_TIMEOUT", "2 S")
         });
         let refused = run(command.env("PEER_HOST_TIMEOUT", "soon"));
         assert_eq!(refused.code, Some(2));
@@ -159,8 +208,14 @@ mod in_slurm {
 
     #[peer_test]
     async fn arguments_that_cannot_apply_are_refused(slurm: &Slurm) {
-        for (args, name) in [(["-n4", "-N1"], "-n"), (["--nodes", "2"], "--nodes"), (["-n1", "--label"], "--label")] {
-            let ran = run(drive("failures::driven", "srun", &args).env("SLURM_CONF", slurm.configuration()));
+        for (args, name) in [
+            (["-n4", "-N1"], "-n"),
+            (["--nodes", "2"], "--nodes"),
+            (["-n1", "--label"], "--label"),
+        ] {
+            let ran =
+                run(drive("failures::driven", "srun", &args)
+                    .env("SLURM_CONF", slurm.configuration()));
             ran.failed().says(&[&format!("remove `{name}`")]);
         }
     }
@@ -168,14 +223,21 @@ mod in_slurm {
     #[peer_test]
     async fn nodes_share_an_allocation(slurm: &Slurm) -> peer::Result {
         let mut command = command("salloc");
-        command.args(["--nodes=2", "--quiet"]).arg(std::env::current_exe()?);
+        command
+            .args(["--nodes=2", "--quiet"])
+            .arg(std::env::current_exe()?);
         command.args(["--ignored", "--exact", "slurm::driven"]);
-        run(command.env("SLURM_CONF", slurm.configuration()).env("PEER_PLACEMENT", "srun")).passed();
+        run(command
+            .env("SLURM_CONF", slurm.configuration())
+            .env("PEER_PLACEMENT", "srun"))
+        .passed();
         Ok(())
     }
 
     #[peer_test(timetrap = "5m")]
     async fn a_suite_runs_unchanged(slurm: &Slurm) {
-        placed::all_is_the_same("srun", |command| command.env("SLURM_CONF", slurm.configuration()));
+        placed::all_is_the_same("srun", |command| {
+            command.env("SLURM_CONF", slurm.configuration())
+        });
     }
 }

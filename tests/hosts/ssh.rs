@@ -18,14 +18,17 @@ mod driven {
     #[ignore = "run by `a_failed_test_keeps_its_directory_there`"]
     async fn passes() -> peer::Result {
         let peer = ct_peer!({ on: survivors::host_of_variables()?, own_dir: true }).await?;
-        Ok(peer.call(checks::write, ("data".to_owned(), "41".to_owned())).await?)
+        Ok(peer
+            .call(checks::write, ("data".to_owned(), "41".to_owned()))
+            .await?)
     }
 
     #[peer_test]
     #[ignore = "run by `a_failed_test_keeps_its_directory_there`"]
     async fn fails() -> peer::Result {
         let peer = ct_peer!({ on: survivors::host_of_variables()?, own_dir: true }).await?;
-        peer.call(checks::write, ("data".to_owned(), "42".to_owned())).await?;
+        peer.call(checks::write, ("data".to_owned(), "42".to_owned()))
+            .await?;
         panic!("a row is missing")
     }
 }
@@ -50,9 +53,12 @@ mod behind_ssh {
     }
 
     #[peer_test]
-    async fn a_killed_node_is_down_at_once_though_its_child_holds_its_output(sshd: &Sshd) -> peer::Result {
+    async fn a_killed_node_is_down_at_once_though_its_child_holds_its_output(
+        sshd: &Sshd,
+    ) -> peer::Result {
         let peer = ct_peer!({ on: sshd.host("hu"), peer_down: PeerDown::Continue }).await?;
-        peer.call(survivors::start_children, ("100001".to_owned(),)).await?;
+        peer.call(survivors::start_children, ("100001".to_owned(),))
+            .await?;
         let there = Pid::from_raw(peer.call(checks::pid, ()).await?.cast_signed()).unwrap();
         let at = Instant::now();
         kill_process(there, Native::KILL)?;
@@ -66,13 +72,27 @@ mod behind_ssh {
         let parts = sshd.parts("hu");
         let mut command = command(std::env::current_exe().unwrap());
         command.args(["--ignored", "ssh::driven::"]);
-        let ran = run(command.env("HOSTS_HOST", &parts[0]).env("HOSTS_ARGS", parts[1..].join("\n"))).failed();
-        let (_, kept) =
-            ran.stdout.split_once("its directory: ssh:hu@sshd:").unwrap_or_else(|| panic!("{}", ran.text()));
+        let ran = run(command
+            .env("HOSTS_HOST", &parts[0])
+            .env("HOSTS_ARGS", parts[1..].join("\n")))
+        .failed();
+        let (_, kept) = ran
+            .stdout
+            .split_once("its directory: ssh:hu@sshd:")
+            .unwrap_or_else(|| panic!("{}", ran.text()));
         let kept = Path::new(kept.lines().next().unwrap());
         // The test that passed has left nothing.
-        assert_eq!(std::fs::read_dir(kept.parent().unwrap()).unwrap().count(), 1);
-        let written = std::fs::read_dir(kept).unwrap().next().unwrap().unwrap().path().join("data");
+        assert_eq!(
+            std::fs::read_dir(kept.parent().unwrap()).unwrap().count(),
+            1
+        );
+        let written = std::fs::read_dir(kept)
+            .unwrap()
+            .next()
+            .unwrap()
+            .unwrap()
+            .path()
+            .join("data");
         assert_eq!(std::fs::read_to_string(written).unwrap(), "42");
         std::fs::remove_dir_all(kept.parent().unwrap()).unwrap();
     }
@@ -80,7 +100,9 @@ mod behind_ssh {
     #[peer_test]
     async fn sixty_four_nodes_start_at_once(sshd: &Sshd) -> peer::Result {
         let begin = Instant::now();
-        let starts: Vec<_> = (0..64).map(|_| tokio::spawn(ct_peer!({ on: sshd.host("hu") }))).collect();
+        let starts: Vec<_> = (0..64)
+            .map(|_| tokio::spawn(ct_peer!({ on: sshd.host("hu") })))
+            .collect();
         for start in starts {
             start.await??;
         }
@@ -106,12 +128,15 @@ mod behind_ssh {
     #[peer_test(timetrap = "5m")]
     async fn a_suite_runs_unchanged_on_two_hosts(sshd: &Sshd) -> peer::Result {
         let other = Sshd::start_behind_a_cable()?;
-        placed::all_is_the_same("ssh:hu@sshd,hd@other", |command| sshd.configure(&other, command));
+        placed::all_is_the_same("ssh:hu@sshd,hd@other", |command| {
+            sshd.configure(&other, command)
+        });
         Ok(())
     }
 
     #[peer_test(timetrap = "5m")]
     async fn nothing_survives(sshd: &Sshd) -> peer::Result {
-        survivors::nothing_survives(&["hu", "hd"].map(|user| sshd.parts(user)), &survivors::ENDS).await
+        survivors::nothing_survives(&["hu", "hd"].map(|user| sshd.parts(user)), &survivors::ENDS)
+            .await
     }
 }

@@ -30,8 +30,16 @@ pub(crate) enum End {
     OriginOfStopped,
 }
 
-pub(crate) const ENDS: [End; 8] =
-    [End::Test, End::Origin, End::Launcher, End::Session, End::Relay, End::Keeper, End::Node, End::OriginOfStopped];
+pub(crate) const ENDS: [End; 8] = [
+    End::Test,
+    End::Origin,
+    End::Launcher,
+    End::Session,
+    End::Relay,
+    End::Keeper,
+    End::Node,
+    End::OriginOfStopped,
+];
 
 /// Starts seven kinds of children. Each runs `sleep` with the number `$0`, so that it can be found.
 const CHILDREN: &str = r#"
@@ -49,7 +57,11 @@ const SLEEPS: usize = 8;
 #[remote]
 pub(crate) fn start_children(number: String) {
     let mut shell = Command::new("sh");
-    let mut shell = shell.args(["-c", CHILDREN, &number]).stdin(Stdio::null()).spawn().unwrap();
+    let mut shell = shell
+        .args(["-c", CHILDREN, &number])
+        .stdin(Stdio::null())
+        .spawn()
+        .unwrap();
     std::thread::spawn(move || shell.wait());
 }
 
@@ -57,7 +69,8 @@ pub(crate) fn start_children(number: String) {
 fn with_word(word: &str) -> Vec<u32> {
     let has = |pid: &u32| {
         let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        line.split(|byte| *byte == 0).any(|found| found == word.as_bytes())
+        line.split(|byte| *byte == 0)
+            .any(|found| found == word.as_bytes())
     };
     processes().into_iter().filter(has).collect()
 }
@@ -79,7 +92,10 @@ pub(crate) fn drive(test: &str, host: &str, args: &[&str]) -> Command {
 }
 
 pub(crate) fn select(mut command: Command, test: &str, host: &str, args: &[&str]) -> Command {
-    command.args(["--ignored", "--exact", test]).env("HOSTS_HOST", host).env("HOSTS_ARGS", args.join("\n"));
+    command
+        .args(["--ignored", "--exact", test])
+        .env("HOSTS_HOST", host)
+        .env("HOSTS_ARGS", args.join("\n"));
     command
 }
 
@@ -88,7 +104,8 @@ pub(crate) fn select(mut command: Command, test: &str, host: &str, args: &[&str]
 #[ignore = "run by the tests of survivors"]
 async fn driven() -> peer::Result {
     let peer = ct_peer!({ on: host_of_variables()? }).await?;
-    peer.call(start_children, (variable("HOSTS_NUMBER"),)).await?;
+    peer.call(start_children, (variable("HOSTS_NUMBER"),))
+        .await?;
     // Until the end of standard input. It never comes if this process is to be killed.
     tokio::task::spawn_blocking(|| std::io::stdin().lines().for_each(drop)).await?;
     Ok(())
@@ -97,11 +114,23 @@ async fn driven() -> peer::Result {
 /// Runs one cell. Returns how long the end of everything took; fails if something is left after [`LIMIT`].
 async fn run_cell(parts: &[String], end: End) -> peer::Result<Duration> {
     // A number of seconds that no other test sleeps.
-    let number = format!("{}.{:09}", 100_000, rand::rng().random_range(0..1_000_000_000_u32));
+    let number = format!(
+        "{}.{:09}",
+        100_000,
+        rand::rng().random_range(0..1_000_000_000_u32)
+    );
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--ignored", "--exact", "survivors::driven", "--nocapture"]);
-    command.env("HOSTS_HOST", &parts[0]).env("HOSTS_ARGS", parts[1..].join("\n")).env("HOSTS_NUMBER", &number);
-    let mut origin = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    command
+        .env("HOSTS_HOST", &parts[0])
+        .env("HOSTS_ARGS", parts[1..].join("\n"))
+        .env("HOSTS_NUMBER", &number);
+    let mut origin = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
     let sleeps = || with_word(&number);
     let cell = async {
         peer::eventually(DEADLINE, async || sleeps().len() >= SLEEPS).await?;
@@ -129,10 +158,18 @@ pub(crate) fn kill(pid: u32, signal: Native) {
 
 /// Ends what ends first. The children of the node have this number.
 fn end_it(end: End, origin: &mut Child, number: &str) {
-    let child_of = |of: u32| processes().into_iter().find(|pid| parent(*pid) == Some(of)).unwrap();
+    let child_of = |of: u32| {
+        processes()
+            .into_iter()
+            .find(|pid| parent(*pid) == Some(of))
+            .unwrap()
+    };
     // The shell that started the children is a child of the node.
     let numbered = with_word(number);
-    let shell = with_word(CHILDREN).into_iter().find(|pid| numbered.contains(pid)).unwrap();
+    let shell = with_word(CHILDREN)
+        .into_iter()
+        .find(|pid| numbered.contains(pid))
+        .unwrap();
     let node = parent(shell).unwrap();
     let keeper = parent(node).unwrap();
     let relay = parent(keeper).unwrap();
@@ -153,10 +190,15 @@ fn end_it(end: End, origin: &mut Child, number: &str) {
 
 /// Runs each of `ends` on each of the hosts or, with `HOSTS_ROUNDS`, as many random cells.
 pub(crate) async fn nothing_survives(hosts: &[Vec<String>], ends: &[End]) -> peer::Result {
-    let all: Vec<_> = hosts.iter().flat_map(|host| ends.iter().map(move |end| (host, *end))).collect();
+    let all: Vec<_> = hosts
+        .iter()
+        .flat_map(|host| ends.iter().map(move |end| (host, *end)))
+        .collect();
     let mut random = crate::kills::seeded();
     let cells = match std::env::var("HOSTS_ROUNDS") {
-        Ok(rounds) => (0..rounds.parse()?).map(|_| all[random.random_range(0..all.len())]).collect(),
+        Ok(rounds) => (0..rounds.parse()?)
+            .map(|_| all[random.random_range(0..all.len())])
+            .collect(),
         Err(_) => all,
     };
     // Of the same user, and nothing that a node has started.
@@ -179,6 +221,9 @@ pub(crate) async fn nothing_survives(hosts: &[Vec<String>], ends: &[End]) -> pee
     bystander.kill()?;
     bystander.wait()?;
     assert!(lives, "a process that belongs to no node was ended");
-    peer::comment(format!("{} cells; the longest end took {longest:.2?}: {at:?}", cells.len()));
+    peer::comment(format!(
+        "{} cells; the longest end took {longest:.2?}: {at:?}",
+        cells.len()
+    ));
     Ok(())
 }

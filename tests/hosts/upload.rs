@@ -24,12 +24,20 @@ fn host(script: &str) -> peer::Result<Host> {
 /// A library that the test executable needs, and a shell does not.
 fn library() -> peer::Result<String> {
     let maps = fs::read_to_string("/proc/self/maps")?;
-    Ok(maps.split_whitespace().find(|word| word.contains("/libgcc_s")).ok_or("libgcc_s is not loaded")?.to_owned())
+    Ok(maps
+        .split_whitespace()
+        .find(|word| word.contains("/libgcc_s"))
+        .ok_or("libgcc_s is not loaded")?
+        .to_owned())
 }
 
 #[remote]
 fn folder() -> PathBuf {
-    std::env::current_exe().unwrap().parent().unwrap().to_owned()
+    std::env::current_exe()
+        .unwrap()
+        .parent()
+        .unwrap()
+        .to_owned()
 }
 
 #[peer_test]
@@ -45,7 +53,10 @@ async fn a_host_that_has_the_libraries_gets_only_the_compressed_executable() -> 
 
 #[peer_test]
 async fn a_host_that_lacks_a_library_gets_it() -> peer::Result {
-    let host = host(&format!("mount --bind /dev/null {}; exec \"$@\"", library()?))?;
+    let host = host(&format!(
+        "mount --bind /dev/null {}; exec \"$@\"",
+        library()?
+    ))?;
     checks::works(host.clone()).await?;
     checks::runs_a_server(host).await
 }
@@ -53,7 +64,10 @@ async fn a_host_that_lacks_a_library_gets_it() -> peer::Result {
 #[peer_test]
 async fn a_host_with_an_old_library_gets_ours() -> peer::Result {
     // The loader reports a missing version of symbols, as it does for an old C library.
-    let script = format!("sed s/GCC_3.3/GCC_1.3/g {0} >old; mount --bind old {0}; exec \"$@\"", library()?);
+    let script = format!(
+        "sed s/GCC_3.3/GCC_1.3/g {0} >old; mount --bind old {0}; exec \"$@\"",
+        library()?
+    );
     let peer = ct_peer!({ on: host(&script)? }).await?;
     assert!(peer.call(folder, ()).await?.ends_with("peer-portable"));
     Ok(())
@@ -61,7 +75,9 @@ async fn a_host_with_an_old_library_gets_ours() -> peer::Result {
 
 #[peer_test]
 async fn a_host_of_another_architecture_gets_nothing() -> peer::Result {
-    let error = ct_peer!({ on: host("touch received; tee received | linux32 \"$@\"")? }).await.unwrap_err();
+    let error = ct_peer!({ on: host("touch received; tee received | linux32 \"$@\"")? })
+        .await
+        .unwrap_err();
     says(error, &["its processor has another architecture"]);
     assert_eq!(fs::metadata(priv_dir()?.join("received"))?.len(), 0);
     Ok(())
@@ -69,9 +85,13 @@ async fn a_host_of_another_architecture_gets_nothing() -> peer::Result {
 
 #[peer_test]
 async fn an_unusable_cache_has_its_hint() -> peer::Result {
-    for (option, hint) in [("noexec", "set XDG_CACHE_HOME"), ("ro", "set XDG_CACHE_HOME"), ("size=64k", "disk is full")]
-    {
-        let script = format!("mkdir -p 'a cache'; mount -t tmpfs -o {option} tmpfs 'a cache'; exec \"$@\"");
+    for (option, hint) in [
+        ("noexec", "set XDG_CACHE_HOME"),
+        ("ro", "set XDG_CACHE_HOME"),
+        ("size=64k", "disk is full"),
+    ] {
+        let script =
+            format!("mkdir -p 'a cache'; mount -t tmpfs -o {option} tmpfs 'a cache'; exec \"$@\"");
         says(ct_peer!({ on: host(&script)? }).await.unwrap_err(), &[hint]);
     }
     Ok(())
@@ -79,15 +99,27 @@ async fn an_unusable_cache_has_its_hint() -> peer::Result {
 
 #[peer_test]
 async fn a_user_without_a_home_has_a_temporary_cache() -> peer::Result {
-    let peer = ct_peer!({ on: host("unset XDG_CACHE_HOME; HOME=/proc TMPDIR=$0 exec \"$@\"")? }).await?;
-    assert!(peer.call(folder, ()).await?.starts_with(priv_dir()?.canonicalize()?.join("peer-cache-0")));
+    let peer =
+        ct_peer!({ on: host("unset XDG_CACHE_HOME; HOME=/proc TMPDIR=$0 exec \"$@\"")? }).await?;
+    assert!(
+        peer.call(folder, ())
+            .await?
+            .starts_with(priv_dir()?.canonicalize()?.join("peer-cache-0"))
+    );
     Ok(())
 }
 
 #[peer_test]
 async fn a_server_runs_with_a_noexec_tmp_and_a_read_only_one_has_its_hint() -> peer::Result {
-    let with = |option| host(&format!("mkdir -p tmp; mount -t tmpfs -o {option} tmpfs tmp; TMPDIR=$0/tmp exec \"$@\""));
-    says(ct_peer!({ on: with("ro")? }).await.unwrap_err(), &["Read-only file system", "set TMPDIR on the host"]);
+    let with = |option| {
+        host(&format!(
+            "mkdir -p tmp; mount -t tmpfs -o {option} tmpfs tmp; TMPDIR=$0/tmp exec \"$@\""
+        ))
+    };
+    says(
+        ct_peer!({ on: with("ro")? }).await.unwrap_err(),
+        &["Read-only file system", "set TMPDIR on the host"],
+    );
     checks::runs_a_server(with("noexec")?).await
 }
 

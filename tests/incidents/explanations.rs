@@ -14,8 +14,15 @@ async fn each_error_about_a_crashed_node_has_the_source_line(nodes: Nodes) {
     let node = &nodes[0];
     node.cast(crash, ());
     let wait = node.wait_for_line("elected").timeout(DEADLINE).await;
-    for error in [wait.unwrap_err(), node.pause().await.unwrap_err(), node.stop().await.unwrap_err()] {
-        says(error.to_string().lines().next().unwrap(), &["explanations.rs:"]);
+    for error in [
+        wait.unwrap_err(),
+        node.pause().await.unwrap_err(),
+        node.stop().await.unwrap_err(),
+    ] {
+        says(
+            error.to_string().lines().next().unwrap(),
+            &["explanations.rs:"],
+        );
     }
 }
 
@@ -27,7 +34,9 @@ server = socketserver.TCPServer(('127.0.0.1', int(sys.argv[1])), serve)
 print('listening', flush=True)
 server.serve_forever()";
     let options = StartOptions::new().program((installed("python3", "python3"), ["-c", script]));
-    options.args([port.to_string()]).wait_boot(WaitBoot::For(DEADLINE))
+    options
+        .args([port.to_string()])
+        .wait_boot(WaitBoot::For(DEADLINE))
 }
 
 #[peer_test(strict)]
@@ -35,14 +44,19 @@ server.serve_forever()";
 async fn probed() -> peer::Result {
     let port = free_port()?;
     let server = ct_peer!(json_server(port).ready(Ready::Tcp(port))).await?;
-    server.wait_for_line("JSONDecodeError: ").timeout(DEADLINE).await?;
+    server
+        .wait_for_line("JSONDecodeError: ")
+        .timeout(DEADLINE)
+        .await?;
     Ok(())
 }
 
 #[peer_test(timetrap = "2m")]
 fn the_report_of_an_exception_names_the_empty_connection_of_the_probe() {
     installed("python3", "python3");
-    run(&mut driven!("probed")).failed().says(&["`Ready::Tcp` connected and sent nothing"]);
+    run(&mut driven!("probed"))
+        .failed()
+        .says(&["`Ready::Tcp` connected and sent nothing"]);
 }
 
 #[peer_test]
@@ -53,7 +67,14 @@ fn holding_a_port() -> peer::Result {
     let next = peer::scenario("next", DEADLINE, move || -> peer::Result {
         for ready in [Ready::Line("listening"), Ready::Tcp(port)] {
             let error = peer::block_on(ct_peer!(json_server(port).ready(ready))).unwrap_err();
-            says(error, &[holder.name(), "`explanations::holding_a_port`", "before the lock is released"]);
+            says(
+                error,
+                &[
+                    holder.name(),
+                    "`explanations::holding_a_port`",
+                    "before the lock is released",
+                ],
+            );
         }
         Ok(())
     });

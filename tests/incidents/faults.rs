@@ -29,7 +29,9 @@ async fn panic_under_faults(nodes: Nodes) -> peer::Result {
         peer::block_on(nodes[0].call(panic_in_background, ()))?;
         pending().await
     };
-    playing(&nodes, "pause 1 for 1h").run(Duration::ZERO, workload).await
+    playing(&nodes, "pause 1 for 1h")
+        .run(Duration::ZERO, workload)
+        .await
 }
 
 #[peer_test]
@@ -47,7 +49,11 @@ async fn a_strict_nemesis_judges_a_traceback_by_its_last_line(nodes: Nodes) -> p
     let workload = async {
         for last in ["KeyboardInterrupt", "ValueError: no leader"] {
             let frames = ["  File \"kv.py\", line 2, in serve"; 20];
-            for line in ["Traceback (most recent call last):"].into_iter().chain(frames).chain([last]) {
+            for line in ["Traceback (most recent call last):"]
+                .into_iter()
+                .chain(frames)
+                .chain([last])
+            {
                 echo.input(format!("{line}\n"))?;
                 echo.next_line().await?;
             }
@@ -55,7 +61,10 @@ async fn a_strict_nemesis_judges_a_traceback_by_its_last_line(nodes: Nodes) -> p
         pending().await
     };
     let nemesis = playing(&[echo.clone(), nodes[0].clone()], "pause 1 for 1h");
-    says(nemesis.run(Duration::ZERO, workload).await.unwrap_err(), &["ValueError: no leader"]);
+    says(
+        nemesis.run(Duration::ZERO, workload).await.unwrap_err(),
+        &["ValueError: no leader"],
+    );
     peer::allow(peer::Warning::Panic);
     Ok(())
 }
@@ -63,10 +72,17 @@ async fn a_strict_nemesis_judges_a_traceback_by_its_last_line(nodes: Nodes) -> p
 #[peer_test(crashes = "ignore")]
 async fn a_node_that_leaves_must_not_crash() -> peer::Result {
     let node = ct_peer!(
-        sh("trap 'kill -SEGV $$' HUP; echo up; while :; do read -r _; done").input(Input::Fed).ready(Ready::Line("up"))
+        sh("trap 'kill -SEGV $$' HUP; echo up; while :; do read -r _; done")
+            .input(Input::Fed)
+            .ready(Ready::Line("up"))
     )
     .await?;
-    let leave = Fault::custom("leave", async |node| Ok(node.signal(Signal::Hup)?), async |_| Ok(())).stops_node();
+    let leave = Fault::custom(
+        "leave",
+        async |node| Ok(node.signal(Signal::Hup)?),
+        async |_| Ok(()),
+    )
+    .stops_node();
     let failure = playing(std::slice::from_ref(&node), "custom leave 0 for 0s")
         .faults([leave])
         .run(Duration::ZERO, pending())
@@ -81,9 +97,17 @@ async fn broken_by_a_kill(answers_reads: bool) -> peer::Result<String> {
     let (history, first) = (History::<Registers<u64>>::new(), nodes[0].os_pid());
     history.client(0).write("x", 1, reply(())).await;
     let workload = history.clients(1, async |client| {
-        let served = |is_served| ready(if is_served || nodes[0].os_pid() == first { Ok(()) } else { Err("read-only") });
+        let served = |is_served| {
+            ready(if is_served || nodes[0].os_pid() == first {
+                Ok(())
+            } else {
+                Err("read-only")
+            })
+        };
         client.write("x", 1, served(false)).await;
-        client.read("x", async { served(answers_reads).await.map(|()| Some(1)) }).await;
+        client
+            .read("x", async { served(answers_reads).await.map(|()| Some(1)) })
+            .await;
     });
     let nemesis = playing(&nodes, "kill 0 for 1ms").recovery(5 * SHORT);
     let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
@@ -93,29 +117,46 @@ async fn broken_by_a_kill(answers_reads: bool) -> peer::Result<String> {
 
 #[tokio::test]
 async fn a_plain_test_requires_recovery() -> peer::Result {
-    says(broken_by_a_kill(false).await?, &[wording::NO_SUCCESS, "`kill 0 for 1ms`"]);
+    says(
+        broken_by_a_kill(false).await?,
+        &[wording::NO_SUCCESS, "`kill 0 for 1ms`"],
+    );
     Ok(())
 }
 
 #[peer_test]
 async fn a_store_that_accepts_no_change_has_not_recovered() -> peer::Result {
-    says(broken_by_a_kill(true).await?, &["answered reads, but accepted no change", "read-only"]);
+    says(
+        broken_by_a_kill(true).await?,
+        &["answered reads, but accepted no change", "read-only"],
+    );
     Ok(())
 }
 
 #[tokio::test]
 #[ignore = "other tests run it"]
 async fn plain_history() -> peer::Result {
-    let (node, history) = (ct_peer!().await?, History::<Registers<u64>>::new().recovery(DEADLINE));
+    let (node, history) = (
+        ct_peer!().await?,
+        History::<Registers<u64>>::new().recovery(DEADLINE),
+    );
     history.client(0).write("x", 1, reply(())).await;
     // A plain test has no attribute for repetitions, so it may run several nemeses.
     for _ in 0..2 {
-        playing(std::slice::from_ref(&node), "pause 0 for 1ms").run(Duration::ZERO, pending()).await?;
+        playing(std::slice::from_ref(&node), "pause 0 for 1ms")
+            .run(Duration::ZERO, pending())
+            .await?;
     }
     node.kill().await?;
     let read = async || node.call(support::sum, (vec![1],)).await.map(Some);
-    history.finally(1, async |client, key| client.read(key, read()).await).await?;
-    if std::env::var_os("CHECKS").is_some() { history.check().await } else { Ok(()) }
+    history
+        .finally(1, async |client, key| client.read(key, read()).await)
+        .await?;
+    if std::env::var_os("CHECKS").is_some() {
+        history.check().await
+    } else {
+        Ok(())
+    }
 }
 
 #[peer_test]
@@ -123,7 +164,10 @@ fn a_plain_test_heals_its_peers_and_must_check_its_history() {
     is_silent(&run(driven!("plain_history").env("CHECKS", "1")));
     run(&mut driven!("plain_history"))
         .passed()
-        .says(&[&Doubt::UncheckedHistory { was_checked_before: false }.to_string()]);
+        .says(&[&Doubt::UncheckedHistory {
+            was_checked_before: false,
+        }
+        .to_string()]);
 }
 
 #[peer_test]
@@ -131,8 +175,17 @@ async fn the_final_phase_reads_again_after_a_part_of_an_unknown_transaction() ->
     for is_torn in [true, false] {
         let (history, count) = (History::<Lists>::new(), Cell::new(0));
         let append = |key: &str, value| Step::Append(key.to_owned(), value);
-        history.client(0).transact(&[append("a", 1)], ready(Ok(Vec::new()))).await;
-        history.client(0).transact(&[append("a", 2), append("b", 3)], ready(Err("reset".into()))).await;
+        history
+            .client(0)
+            .transact(&[append("a", 1)], ready(Ok(Vec::new())))
+            .await;
+        history
+            .client(0)
+            .transact(
+                &[append("a", 2), append("b", 3)],
+                ready(Err("reset".into())),
+            )
+            .await;
         // The commit falls between the first two reads, or its part in `a` is lost.
         let list = |key: &str| match (key, count.replace(count.get() + 1)) {
             ("b", _) => vec![3],
@@ -140,10 +193,18 @@ async fn the_final_phase_reads_again_after_a_part_of_an_unknown_transaction() ->
         };
         history
             .finally(1, async |client, key| {
-                client.transact(&[Step::Read(key.to_owned())], ready(Ok(vec![list(key)]))).await
+                client
+                    .transact(&[Step::Read(key.to_owned())], ready(Ok(vec![list(key)])))
+                    .await
             })
             .await?;
-        assert_eq!((count.get(), matches!(history.verdict(), Verdict::Invalid(_))), (3, is_torn));
+        assert_eq!(
+            (
+                count.get(),
+                matches!(history.verdict(), Verdict::Invalid(_))
+            ),
+            (3, is_torn)
+        );
     }
     Ok(())
 }

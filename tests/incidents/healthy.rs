@@ -27,13 +27,24 @@ async fn cycled(options: StartOptions) -> peer::Result<Peer> {
 /// A server that gets its port in its last argument.
 fn listening(program: impl Into<peer::Exec>, arguments: &[&str]) -> peer::Result<StartOptions> {
     let port = free_port()?;
-    let arguments = arguments.iter().map(ToString::to_string).chain([port.to_string()]);
-    Ok(StartOptions::new().program(program).args(arguments).own_dir(true).ready(Ready::Tcp(port)))
+    let arguments = arguments
+        .iter()
+        .map(ToString::to_string)
+        .chain([port.to_string()]);
+    Ok(StartOptions::new()
+        .program(program)
+        .args(arguments)
+        .own_dir(true)
+        .ready(Ready::Tcp(port)))
 }
 
 #[peer_test(strict, timetrap = "2m")]
 async fn redis() -> peer::Result {
-    lives(listening(installed("redis-server", "redis-server"), &["--bind", "127.0.0.1", "--port"])?).await
+    lives(listening(
+        installed("redis-server", "redis-server"),
+        &["--bind", "127.0.0.1", "--port"],
+    )?)
+    .await
 }
 
 #[peer_test(strict, timetrap = "2m")]
@@ -45,18 +56,31 @@ async fn postgresql() -> peer::Result {
 
 #[peer_test(strict, timetrap = "2m")]
 async fn etcd() -> peer::Result {
-    let [client, member] = [free_port()?, free_port()?].map(|port| format!("http://127.0.0.1:{port}"));
-    let arguments =
-        ["--listen-client-urls", &client, "--advertise-client-urls", &client, "--listen-peer-urls", &member];
-    let options = StartOptions::new().program(installed("etcd", "etcd-server")).args(arguments).own_dir(true);
+    let [client, member] =
+        [free_port()?, free_port()?].map(|port| format!("http://127.0.0.1:{port}"));
+    let arguments = [
+        "--listen-client-urls",
+        &client,
+        "--advertise-client-urls",
+        &client,
+        "--listen-peer-urls",
+        &member,
+    ];
+    let options = StartOptions::new()
+        .program(installed("etcd", "etcd-server"))
+        .args(arguments)
+        .own_dir(true);
     lives(options.ready(Ready::Http(format!("{client}/health")))).await
 }
 
 #[peer_test(strict, timetrap = "2m")]
 async fn nats() -> peer::Result {
     let program = installed("nats-server", "nats-server");
-    lives(listening(program, &["-js", "-sd", ".", "-a", "127.0.0.1", "-p"])?.ready(Ready::Line("Server is ready")))
-        .await
+    lives(
+        listening(program, &["-js", "-sd", ".", "-a", "127.0.0.1", "-p"])?
+            .ready(Ready::Line("Server is ready")),
+    )
+    .await
 }
 
 #[peer_test(strict, timetrap = "2m")]
@@ -65,7 +89,13 @@ async fn java() -> peer::Result {
     let port = test.local_addr()?.port().to_string();
     std::mem::forget(test);
     let java = servers::java();
-    lives(StartOptions::new().program((&java[0], &java[1..])).args([port]).ready(Ready::Line("ready"))).await
+    lives(
+        StartOptions::new()
+            .program((&java[0], &java[1..]))
+            .args([port])
+            .ready(Ready::Line("ready")),
+    )
+    .await
 }
 
 #[peer_test(strict, timetrap = "5m")]
@@ -90,7 +120,9 @@ signal.sigwait([signal.SIGUSR1])
 pool.close()
 pool.join()";
     let options = StartOptions::new().program((installed("python3", "python3"), ["-c", script]));
-    let options = options.ready(Ready::Line("ready")).shutdown(Shutdown::Signal(Signal::Usr1, DEADLINE));
+    let options = options
+        .ready(Ready::Line("ready"))
+        .shutdown(Shutdown::Signal(Signal::Usr1, DEADLINE));
     ct_peer!(options.wait_boot(WaitBoot::For(DEADLINE))).await?;
     Ok(())
 }
@@ -98,9 +130,19 @@ pool.join()";
 #[peer_test(strict)]
 async fn nodes_with_each_kind_of_stop() -> peer::Result {
     let graceful = Shutdown::Graceful(DEADLINE);
-    for shutdown in [Shutdown::Halt, Shutdown::Close, graceful, Shutdown::Signal(Signal::Int, DEADLINE)] {
+    for shutdown in [
+        Shutdown::Halt,
+        Shutdown::Close,
+        graceful,
+        Shutdown::Signal(Signal::Int, DEADLINE),
+    ] {
         for connection in support::CONNECTIONS {
-            lives(StartOptions::new().shutdown(shutdown).connection(connection)).await?;
+            lives(
+                StartOptions::new()
+                    .shutdown(shutdown)
+                    .connection(connection),
+            )
+            .await?;
         }
     }
     Ok(())

@@ -79,7 +79,9 @@ async fn fail_at_stop(ready: Address<()>) -> peer::Result {
 }
 
 async fn finished<T>(task: &JoinHandle<T>) {
-    eventually(DEADLINE, async || task.is_finished()).await.unwrap();
+    eventually(DEADLINE, async || task.is_finished())
+        .await
+        .unwrap();
 }
 
 #[peer_test(nodes = 2)]
@@ -101,20 +103,36 @@ async fn loses(nodes: Nodes) -> peer::Result {
             node.send("orders", Order::Fail);
         }
         "late error" => {
-            assert!(node.call(await_order, ()).timeout(Duration::ZERO).await.unwrap_err().is_timeout());
+            assert!(
+                node.call(await_order, ())
+                    .timeout(Duration::ZERO)
+                    .await
+                    .unwrap_err()
+                    .is_timeout()
+            );
             node.send("orders", Order::Fail);
         }
         "dropped call_all" => {
             node.send("orders", Order::Fail);
-            assert!(tokio::time::timeout(SHORT, nodes.call_all(await_order, ())).await.is_err());
+            assert!(
+                tokio::time::timeout(SHORT, nodes.call_all(await_order, ()))
+                    .await
+                    .is_err()
+            );
         }
         "detached call" => {
             let task = tokio::spawn(node.call(obey, (Order::Fail,))).abort_handle();
             eventually(DEADLINE, async || task.is_finished()).await?;
         }
-        "spawned block" => finished(&tokio::spawn(async move { node.call(obey, (Order::Fail,)).await })).await,
+        "spawned block" => {
+            finished(&tokio::spawn(async move {
+                node.call(obey, (Order::Fail,)).await
+            }))
+            .await
+        }
         "spawned panic" => {
-            let task = tokio::spawn(async move { node.call(obey, (Order::Panic,)).await }).abort_handle();
+            let task =
+                tokio::spawn(async move { node.call(obey, (Order::Panic,)).await }).abort_handle();
             eventually(DEADLINE, async || task.is_finished()).await?;
         }
         "panic beside an error" => {
@@ -124,7 +142,12 @@ async fn loses(nodes: Nodes) -> peer::Result {
         }
         "secret of a node" => node.call(send_secret, ()).await?,
         "secret of the test" => mailbox::<Order>("orders").address().send(Order::Secret),
-        "large message" => ct_peer!({ frame_limit: 4096 }).await?.call(send_bytes, (inbox(), 5000)).await?,
+        "large message" => {
+            ct_peer!({ frame_limit: 4096 })
+                .await?
+                .call(send_bytes, (inbox(), 5000))
+                .await?
+        }
         "full mailbox" => {
             let address = inbox();
             for _ in 0..=65_536 {
@@ -140,7 +163,9 @@ async fn loses(nodes: Nodes) -> peer::Result {
     }
 
     if std::env::var_os("THEN_WAIT").is_some() {
-        mailbox::<()>("events").recv_within(Duration::from_secs(2)).await?;
+        mailbox::<()>("events")
+            .recv_within(Duration::from_secs(2))
+            .await?;
     }
     Ok(())
 }
@@ -171,7 +196,9 @@ fn each_lost_error_warns_and_fails_a_strict_test() {
     ];
     for (way, verdict, evidence) in rows {
         for is_strict in [false, true] {
-            let ran = run(driven!("loses").env("WAY", way).env("PEER_STRICT", u8::from(is_strict).to_string()));
+            let ran = run(driven!("loses")
+                .env("WAY", way)
+                .env("PEER_STRICT", u8::from(is_strict).to_string()));
             if let Some(mistake) = book::mistake(&ran, verdict, is_strict, evidence) {
                 panic!("{way}: {mistake}");
             }
@@ -187,14 +214,20 @@ fn is_blamed(test: std::process::Command, evidence: &str) {
     let [(bundle, _)] = bundles(&folder);
 
     let timeline = text(bundle.join("timeline.jsonl"));
-    let (failure, others): (Vec<_>, Vec<_>) = timeline.lines().partition(|line| line.contains(r#""kind":"failure""#));
+    let (failure, others): (Vec<_>, Vec<_>) = timeline
+        .lines()
+        .partition(|line| line.contains(r#""kind":"failure""#));
     says(failure[0], &["nodes[1]", evidence]);
     says(others.concat(), &[evidence]);
 }
 
 #[peer_test]
 fn a_lost_error_heads_the_report_of_a_later_time_out() {
-    for (way, evidence) in [("cast", ERROR), ("detached call", ERROR), ("spawned panic", PANIC)] {
+    for (way, evidence) in [
+        ("cast", ERROR),
+        ("detached call", ERROR),
+        ("spawned panic", PANIC),
+    ] {
         let mut test = driven!("loses");
         test.env("WAY", way).env("THEN_WAIT", "1");
         is_blamed(test, evidence);
@@ -205,7 +238,10 @@ fn a_lost_error_heads_the_report_of_a_later_time_out() {
 #[ignore = "other tests run it"]
 async fn one_fails_and_one_waits(nodes: Nodes) -> peer::Result {
     nodes[1].send("orders", Order::Fail);
-    nodes.call_all(await_order, ()).timeout(Duration::from_secs(2)).await?;
+    nodes
+        .call_all(await_order, ())
+        .timeout(Duration::from_secs(2))
+        .await?;
     Ok(())
 }
 
@@ -213,7 +249,10 @@ async fn one_fails_and_one_waits(nodes: Nodes) -> peer::Result {
 #[ignore = "other tests run it"]
 async fn one_fails_and_one_waits_for_ever(nodes: Nodes) -> peer::Result {
     nodes[1].send("orders", Order::Fail);
-    nodes.call_all(await_order, ()).timeout(peer::UNLIMITED).await?;
+    nodes
+        .call_all(await_order, ())
+        .timeout(peer::UNLIMITED)
+        .await?;
     Ok(())
 }
 
@@ -226,7 +265,11 @@ async fn holds_a_failed_task(nodes: Nodes) {
 
 #[peer_test]
 fn the_node_that_failed_is_blamed_and_not_the_wait() {
-    for test in ["one_fails_and_one_waits", "one_fails_and_one_waits_for_ever", "holds_a_failed_task"] {
+    for test in [
+        "one_fails_and_one_waits",
+        "one_fails_and_one_waits_for_ever",
+        "holds_a_failed_task",
+    ] {
         is_blamed(driven!(test), ERROR);
     }
 }
@@ -240,9 +283,17 @@ async fn the_kind_can_be_allowed(nodes: Nodes) {
 async fn an_error_that_the_test_receives_is_silent(nodes: Nodes) -> peer::Result {
     let node = nodes[0].clone();
     assert!(node.call(obey, (Order::Fail,)).await.is_err());
-    assert!(tokio::spawn(node.call(obey, (Order::Panic,))).await?.is_err());
+    assert!(
+        tokio::spawn(node.call(obey, (Order::Panic,)))
+            .await?
+            .is_err()
+    );
     assert!(tokio::spawn(node.call(refuse, ())).await??.is_err());
-    assert!(tokio::spawn(nodes.call_all(obey, (Order::Fail,))).await?.is_err());
+    assert!(
+        tokio::spawn(nodes.call_all(obey, (Order::Fail,)))
+            .await?
+            .is_err()
+    );
 
     let call = node.call(obey, (Order::Fail,));
     assert!(tokio::spawn(async { call.await.unwrap_err().is_returned() }).await?);
@@ -259,7 +310,12 @@ async fn a_local_task_receives_its_own_error(nodes: Nodes) {
 
 #[peer_test(nodes = 1, strict)]
 async fn the_attempt_that_eventually_gives_up_is_silent(nodes: Nodes) {
-    assert!(eventually(SHORT, || nodes[0].call(await_order, ())).await.unwrap_err().is_timeout());
+    assert!(
+        eventually(SHORT, || nodes[0].call(await_order, ()))
+            .await
+            .unwrap_err()
+            .is_timeout()
+    );
     nodes[0].send("orders", Order::Fail);
 }
 
@@ -285,6 +341,8 @@ async fn a_node_that_the_test_has_ended_causes_no_warning(nodes: Nodes) -> peer:
 #[peer_test(strict)]
 async fn an_error_that_the_final_stop_causes_is_silent() -> peer::Result {
     let ready = mailbox("ready");
-    ct_peer!({ shutdown: Shutdown::Graceful(DEADLINE) }).await?.cast(fail_at_stop, (ready.address(),));
+    ct_peer!({ shutdown: Shutdown::Graceful(DEADLINE) })
+        .await?
+        .cast(fail_at_stop, (ready.address(),));
     Ok(ready.recv().await?)
 }

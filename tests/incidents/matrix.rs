@@ -40,20 +40,40 @@ fn check(test: &str, server: &[PathBuf], cases: &[Case<'_>]) {
     let server: Vec<_> = server.iter().map(|word| word.to_str().unwrap()).collect();
     let mut mistakes = Vec::new();
     for (way, evidence, rows) in cases {
-        for (at, (request, row)) in REQUESTS.into_iter().zip(rows).enumerate().filter(|(_, (_, row))| !row.is_empty()) {
+        for (at, (request, row)) in REQUESTS
+            .into_iter()
+            .zip(rows)
+            .enumerate()
+            .filter(|(_, (_, row))| !row.is_empty())
+        {
             let expected = book::verdict(row);
-            let is_new_warning = matches!(expected, book::IncidentVerdict::Warns(_)) && !rows[..at].contains(row);
-            for is_strict in [false, true].into_iter().filter(|is_strict| !is_strict || is_new_warning) {
+            let is_new_warning =
+                matches!(expected, book::IncidentVerdict::Warns(_)) && !rows[..at].contains(row);
+            for is_strict in [false, true]
+                .into_iter()
+                .filter(|is_strict| !is_strict || is_new_warning)
+            {
                 let mut command = driven!(test);
-                command.env("SERVER", server.join("\n")).env("WAY", way).env("REQUEST", request);
+                command
+                    .env("SERVER", server.join("\n"))
+                    .env("WAY", way)
+                    .env("REQUEST", request);
                 // AddressSanitizer then dies slowly even if it finds the source lines at once.
-                command.env("PEER_STRICT", is_strict.to_string()).env("ASAN_OPTIONS", "sleep_before_dying=1");
+                command
+                    .env("PEER_STRICT", is_strict.to_string())
+                    .env("ASAN_OPTIONS", "sleep_before_dying=1");
                 let mistake = book::mistake(&run(&mut command), &expected, is_strict, evidence);
-                mistakes.extend(mistake.map(|mistake| format!("`{way}`, then `{request}`: {mistake}")));
+                mistakes
+                    .extend(mistake.map(|mistake| format!("`{way}`, then `{request}`: {mistake}")));
             }
         }
     }
-    assert!(mistakes.is_empty(), "{} cells are wrong:\n{}", mistakes.len(), mistakes.join("\n"));
+    assert!(
+        mistakes.is_empty(),
+        "{} cells are wrong:\n{}",
+        mistakes.len(),
+        mistakes.join("\n")
+    );
 }
 
 #[peer_test(timetrap = "5m")]
@@ -62,9 +82,21 @@ fn a_c_server() {
         ("h", "", [REQUESTED; 4]),
         ("c", "SIGSEGV", [CRASH; 4]),
         ("0", &exited(0), [FINISHED; 4]),
-        ("a", "SIGABRT", [SIGNAL_IN_STOP, SIGNAL_IN_STOP, FINAL_STOP, REQUESTED]),
-        ("s", "SIGSEGV", [SIGNAL_IN_STOP, SIGNAL_IN_STOP, SIGNAL_IN_STOP, REQUESTED]),
-        ("x", &exited(3), [UNUSUAL_STOP, UNUSUAL_STOP, UNUSUAL_STOP, REQUESTED]),
+        (
+            "a",
+            "SIGABRT",
+            [SIGNAL_IN_STOP, SIGNAL_IN_STOP, FINAL_STOP, REQUESTED],
+        ),
+        (
+            "s",
+            "SIGSEGV",
+            [SIGNAL_IN_STOP, SIGNAL_IN_STOP, SIGNAL_IN_STOP, REQUESTED],
+        ),
+        (
+            "x",
+            &exited(3),
+            [UNUSUAL_STOP, UNUSUAL_STOP, UNUSUAL_STOP, REQUESTED],
+        ),
         ("w Segmentation fault", "Segmentation fault", [CHILD; 4]),
     ];
     check("program", &[servers::c("")], &cases);
@@ -72,28 +104,48 @@ fn a_c_server() {
 
 #[peer_test(timetrap = "5m")]
 fn a_child_whose_status_nobody_reads() {
-    check("program", &[servers::c("")], &[("z", "a child of", [CHILD; 4])]);
+    check(
+        "program",
+        &[servers::c("")],
+        &[("z", "a child of", [CHILD; 4])],
+    );
 }
 
 #[peer_test(timetrap = "5m")]
 fn address_sanitizer() {
     servers::needs_sanitizer("address");
-    let case = ("u ERROR: AddressSanitizer", "heap-use-after-free", [ANNOUNCED; 4]);
+    let case = (
+        "u ERROR: AddressSanitizer",
+        "heap-use-after-free",
+        [ANNOUNCED; 4],
+    );
     check("program", &[servers::c("address")], &[case]);
 }
 
 #[peer_test(timetrap = "5m")]
 fn thread_sanitizer() {
     servers::needs_sanitizer("thread");
-    check("program", &[servers::c("thread")], &[("r", "data race", [SANITIZER; 4])]);
+    check(
+        "program",
+        &[servers::c("thread")],
+        &[("r", "data race", [SANITIZER; 4])],
+    );
 }
 
 #[peer_test(timetrap = "5m")]
 fn python() {
     let cases = [
-        ("e RuntimeError: no", "RuntimeError: no quorum", [ANNOUNCED; 4]),
+        (
+            "e RuntimeError: no",
+            "RuntimeError: no quorum",
+            [ANNOUNCED; 4],
+        ),
         // A kill does not wait for a busy process, so it may come before the announcement.
-        ("d", "RuntimeError: no quorum", [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""]),
+        (
+            "d",
+            "RuntimeError: no quorum",
+            [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""],
+        ),
         ("m", &exited(1), [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""]),
         // At the end of the test, this is a warning or a failure, depending on when the process exits.
         ("q", &exited(3), [CRASH, CRASH, "", ""]),
@@ -104,7 +156,10 @@ fn python() {
 
 #[peer_test(timetrap = "5m")]
 fn java() {
-    let cases = [("e Exception in thread", "no quorum", [ANNOUNCED; 4]), ("t", "no quorum", [SURVIVED; 4])];
+    let cases = [
+        ("e Exception in thread", "no quorum", [ANNOUNCED; 4]),
+        ("t", "no quorum", [SURVIVED; 4]),
+    ];
     check("program", &servers::java(), &cases);
 }
 
@@ -143,7 +198,14 @@ fn node(nodes: Nodes) {
 
 #[peer_test(timetrap = "5m")]
 fn a_rust_node() {
-    check("node", &[], &[("halt", &exited(3), [ANNOUNCED; 4]), ("abort in a hook", "SIGABRT", [ANNOUNCED; 4])]);
+    check(
+        "node",
+        &[],
+        &[
+            ("halt", &exited(3), [ANNOUNCED; 4]),
+            ("abort in a hook", "SIGABRT", [ANNOUNCED; 4]),
+        ],
+    );
 }
 
 #[peer_test]
@@ -151,10 +213,25 @@ fn a_rust_node() {
 fn backend() {
     let folder = Folder::new();
     let server = peer::block_on(ct_peer!(servers::postgres(&folder))).unwrap();
-    let is_checkpointer =
-        |pid: &u32| std::fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|it| it.contains("checkpointer"));
-    signal("SEGV", children(server.os_pid().unwrap()).into_iter().find(is_checkpointer).unwrap());
-    let is_back = || server.output().iter().filter(|line| line.text().contains("ready to accept")).count() == 2;
+    let is_checkpointer = |pid: &u32| {
+        std::fs::read_to_string(format!("/proc/{pid}/cmdline"))
+            .is_ok_and(|it| it.contains("checkpointer"))
+    };
+    signal(
+        "SEGV",
+        children(server.os_pid().unwrap())
+            .into_iter()
+            .find(is_checkpointer)
+            .unwrap(),
+    );
+    let is_back = || {
+        server
+            .output()
+            .iter()
+            .filter(|line| line.text().contains("ready to accept"))
+            .count()
+            == 2
+    };
     peer::block_on(eventually(DEADLINE, async || is_back())).unwrap();
     scenario::request(&server);
 }
@@ -162,5 +239,9 @@ fn backend() {
 #[peer_test(timetrap = "5m")]
 fn postgresql() {
     installed("postgres", "postgresql");
-    check("backend", &[], &[("", "terminated by signal 11", [CHILD, "", "", ""])]);
+    check(
+        "backend",
+        &[],
+        &[("", "terminated by signal 11", [CHILD, "", "", ""])],
+    );
 }

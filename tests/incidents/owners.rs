@@ -19,14 +19,24 @@ fn disturb(node: &Peer) {
         return block_on(node.call(panic_in_background, ())).unwrap();
     }
     node.cast(give_up, ());
-    block_on(eventually(support::DEADLINE, async || format!("{node:?}").contains("Down"))).unwrap();
+    block_on(eventually(support::DEADLINE, async || {
+        format!("{node:?}").contains("Down")
+    }))
+    .unwrap();
 }
 
 /// Runs the two tests of a module at the same time, in strict mode.
 fn together(module: &str, way: &str) -> Ran {
     let mut tests = command(std::env::current_exe().unwrap());
-    tests.args(["--ignored", "--test-threads=2", &format!("owners::{module}::")]);
-    run(tests.env("WAY", way).env("PEER_STRICT", "1").env("PEER_JOBS", "64"))
+    tests.args([
+        "--ignored",
+        "--test-threads=2",
+        &format!("owners::{module}::"),
+    ]);
+    run(tests
+        .env("WAY", way)
+        .env("PEER_STRICT", "1")
+        .env("PEER_JOBS", "64"))
 }
 
 static STEP: Barrier = Barrier::new(2);
@@ -85,7 +95,11 @@ struct Pool(mpsc::Sender<mpsc::Sender<()>>);
 impl Pool {
     fn new() -> Self {
         let (jobs, queue) = mpsc::channel();
-        std::thread::spawn(move || queue.into_iter().for_each(|_done| disturb(&block_on(ct_peer!()).unwrap())));
+        std::thread::spawn(move || {
+            queue
+                .into_iter()
+                .for_each(|_done| disturb(&block_on(ct_peer!()).unwrap()))
+        });
         Self(jobs)
     }
 
@@ -118,14 +132,19 @@ mod lent {
 #[peer_test]
 fn a_test_cannot_ignore_the_crash_that_its_neighbour_causes() {
     for module in ["group", "lent"] {
-        together(module, "crash").failed().says(&["2 passed", &Reason::Exited(3).to_string()]);
+        together(module, "crash")
+            .failed()
+            .says(&["2 passed", &Reason::Exited(3).to_string()]);
     }
 }
 
 #[peer_test]
 fn a_line_says_who_has_excused_the_warning_of_a_shared_peer() {
     for module in ["group", "in_static", "lent"] {
-        together(module, "panic").passed().says(&[&format!("excused by `owners::{module}::lenient`"), "no quorum"]);
+        together(module, "panic").passed().says(&[
+            &format!("excused by `owners::{module}::lenient`"),
+            "no quorum",
+        ]);
     }
 }
 
@@ -138,9 +157,15 @@ fn uses_a_global_pool() {
 
 #[peer_test]
 fn a_strict_test_answers_for_the_peers_of_a_pool() {
-    run(driven!("uses_a_global_pool").env("WAY", "panic")).failed().says(&["1 failed", "no quorum"]);
+    run(driven!("uses_a_global_pool").env("WAY", "panic"))
+        .failed()
+        .says(&["1 failed", "no quorum"]);
     // Among other tests, the peer belongs to the executable.
-    run(driven!("uses_a_global_pool").arg("another").env("WAY", "panic")).failed().says(&["1 passed", "no quorum"]);
+    run(driven!("uses_a_global_pool")
+        .arg("another")
+        .env("WAY", "panic"))
+    .failed()
+    .says(&["1 passed", "no quorum"]);
 }
 
 #[remote]
@@ -153,7 +178,10 @@ fn lose_a_peer(is_read: bool) {
 #[peer_test(nodes = 1)]
 #[ignore = "other tests run it"]
 async fn has_an_origin_as_its_node(nodes: Nodes) -> peer::Result {
-    nodes[0].call(lose_a_peer, (variable("WAY") == "read",)).timeout(support::DEADLINE).await?;
+    nodes[0]
+        .call(lose_a_peer, (variable("WAY") == "read",))
+        .timeout(support::DEADLINE)
+        .await?;
     if variable("WAY") == "read" {
         nodes[0].kill().await?;
     }
@@ -163,6 +191,8 @@ async fn has_an_origin_as_its_node(nodes: Nodes) -> peer::Result {
 #[peer_test]
 fn the_crash_of_a_peer_of_a_node_counts_unless_that_node_reads_it() {
     let with = |way| run(driven!("has_an_origin_as_its_node").env("WAY", way));
-    with("unread").failed().says(&[&Reason::Exited(3).to_string()]);
+    with("unread")
+        .failed()
+        .says(&[&Reason::Exited(3).to_string()]);
     is_silent(&with("read"));
 }

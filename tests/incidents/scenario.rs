@@ -12,9 +12,14 @@ use support::{DEADLINE, variable};
 /// Plays the scenario with a peer that `start` starts from the options `server`.
 pub(crate) fn play(server: StartOptions, start: fn(StartOptions) -> Start) -> Peer {
     // The connections stay open, so that the server sees nothing of the end of the test.
-    let listener = Box::leak(Box::new(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()));
+    let listener = Box::leak(Box::new(
+        TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap(),
+    ));
     let port = listener.local_addr().unwrap().port();
-    let options = server.args([port.to_string()]).ready(Ready::Line("ready")).wait_boot(WaitBoot::For(DEADLINE));
+    let options = server
+        .args([port.to_string()])
+        .ready(Ready::Line("ready"))
+        .wait_boot(WaitBoot::For(DEADLINE));
     let peer = block_on(start(options)).unwrap();
     let connection = Box::leak(Box::new(listener.accept().unwrap().0));
     let way = variable("WAY");
@@ -27,7 +32,10 @@ pub(crate) fn play(server: StartOptions, start: fn(StartOptions) -> Start) -> Pe
         block_on(peer.wait_for_line(announcement).timeout(DEADLINE)).unwrap();
     }
     if way == "0" {
-        block_on(eventually(DEADLINE, async || format!("{peer:?}").contains("Down("))).unwrap();
+        block_on(eventually(DEADLINE, async || {
+            format!("{peer:?}").contains("Down(")
+        }))
+        .unwrap();
     }
     request(&peer);
     peer

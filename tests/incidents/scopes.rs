@@ -34,7 +34,11 @@ fn plain_that_panics() {
 fn thread_without_scope() {
     // A thread that the initializer of a static starts belongs to no test, unless the process runs only one.
     static STARTED: std::sync::Once = std::sync::Once::new();
-    STARTED.call_once(|| std::thread::spawn(|| drop(play(server(), peer::start_link))).join().unwrap());
+    STARTED.call_once(|| {
+        std::thread::spawn(|| drop(play(server(), peer::start_link)))
+            .join()
+            .unwrap()
+    });
 }
 
 #[peer_test]
@@ -87,23 +91,48 @@ fn unlinked_static() {
 #[track_caller]
 fn check(scope: impl Fn() -> Command, crash: &IncidentVerdict, stops_peers: bool) {
     let warns = |kind: &str| IncidentVerdict::Warns(kind.to_owned());
-    let while_running =
-        [("c", "SIGSEGV", crash.clone()), ("w Segmentation fault", "Segmentation fault", warns("child"))];
-    let in_stop = [("s", "SIGSEGV", crash.clone()), ("x", &Reason::Exited(3).to_string(), warns("stop"))];
-    for (way, evidence, expected) in while_running.into_iter().chain(in_stop.into_iter().filter(|_| stops_peers)) {
-        for is_strict in [false, true].into_iter().filter(|is_strict| !is_strict || expected != IncidentVerdict::Fails)
+    let while_running = [
+        ("c", "SIGSEGV", crash.clone()),
+        ("w Segmentation fault", "Segmentation fault", warns("child")),
+    ];
+    let in_stop = [
+        ("s", "SIGSEGV", crash.clone()),
+        ("x", &Reason::Exited(3).to_string(), warns("stop")),
+    ];
+    for (way, evidence, expected) in while_running
+        .into_iter()
+        .chain(in_stop.into_iter().filter(|_| stops_peers))
+    {
+        for is_strict in [false, true]
+            .into_iter()
+            .filter(|is_strict| !is_strict || expected != IncidentVerdict::Fails)
         {
             let mut command = scope();
-            command.env("SERVER", servers::c("")).env("WAY", way).env("REQUEST", "none");
+            command
+                .env("SERVER", servers::c(""))
+                .env("WAY", way)
+                .env("REQUEST", "none");
             let ran = run(command.env("PEER_STRICT", is_strict.to_string()));
-            assert_eq!(mistake(&ran, &expected, is_strict, evidence), None, "{way}: {}", ran.text());
+            assert_eq!(
+                mistake(&ran, &expected, is_strict, evidence),
+                None,
+                "{way}: {}",
+                ran.text()
+            );
         }
     }
 }
 
 #[peer_test(timetrap = "5m")]
 fn tests_of_each_kind() {
-    for test in ["plain", "plain_that_panics", "thread_without_scope", "that_panics", "that_skips", "linked_static"] {
+    for test in [
+        "plain",
+        "plain_that_panics",
+        "thread_without_scope",
+        "that_panics",
+        "that_skips",
+        "linked_static",
+    ] {
         check(|| driven!(test), &IncidentVerdict::Fails, true);
     }
     let among_others = || {
@@ -119,7 +148,9 @@ fn a_group() {
     for variable in ["NOTHING", "SKIPS"] {
         let group = || {
             let mut command = driven!("group::member");
-            command.env("NEXTEST_EXECUTION_MODE", "process-per-test").env(variable, "1");
+            command
+                .env("NEXTEST_EXECUTION_MODE", "process-per-test")
+                .env(variable, "1");
             command
         };
         check(group, &IncidentVerdict::Fails, true);
@@ -128,17 +159,27 @@ fn a_group() {
 
 #[peer_test(timetrap = "5m")]
 fn the_crash_of_an_unlinked_static_is_a_warning() {
-    check(|| driven!("unlinked_static"), &crate::book::verdict("An unlinked peer"), true);
+    check(
+        || driven!("unlinked_static"),
+        &crate::book::verdict("An unlinked peer"),
+        true,
+    );
 }
 
 #[peer_test(timetrap = "5m")]
 fn an_own_main_fails_if_it_is_a_test_executable() {
     // The second name is that of a doctest.
-    for test in ["scenarios-0123456789abcdef", "rust_out"].map(|name| priv_dir().unwrap().join(name)) {
+    for test in
+        ["scenarios-0123456789abcdef", "rust_out"].map(|name| priv_dir().unwrap().join(name))
+    {
         run(Command::new("cp").args([&example("own_main"), Path::new(&test)])).passed();
         check(|| command(&test), &IncidentVerdict::Fails, true);
     }
-    check(|| command(example("own_main")), &IncidentVerdict::Warns("crash".to_owned()), false);
+    check(
+        || command(example("own_main")),
+        &IncidentVerdict::Warns("crash".to_owned()),
+        false,
+    );
 }
 
 /// Tests that use one static, in the order of their names.
@@ -169,7 +210,9 @@ mod sharing {
 }
 
 fn run_both(first: &str, second: &str, is_strict: bool) -> Ran {
-    run(driven!(first).arg(support::test_name(module_path!(), second)).env("PEER_STRICT", is_strict.to_string()))
+    run(driven!(first)
+        .arg(support::test_name(module_path!(), second))
+        .env("PEER_STRICT", is_strict.to_string()))
 }
 
 /// Asserts that both tests passed, and that one line of `peer` about `incident` then failed the run.
@@ -177,13 +220,23 @@ fn run_both(first: &str, second: &str, is_strict: bool) -> Ran {
 fn fails_after_its_tests(ran: Ran, incident: &str) {
     let ran = ran.failed();
     ran.says(&["2 passed; 0 failed"]);
-    assert_eq!(lines_like(&ran.stderr, format!("[peer] `{ANY}{incident}")), 1, "{}", ran.text());
+    assert_eq!(
+        lines_like(&ran.stderr, format!("[peer] `{ANY}{incident}")),
+        1,
+        "{}",
+        ran.text()
+    );
 }
 
 #[peer_test]
 fn the_settings_of_the_test_that_starts_a_static_end_with_that_test() {
-    fails_after_its_tests(run_both("sharing::a_lenient_start", "sharing::the_panic", true), "no quorum");
-    run_both("sharing::a_strict_start", "sharing::the_panic", false).passed().says(&["no quorum"]);
+    fails_after_its_tests(
+        run_both("sharing::a_lenient_start", "sharing::the_panic", true),
+        "no quorum",
+    );
+    run_both("sharing::a_strict_start", "sharing::the_panic", false)
+        .passed()
+        .says(&["no quorum"]);
 }
 
 /// A static whose stop is unusual.
@@ -193,8 +246,14 @@ mod unusual {
     #[peer_test(allow = "stop")]
     #[ignore = "other tests run it"]
     async fn a_lenient_start() -> peer::Result {
-        let server = sh("trap 'exit 3' TERM; echo up; while :; do read -r _; done").input(Input::Fed);
-        let server = peer::start(server.ready(Ready::Line("up")).shutdown(Shutdown::HaltWithin(DEADLINE))).await?;
+        let server =
+            sh("trap 'exit 3' TERM; echo up; while :; do read -r _; done").input(Input::Fed);
+        let server = peer::start(
+            server
+                .ready(Ready::Line("up"))
+                .shutdown(Shutdown::HaltWithin(DEADLINE)),
+        )
+        .await?;
         SHARED.get_or_init(|| server);
         Ok(())
     }
@@ -208,7 +267,9 @@ mod unusual {
 
 #[peer_test]
 fn the_test_that_starts_a_static_can_allow_only_its_last_stop() {
-    is_silent(&run(driven!("unusual::a_lenient_start").env("PEER_STRICT", "1")));
+    is_silent(&run(
+        driven!("unusual::a_lenient_start").env("PEER_STRICT", "1")
+    ));
     let ran = run_both("unusual::a_lenient_start", "unusual::the_restart", true);
     fails_after_its_tests(ran, &Reason::Exited(3).to_string());
 }
@@ -223,18 +284,25 @@ mod abandoned {
     #[remote]
     async fn wait() {
         let mut waiting = peer::barrier("never");
-        assert!(std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut waiting).poll(cx).is_pending())).await);
+        assert!(
+            std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut waiting).poll(cx).is_pending()))
+                .await
+        );
         tokio::spawn(async { RESULT.set(waiting.await) });
     }
 
     #[remote]
     fn wait_and_unwrap() {
-        std::thread::spawn(|| peer::barrier("late").wait().unwrap()).join().unwrap_err();
+        std::thread::spawn(|| peer::barrier("late").wait().unwrap())
+            .join()
+            .unwrap_err();
     }
 
     #[remote]
     fn unwrap() {
-        std::thread::spawn(|| RESULT.wait().as_ref().unwrap()).join().unwrap_err();
+        std::thread::spawn(|| RESULT.wait().as_ref().unwrap())
+            .join()
+            .unwrap_err();
     }
 
     #[peer_test]
@@ -265,7 +333,9 @@ mod abandoned {
 
 #[peer_test]
 fn a_panic_about_a_barrier_of_an_ended_test_fails_no_strict_run() {
-    run_both("abandoned::a_start", "abandoned::the_panic", true).passed().says(&["`never`"]);
+    run_both("abandoned::a_start", "abandoned::the_panic", true)
+        .passed()
+        .says(&["`never`"]);
 }
 
 #[peer_test]
@@ -280,8 +350,12 @@ mod dependent {
     use super::*;
 
     fn started(script: &str) -> Peer {
-        peer::block_on(peer::start(sh(script).ready(Ready::Line("up")).shutdown(Shutdown::HaltWithin(DEADLINE))))
-            .unwrap()
+        peer::block_on(peer::start(
+            sh(script)
+                .ready(Ready::Line("up"))
+                .shutdown(Shutdown::HaltWithin(DEADLINE)),
+        ))
+        .unwrap()
     }
 
     #[test]
@@ -305,5 +379,9 @@ mod dependent {
 
 #[peer_test]
 fn the_statics_of_all_tests_stop_in_one_order() {
-    is_silent(&run_both("dependent::database", "dependent::its_client", true));
+    is_silent(&run_both(
+        "dependent::database",
+        "dependent::its_client",
+        true,
+    ));
 }

@@ -23,7 +23,9 @@ fn built(name: &str, variant: &str, compile: impl FnOnce(&Path, &Path) -> Comman
         std::fs::create_dir(&unfinished).unwrap();
         run(&mut compile(&source(name), &unfinished)).passed();
         // The renaming fails if another test has been faster.
-        std::fs::rename(&unfinished, &folder).or_else(|_| std::fs::remove_dir_all(&unfinished)).unwrap();
+        std::fs::rename(&unfinished, &folder)
+            .or_else(|_| std::fs::remove_dir_all(&unfinished))
+            .unwrap();
     }
     folder
 }
@@ -32,7 +34,8 @@ fn built(name: &str, variant: &str, compile: impl FnOnce(&Path, &Path) -> Comman
 pub(crate) fn c(sanitizer: &str) -> PathBuf {
     let folder = built("victim.c", sanitizer, |source, folder| {
         let mut cc = Command::new("cc");
-        cc.args(["-g", "-pthread"]).args((!sanitizer.is_empty()).then(|| format!("-fsanitize={sanitizer}")));
+        cc.args(["-g", "-pthread"])
+            .args((!sanitizer.is_empty()).then(|| format!("-fsanitize={sanitizer}")));
         cc.arg(source).arg("-o").arg(folder.join("victim"));
         cc
     });
@@ -43,7 +46,9 @@ pub(crate) fn c(sanitizer: &str) -> PathBuf {
 pub(crate) fn needs_sanitizer(sanitizer: &str) {
     let folder = Folder::new();
     let script = r#"echo 'int main() { return 0; }' | cc -fsanitize="$0" -x c -o "$1" - && "$1""#;
-    let ran = run(Command::new("sh").args(["-c", script, sanitizer]).arg(folder.path("empty")));
+    let ran = run(Command::new("sh")
+        .args(["-c", script, sanitizer])
+        .arg(folder.path("empty")));
     if ran.code != Some(0) {
         assert!(std::env::var_os("CI").is_none(), "{}", ran.text());
         skip(format!("`cc -fsanitize={sanitizer}` does not work here"));
@@ -65,14 +70,23 @@ pub(crate) fn java() -> Vec<PathBuf> {
         javac.arg("-d").args([folder, source]);
         javac
     });
-    vec![installed("java", "default-jdk-headless"), "-XX:-UsePerfData".into(), "-cp".into(), classes, "Victim".into()]
+    vec![
+        installed("java", "default-jdk-headless"),
+        "-XX:-UsePerfData".into(),
+        "-cp".into(),
+        classes,
+        "Victim".into(),
+    ]
 }
 
 pub(crate) fn go() -> PathBuf {
     let go = installed("go", "golang-go");
     let folder = built("healthy.go", "", |source, folder| {
         let mut go = Command::new(go);
-        go.args(["build", "-o"]).arg(folder.join("healthy")).arg(source).env("GOCACHE", scratch().join("go"));
+        go.args(["build", "-o"])
+            .arg(folder.join("healthy"))
+            .arg(source)
+            .env("GOCACHE", scratch().join("go"));
         go
     });
     folder.join("healthy")
@@ -84,8 +98,14 @@ pub(crate) fn postgres(folder: &Folder) -> StartOptions {
     // These programs refuse to run as root.
     let as_user = |program| {
         let mut command = Command::new(if is_root { "setpriv" } else { "env" });
-        command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"].iter().filter(|_| is_root));
-        command.arg(installed(program, "postgresql")).current_dir(folder.path(""));
+        command.args(
+            ["--reuid=postgres", "--regid=postgres", "--clear-groups"]
+                .iter()
+                .filter(|_| is_root),
+        );
+        command
+            .arg(installed(program, "postgresql"))
+            .current_dir(folder.path(""));
         command
     };
     let (mut init, mut server) = (as_user("initdb"), as_user("postgres"));
@@ -105,7 +125,14 @@ pub(crate) fn postgres(folder: &Folder) -> StartOptions {
         "-c",
         "fsync=off",
     ]);
-    server.args(["-c", "shared_buffers=1MB", "-p", &free_port().unwrap().to_string()]);
+    server.args([
+        "-c",
+        "shared_buffers=1MB",
+        "-p",
+        &free_port().unwrap().to_string(),
+    ]);
     let options = StartOptions::from(server).ready(Ready::Line("ready to accept connections"));
-    options.shutdown(Shutdown::Signal(Signal::Int, DEADLINE)).wait_boot(WaitBoot::For(DEADLINE))
+    options
+        .shutdown(Shutdown::Signal(Signal::Int, DEADLINE))
+        .wait_boot(WaitBoot::For(DEADLINE))
 }

@@ -83,7 +83,9 @@ async fn meet_aloud(name: String, who: Who, timeout: Duration) -> Met {
     let mut barrier = pin!(who.at(peer::barrier(&name)).timeout(timeout));
     arrive(&mut barrier).await;
     // The origin gets this message after the arrival: both use the same connection.
-    peer::node::origin().unwrap().send("arrived", peer::node::name());
+    peer::node::origin()
+        .unwrap()
+        .send("arrived", peer::node::name());
     Ok(barrier.await?)
 }
 
@@ -99,14 +101,19 @@ fn ping() -> u32 {
 }
 
 #[remote]
-#[expect(clippy::disallowed_methods, reason = "the test needs a node that exits")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the test needs a node that exits"
+)]
 fn exit(status: i32) {
     println!("last words");
     std::process::exit(status);
 }
 
 /// Runs a call concurrently with the test.
-fn beside<R: serde::de::DeserializeOwned + Send + 'static>(call: Call<R>) -> JoinHandle<Result<R, peer::Error>> {
+fn beside<R: serde::de::DeserializeOwned + Send + 'static>(
+    call: Call<R>,
+) -> JoinHandle<Result<R, peer::Error>> {
     tokio::spawn(call.timeout(DEADLINE))
 }
 
@@ -123,6 +130,9 @@ async fn waits(
     timeout: Duration,
 ) -> peer::Result<JoinHandle<Result<Met, peer::Error>>> {
     let call = beside(node.call(meet_aloud, (name.to_owned(), who, timeout)));
-    assert_eq!(mailbox::<String>("arrived").recv_within(DEADLINE).await?, node.node());
+    assert_eq!(
+        mailbox::<String>("arrived").recv_within(DEADLINE).await?,
+        node.node()
+    );
     Ok(call)
 }

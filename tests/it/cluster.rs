@@ -7,7 +7,9 @@ use support::*;
 
 fn shell(script: &str) -> StartOptions {
     let options = StartOptions::new().program(("sh", ["-c", script, "sh"]));
-    options.ready(Ready::Line("up")).wait_boot(WaitBoot::For(peer::UNLIMITED))
+    options
+        .ready(Ready::Line("up"))
+        .wait_boot(WaitBoot::For(peer::UNLIMITED))
 }
 
 /// Each member is ready only when it has met the other one at a FIFO.
@@ -16,7 +18,11 @@ async fn pair() -> peer::Result<Nodes> {
     peer::run(StartOptions::new().program("mkfifo").arg(&fifo)).await?;
     let nodes = peer::cluster(2, ["client", "raft"], |member| {
         let meet = [">", "<"][member.rank()];
-        Ok(shell(&format!(": {meet}\"$1\"; echo up {}; exec sleep 1000", member.port("raft"))).arg(&fifo))
+        Ok(shell(&format!(
+            ": {meet}\"$1\"; echo up {}; exec sleep 1000",
+            member.port("raft")
+        ))
+        .arg(&fifo))
     });
     Ok(nodes.await?)
 }
@@ -26,7 +32,10 @@ async fn the_members_of_two_clusters_boot_concurrently_with_their_own_ports() ->
     let (one, other) = tokio::try_join!(tokio::spawn(pair()), tokio::spawn(pair()))?;
     let mut ports = HashSet::new();
     for node in one?.into_iter().chain(other?) {
-        assert_eq!(node.next_line().await?.text(), format!("up {}", node.port("raft")));
+        assert_eq!(
+            node.next_line().await?.text(),
+            format!("up {}", node.port("raft"))
+        );
         ports.extend([node.port("client"), node.port("raft")]);
     }
     assert_eq!(ports.len(), 8);
@@ -35,14 +44,21 @@ async fn the_members_of_two_clusters_boot_concurrently_with_their_own_ports() ->
 
 #[peer_test(strict)]
 async fn a_failed_member_ends_the_wait_for_the_others() {
-    let start = peer::cluster(2, [], |member| Ok(shell(["exec sleep 1000", "exit 3"][member.rank()])));
-    assert_eq!(start.await.unwrap_err().down_reason(), Some(&Reason::Exited(3)));
+    let start = peer::cluster(2, [], |member| {
+        Ok(shell(["exec sleep 1000", "exit 3"][member.rank()]))
+    });
+    assert_eq!(
+        start.await.unwrap_err().down_reason(),
+        Some(&Reason::Exited(3))
+    );
 }
 
 #[peer_test(nodes = 1)]
 async fn failed_options_name_their_member_by_a_label_of_its_own(cluster: Nodes) {
     for label in ["`cluster2[0]`", "`cluster3[0]`"] {
-        let error = peer::cluster(cluster.len(), [], |_| Err("no licence")?).await.unwrap_err();
+        let error = peer::cluster(cluster.len(), [], |_| Err("no licence")?)
+            .await
+            .unwrap_err();
         says(&error, &["no licence", label, "cluster.rs:"]);
     }
 }

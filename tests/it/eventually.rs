@@ -17,7 +17,10 @@ async fn looks_until_it_finds_something() -> peer::Result {
         looks.get()
     };
     peer::eventually(DEADLINE, async || look() == 3).await?;
-    assert_eq!(peer::eventually(DEADLINE, async || (look() == 6).then_some("six")).await?, "six");
+    assert_eq!(
+        peer::eventually(DEADLINE, async || (look() == 6).then_some("six")).await?,
+        "six"
+    );
     let found = peer::eventually(DEADLINE, async || match look() {
         9 => Ok("nine"),
         other => Err(other.to_string()),
@@ -37,11 +40,19 @@ async fn a_time_out_reports_the_last_value_and_the_caller() {
     });
     let error = error.await.unwrap_err();
     assert!(error.is_timeout() && looks.get() > 2, "{error}");
-    says(&error, &["no success within 1.5s", &format!("the last of {} attempts: 2 of 3 replicas", looks.get())]);
+    says(
+        &error,
+        &[
+            "no success within 1.5s",
+            &format!("the last of {} attempts: 2 of 3 replicas", looks.get()),
+        ],
+    );
     says(&error, &["`eventually` at tests/it/eventually.rs:"]);
     let error = peer::eventually(SHORT, async || false).await.unwrap_err();
     says(&error, &["it returned `false`"]);
-    let error = peer::eventually(SHORT, async || None::<u8>).await.unwrap_err();
+    let error = peer::eventually(SHORT, async || None::<u8>)
+        .await
+        .unwrap_err();
     says(&error, &["it returned `None`"]);
 }
 

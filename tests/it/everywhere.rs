@@ -12,7 +12,11 @@ async fn each_rank_is_a_process_and_knows_the_others(rank: Rank) -> peer::Result
     assert_eq!(peer::node::name(), rank.name());
     let all = rank.mailbox::<(usize, String, u32)>("all");
     for to in 0..rank.size() {
-        rank.send(to, "all", (rank.rank(), rank.name().to_owned(), std::process::id()));
+        rank.send(
+            to,
+            "all",
+            (rank.rank(), rank.name().to_owned(), std::process::id()),
+        );
     }
     let (mut names, mut processes) = (vec![String::new(); 3], BTreeSet::new());
     for _ in 0..rank.size() {
@@ -22,7 +26,11 @@ async fn each_rank_is_a_process_and_knows_the_others(rank: Rank) -> peer::Result
     }
     assert_eq!(names, rank.names());
     assert_eq!(processes.len(), 3);
-    let debugged = format!("Rank {{ rank: {}, size: 3, name: {:?} }}", rank.rank(), rank.name());
+    let debugged = format!(
+        "Rank {{ rank: {}, size: 3, name: {:?} }}",
+        rank.rank(),
+        rank.name()
+    );
     assert_eq!(format!("{:?}", rank.clone()), debugged);
     Ok(())
 }
@@ -53,7 +61,10 @@ async fn a_barrier_is_passed_by_all_or_none_and_again(rank: Rank) -> peer::Resul
         rank.send(1 - rank.rank(), "round", round);
         rank.barrier("round").await?;
         // The other rank sent this before it arrived at the barrier.
-        let received = rank.mailbox::<u32>("round").recv_within(support::DEADLINE).await?;
+        let received = rank
+            .mailbox::<u32>("round")
+            .recv_within(support::DEADLINE)
+            .await?;
         assert_eq!(received, round);
         peer::barrier("the same participants").await?;
     }
@@ -107,9 +118,19 @@ async fn peers_of_a_rank_end_with_it(rank: Rank) -> peer::Result {
     let process = rustix::process::Pid::from_raw(i32::try_from(process)?).unwrap();
     let end = rustix::process::pidfd_open(process, rustix::process::PidfdFlags::empty())?;
     rank.barrier("both live").await?;
-    let mut ends = [rustix::event::PollFd::new(&end, rustix::event::PollFlags::IN)];
-    let deadline = rustix::event::Timespec { tv_sec: i64::try_from(support::DEADLINE.as_secs())?, tv_nsec: 0 };
-    assert_eq!(rustix::event::poll(&mut ends, Some(&deadline))?, 1, "it lives on");
+    let mut ends = [rustix::event::PollFd::new(
+        &end,
+        rustix::event::PollFlags::IN,
+    )];
+    let deadline = rustix::event::Timespec {
+        tv_sec: i64::try_from(support::DEADLINE.as_secs())?,
+        tv_nsec: 0,
+    };
+    assert_eq!(
+        rustix::event::poll(&mut ends, Some(&deadline))?,
+        1,
+        "it lives on"
+    );
     Ok(())
 }
 

@@ -51,8 +51,15 @@ fn is_stopped(pid: u32) -> bool {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
     let states = threads.map(|thread| {
         let status = std::fs::read_to_string(thread.unwrap().path().join("status")).unwrap();
-        status.lines().find_map(|line| line.strip_prefix("State:\t")).unwrap_or_default().to_owned()
+        status
+            .lines()
+            .find_map(|line| line.strip_prefix("State:\t"))
+            .unwrap_or_default()
+            .to_owned()
     });
     // A thread that waits in the kernel (D) for the child that it is starting stands still, too.
-    states.collect::<Vec<_>>().iter().all(|state| state.starts_with(['T', 'D']))
+    states
+        .collect::<Vec<_>>()
+        .iter()
+        .all(|state| state.starts_with(['T', 'D']))
 }

@@ -25,7 +25,11 @@ fn start_child() -> u32 {
 /// Runs a script, and returns the number that it prints.
 fn shell(script: &str) -> u32 {
     let ran = Command::new("sh").args(["-c", script]).output().unwrap();
-    String::from_utf8(ran.stdout).unwrap().trim().parse().unwrap()
+    String::from_utf8(ran.stdout)
+        .unwrap()
+        .trim()
+        .parse()
+        .unwrap()
 }
 
 /// Whether the process exists. One that is not reaped yet counts.
@@ -41,8 +45,11 @@ fn parent() -> u32 {
 /// The keepers among the children of this process.
 fn keepers() -> Vec<u32> {
     let threads = std::fs::read_dir("/proc/self/task").unwrap();
-    let children = threads.map(|thread| std::fs::read_to_string(thread.unwrap().path().join("children")).unwrap());
-    let pids: Vec<u32> = children.flat_map(|list| list.split(' ').flat_map(str::parse).collect::<Vec<_>>()).collect();
+    let children = threads
+        .map(|thread| std::fs::read_to_string(thread.unwrap().path().join("children")).unwrap());
+    let pids: Vec<u32> = children
+        .flat_map(|list| list.split(' ').flat_map(str::parse).collect::<Vec<_>>())
+        .collect();
     let is_keeper = |pid: &u32| {
         let words = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         words.ends_with(b"\0--peer-keeper=1\0")
@@ -74,13 +81,20 @@ fn only_a_run_with_peers_has_a_keeper() {
 
 #[peer_test]
 async fn daemons_are_gone_when_stop_returns() -> peer::Result {
-    let policies = [Shutdown::Halt, Shutdown::Graceful(Duration::from_secs(5)), Shutdown::Close];
+    let policies = [
+        Shutdown::Halt,
+        Shutdown::Graceful(Duration::from_secs(5)),
+        Shutdown::Close,
+    ];
     for shutdown in policies {
         for connection in [Connection::StandardIo, Connection::Tcp(0)] {
             let other = ct_peer!().await?;
             let not_its_own = other.call(start_daemon, ()).await?;
             let peer = ct_peer!({ shutdown: shutdown, connection: connection }).await?;
-            let its_own = [peer.call(start_daemon, ()).await?, peer.call(start_child, ()).await?];
+            let its_own = [
+                peer.call(start_daemon, ()).await?,
+                peer.call(start_child, ()).await?,
+            ];
             assert!(its_own.iter().all(|pid| exists(*pid)));
             peer.stop().await?;
             peer.gone().await;
@@ -96,7 +110,10 @@ async fn daemons_are_gone_when_stop_returns() -> peer::Result {
 #[peer_test]
 async fn daemons_are_gone_after_a_crash() -> peer::Result {
     let peer = ct_peer!().await?;
-    let pids = [peer.call(start_daemon, ()).await?, peer.call(start_child, ()).await?];
+    let pids = [
+        peer.call(start_daemon, ()).await?,
+        peer.call(start_child, ()).await?,
+    ];
     signal("SEGV", peer.os_pid().unwrap());
     assert_eq!(peer.gone().await, Reason::Killed(11));
     assert!(!pids.iter().any(|pid| exists(*pid)));
@@ -125,7 +142,15 @@ int main(void) {
 fn start_leaderless(folder: std::path::PathBuf) -> u32 {
     let (source, program) = (folder.join("leaderless.c"), folder.join("leaderless"));
     std::fs::write(&source, LEADERLESS).unwrap();
-    assert!(Command::new("cc").arg("-pthread").arg("-o").args([&program, &source]).status().unwrap().success());
+    assert!(
+        Command::new("cc")
+            .arg("-pthread")
+            .arg("-o")
+            .args([&program, &source])
+            .status()
+            .unwrap()
+            .success()
+    );
     shell(program.to_str().unwrap())
 }
 
@@ -133,7 +158,10 @@ fn start_leaderless(folder: std::path::PathBuf) -> u32 {
 async fn a_process_whose_first_thread_has_ended_is_ended() -> peer::Result {
     let folder = support::Folder::new();
     let peer = ct_peer!().await?;
-    let pid = peer.call(start_leaderless, (folder.path(""),)).timeout(support::DEADLINE).await?;
+    let pid = peer
+        .call(start_leaderless, (folder.path(""),))
+        .timeout(support::DEADLINE)
+        .await?;
     assert!(exists(pid));
     peer.stop().await?;
     assert!(!exists(pid));
@@ -143,10 +171,17 @@ async fn a_process_whose_first_thread_has_ended_is_ended() -> peer::Result {
 #[peer_test]
 #[ignore = "run by `a_lost_keeper_takes_its_peers_along`"]
 async fn driven_lost() -> peer::Result {
-    let peers = [ct_peer!().await?, ct_peer!({ connection: Connection::Tcp(0) }).await?];
+    let peers = [
+        ct_peer!().await?,
+        ct_peer!({ connection: Connection::Tcp(0) }).await?,
+    ];
     let mut pids = Vec::new();
     for peer in &peers {
-        pids.extend([peer.os_pid().unwrap(), peer.call(start_daemon, ()).await?, peer.call(start_child, ()).await?]);
+        pids.extend([
+            peer.os_pid().unwrap(),
+            peer.call(start_daemon, ()).await?,
+            peer.call(start_child, ()).await?,
+        ]);
     }
     let keeper = keepers();
     signal("KILL", keeper[0]);
@@ -158,7 +193,8 @@ async fn driven_lost() -> peer::Result {
     // Another process is their parent now, and may reap them late. So one that is not reaped yet counts as ended.
     let alive = |pid: &u32| {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with('Z'))
+        stat.rsplit_once(") ")
+            .is_some_and(|(_, rest)| !rest.starts_with('Z'))
     };
     assert!(!pids.into_iter().any(|pid| alive(&pid)));
     let next = ct_peer!().await?;
@@ -203,7 +239,11 @@ fn driven_heir() {
     for (test, code) in [("pass", 0), ("panic", 101), ("exit", 3)] {
         let ran = run(&mut driven!(format!("driven_{test}")));
         assert_eq!(ran.code, Some(code), "{test}: {}", ran.text());
-        assert_eq!(support::children(std::process::id()), [0; 0], "after {test}");
+        assert_eq!(
+            support::children(std::process::id()),
+            [0; 0],
+            "after {test}"
+        );
     }
 }
 
@@ -215,7 +255,11 @@ fn an_origin_that_exits_normally_reaps_its_keeper() {
 #[remote]
 async fn start_a_peer_with_a_daemon() -> Vec<u32> {
     let peer = peer::start(()).await.unwrap();
-    vec![peer.os_pid().unwrap(), peer.call(parent, ()).await.unwrap(), peer.call(start_daemon, ()).await.unwrap()]
+    vec![
+        peer.os_pid().unwrap(),
+        peer.call(parent, ()).await.unwrap(),
+        peer.call(start_daemon, ()).await.unwrap(),
+    ]
 }
 
 #[peer_test]
@@ -240,7 +284,15 @@ fn the_peers_of_a_node_end_with_it_and_are_not_left_behind() {
 #[remote]
 fn descriptors() -> Vec<String> {
     let open = std::fs::read_dir("/proc/self/fd").unwrap();
-    open.filter_map(|fd| Some(std::fs::read_link(fd.unwrap().path()).ok()?.to_string_lossy().into_owned())).collect()
+    open.filter_map(|fd| {
+        Some(
+            std::fs::read_link(fd.unwrap().path())
+                .ok()?
+                .to_string_lossy()
+                .into_owned(),
+        )
+    })
+    .collect()
 }
 
 #[peer_test]
@@ -256,17 +308,29 @@ async fn driven_inheriting() -> peer::Result {
     let _before = open("before");
     let first = ct_peer!().await?;
     let _after = open("after");
-    for peer in [&first, &ct_peer!().await?, &ct_peer!({ connection: Connection::Tcp(0) }).await?] {
+    for peer in [
+        &first,
+        &ct_peer!().await?,
+        &ct_peer!({ connection: Connection::Tcp(0) }).await?,
+    ] {
         let open = peer.call(descriptors, ()).await?;
         assert_eq!(open[0], "/dev/null");
-        let files: HashSet<_> =
-            open[1..].iter().filter(|path| path.starts_with('/') && !path.starts_with("/proc")).collect();
+        let files: HashSet<_> = open[1..]
+            .iter()
+            .filter(|path| path.starts_with('/') && !path.starts_with("/proc"))
+            .collect();
         assert!(files.is_empty(), "{open:?}");
     }
     let listed = Command::new("ls").args(["-l", "/proc/self/fd"]).output()?;
     // An ordinary child does inherit both files.
-    says(String::from_utf8_lossy(&listed.stdout), &["/before", "/after"]);
-    let open: Vec<_> = std::fs::read_dir(format!("/proc/{}/fd", keepers()[0]))?.flatten().map(|fd| fd.path()).collect();
+    says(
+        String::from_utf8_lossy(&listed.stdout),
+        &["/before", "/after"],
+    );
+    let open: Vec<_> = std::fs::read_dir(format!("/proc/{}/fd", keepers()[0]))?
+        .flatten()
+        .map(|fd| fd.path())
+        .collect();
     for fd in open {
         let path = std::fs::read_link(fd)?.to_string_lossy().into_owned();
         assert!(path == "/dev/null" || !path.starts_with('/'), "{path}");
@@ -282,17 +346,28 @@ fn a_peer_inherits_three_descriptors_and_no_more() {
 #[remote]
 fn surroundings() -> (Option<String>, Option<String>, std::path::PathBuf) {
     let variable = |name| std::env::var(name).ok();
-    (variable("PEER_TEST_SET"), variable("PEER_TEST_GONE"), std::env::current_dir().unwrap())
+    (
+        variable("PEER_TEST_SET"),
+        variable("PEER_TEST_GONE"),
+        std::env::current_dir().unwrap(),
+    )
 }
 
 #[peer_test]
 #[ignore = "run by `a_peer_has_the_environment_of_its_origin_at_its_start`"]
 async fn driven_surroundings() -> peer::Result {
     let first = ct_peer!().await?;
-    assert_eq!(first.call(surroundings, ()).await?.1.as_deref(), Some("there"));
+    assert_eq!(
+        first.call(surroundings, ()).await?.1.as_deref(),
+        Some("there")
+    );
     std::env::set_current_dir("/usr")?;
-    let second = ct_peer!({ env: [("PEER_TEST_SET", Some("since")), ("PEER_TEST_GONE", None)] }).await?;
-    assert_eq!(second.call(surroundings, ()).await?, (Some("since".into()), None, "/usr".into()));
+    let second =
+        ct_peer!({ env: [("PEER_TEST_SET", Some("since")), ("PEER_TEST_GONE", None)] }).await?;
+    assert_eq!(
+        second.call(surroundings, ()).await?,
+        (Some("since".into()), None, "/usr".into())
+    );
     Ok(())
 }
 
@@ -318,7 +393,9 @@ async fn driven_nice() -> peer::Result {
     assert_eq!(own.to_string(), std::env::var("EXPECTED")?);
     assert_eq!(peer.call(nice_value_here, ()).await?, own);
     // The keeper raises its own priority if it may.
-    let pid = i32::try_from(keepers()[0]).ok().and_then(rustix::process::Pid::from_raw);
+    let pid = i32::try_from(keepers()[0])
+        .ok()
+        .and_then(rustix::process::Pid::from_raw);
     let keeper = rustix::process::getpriority_process(pid)?;
     assert_eq!(keeper, if may_be_urgent() { -20 } else { own });
     Ok(())
@@ -326,7 +403,10 @@ async fn driven_nice() -> peer::Result {
 
 /// Whether this process may raise its priority; a child tries it.
 fn may_be_urgent() -> bool {
-    let tried = Command::new("nice").args(["-n", "-39", "nice"]).output().unwrap();
+    let tried = Command::new("nice")
+        .args(["-n", "-39", "nice"])
+        .output()
+        .unwrap();
     String::from_utf8(tried.stdout).unwrap().trim() == "-20"
 }
 
@@ -335,7 +415,10 @@ fn a_peer_has_the_priority_of_its_origin() {
     let driven = driven!("driven_nice");
     let expected = (nice_value() + 5).min(19);
     let mut nice = Command::new("nice");
-    nice.args(["-n", "5"]).arg(driven.get_program()).args(driven.get_args()).env("EXPECTED", expected.to_string());
+    nice.args(["-n", "5"])
+        .arg(driven.get_program())
+        .args(driven.get_args())
+        .env("EXPECTED", expected.to_string());
     run(support::without_harness(&mut nice)).passed();
 }
 
@@ -343,9 +426,14 @@ fn a_peer_has_the_priority_of_its_origin() {
 #[remote]
 fn shed_the_mark(port: u16) {
     let exe = std::env::current_exe().unwrap();
-    let script =
-        format!("setsid prlimit --locks=unlimited {} --ignored --exact keeper::holder --nocapture &", exe.display());
-    let started = Command::new("sh").args(["-c", &script]).env("PEER_TEST_PORT", port.to_string()).status();
+    let script = format!(
+        "setsid prlimit --locks=unlimited {} --ignored --exact keeper::holder --nocapture &",
+        exe.display()
+    );
+    let started = Command::new("sh")
+        .args(["-c", &script])
+        .env("PEER_TEST_PORT", port.to_string())
+        .status();
     assert!(started.unwrap().success());
 }
 
@@ -401,7 +489,9 @@ fn an_origin_that_becomes_another_program_ends_its_peers() {
     let mut command = driven!("driven_exec");
     let folder = support::Folder::new();
     let fifo = folder.fifo("go");
-    command.env("PEER_TEST_PORT", lifeline.port().to_string()).env("PEER_TEST_FIFO", &fifo);
+    command
+        .env("PEER_TEST_PORT", lifeline.port().to_string())
+        .env("PEER_TEST_FIFO", &fifo);
     let ran = std::thread::spawn(move || run(&mut command));
     let held = [lifeline.held(), lifeline.held()];
     support::release(&fifo);

@@ -14,7 +14,11 @@ use support::*;
 
 /// The number of repetitions: `usual`, or `full` if `LIMITS_FULL` is set.
 fn rounds(usual: usize, full: usize) -> usize {
-    if std::env::var_os("LIMITS_FULL").is_some() { full } else { usual }
+    if std::env::var_os("LIMITS_FULL").is_some() {
+        full
+    } else {
+        usual
+    }
 }
 
 /// The number of descriptors that this process has open.

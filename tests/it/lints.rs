@@ -31,7 +31,11 @@ fn double(value: u64) -> u64 {
 async fn later(words: Vec<String>, (left, mut right): (u8, u8)) -> Result<String, u8> {
     std::future::ready(()).await;
     right += left;
-    if words.is_empty() { Err(right) } else { Ok(words.concat()) }
+    if words.is_empty() {
+        Err(right)
+    } else {
+        Ok(words.concat())
+    }
 }
 
 #[remote]
@@ -65,7 +69,12 @@ async fn a_node_doubles(nodes: Nodes) -> peer::Result {
     Ok(())
 }
 
-#[peer_test(nodes = 1, connection = "tcp", flavor = "multi_thread", worker_threads = 2)]
+#[peer_test(
+    nodes = 1,
+    connection = "tcp",
+    flavor = "multi_thread",
+    worker_threads = 2
+)]
 async fn a_node_over_tcp_doubles(nodes: Nodes) -> peer::Result {
     for node in &nodes {
         assert_eq!(node.call(double, (21,)).await?, 42);
@@ -75,7 +84,8 @@ async fn a_node_over_tcp_doubles(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn a_peer_doubles() -> peer::Result {
-    let peer = ct_peer!({ name: ct_peer_name!("lints"), connection: Connection::StandardIo }).await?;
+    let peer =
+        ct_peer!({ name: ct_peer_name!("lints"), connection: Connection::StandardIo }).await?;
     assert_eq!(peer.call(double, (4,)).await?, 8);
     let other = ct_peer!().await?;
     assert_ne!(peer.node(), other.node());
@@ -90,7 +100,10 @@ async fn nothing_awaited_nothing_returned() {
 
 #[peer_test]
 #[should_panic(expected = "on purpose")]
-#[expect(clippy::manual_assert, reason = "tests that the macro keeps this attribute")]
+#[expect(
+    clippy::manual_assert,
+    reason = "tests that the macro keeps this attribute"
+)]
 async fn panics() {
     if double(1) == 2 {
         panic!("on purpose");
@@ -104,7 +117,10 @@ async fn ignored() -> Result<(), std::io::Error> {
 }
 
 #[peer_test]
-#[cfg_attr(all(), ignore = "never run: tests that the macro keeps a conditional attribute")]
+#[cfg_attr(
+    all(),
+    ignore = "never run: tests that the macro keeps a conditional attribute"
+)]
 async fn ignored_on_a_condition() {
     panic!("was not ignored");
 }

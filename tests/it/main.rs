@@ -6,7 +6,13 @@
 //! - distribution, ssh, Docker and earlier releases: see the targets `erlang`, `hosts` and `programs`;
 //! - adding a code path: an executable contains all its code;
 //! - killing the channel handler of a peer: a thread cannot be killed alone.
-#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "tests"
+)]
 
 #[macro_use]
 extern crate support;

@@ -17,7 +17,11 @@ fn join(rank: usize) {
 
 #[remote]
 fn state() -> (usize, Vec<OsString>, String) {
-    (RANK.load(Ordering::Relaxed), peer::node::args(), std::env::var("MODE").unwrap_or_default())
+    (
+        RANK.load(Ordering::Relaxed),
+        peer::node::args(),
+        std::env::var("MODE").unwrap_or_default(),
+    )
 }
 
 async fn start_member(node: Peer, rank: usize) -> peer::Result {
@@ -36,14 +40,25 @@ const PORT: u16 = 7000;
     shutdown = Shutdown::HaltWithin(DEADLINE),
     each = start_member
 )]
-async fn all_nodes_have_the_options_and_the_state_of_the_test_again_and_again(nodes: Nodes) -> peer::Result {
-    let state_of = |rank| (rank, vec!["--port".into(), "7000".into()], "strict".to_owned());
+async fn all_nodes_have_the_options_and_the_state_of_the_test_again_and_again(
+    nodes: Nodes,
+) -> peer::Result {
+    let state_of = |rank| {
+        (
+            rank,
+            vec!["--port".into(), "7000".into()],
+            "strict".to_owned(),
+        )
+    };
     assert_eq!(nodes.call_all(state, ()).await?, [0, 1, 2].map(state_of));
     nodes[1].kill().await?;
     // With `continue` a killed node can still be stopped.
     nodes[1].stop().await?;
     let states = nodes.try_call_all(state, ()).await;
-    assert_eq!([&states[0], &states[2]].map(|state| state.as_ref().unwrap()), [&state_of(0), &state_of(2)]);
+    assert_eq!(
+        [&states[0], &states[2]].map(|state| state.as_ref().unwrap()),
+        [&state_of(0), &state_of(2)]
+    );
     assert!(states[1].as_ref().unwrap_err().is_noproc());
     assert!(nodes.call_all(state, ()).await.unwrap_err().is_noproc());
     nodes[1].restart().await?;
@@ -55,7 +70,10 @@ async fn all_nodes_have_the_options_and_the_state_of_the_test_again_and_again(no
 async fn an_argument_is_a_text_a_path_or_what_displays() -> peer::Result {
     let path = std::path::Path::new("/a b");
     let peer = ct_peer!(["--port", PORT, path, String::from("x"), &PORT, 1.5]).await?;
-    assert_eq!(peer.call(state, ()).await?.1, ["--port", "7000", "/a b", "x", "7000", "1.5"]);
+    assert_eq!(
+        peer.call(state, ()).await?.1,
+        ["--port", "7000", "/a b", "x", "7000", "1.5"]
+    );
     Ok(())
 }
 

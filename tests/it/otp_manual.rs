@@ -25,7 +25,11 @@ fn arguments() -> Vec<OsString> {
 #[peer_test]
 async fn basic() -> peer::Result {
     let peer = ct_peer!().await?;
-    assert!(peer.name().starts_with("it-otp_manual-basic-"), "{}", peer.name());
+    assert!(
+        peer.name().starts_with("it-otp_manual-basic-"),
+        "{}",
+        peer.name()
+    );
     assert_eq!(peer.state(), PeerState::Running);
     peer.stop().await?;
     assert_eq!(peer.state(), PeerState::Down(Reason::Stopped));
@@ -37,7 +41,10 @@ async fn args() -> peer::Result {
     // Additional arguments for the new node.
     let peer = ct_peer!(["-emu_flavor", "smp"]).await?;
     assert_eq!(peer.call(arguments, ()).await?, ["-emu_flavor", "smp"]);
-    assert!(peer.command_line().ends_with(&["-emu_flavor".into(), "smp".into()]));
+    assert!(
+        peer.command_line()
+            .ends_with(&["-emu_flavor".into(), "smp".into()])
+    );
     peer.stop().await?;
     Ok(())
 }
@@ -46,7 +53,11 @@ async fn args() -> peer::Result {
 async fn named() -> peer::Result {
     // The function that starts nodes gets the name of the test case.
     let peer = start_node("named_test").await?;
-    assert!(peer.name().starts_with("it-otp_manual-named_test-"), "{}", peer.name());
+    assert!(
+        peer.name().starts_with("it-otp_manual-named_test-"),
+        "{}",
+        peer.name()
+    );
     assert_eq!(peer.call(get_env, ()).await?.as_deref(), Some("value"));
     peer.stop().await?;
     Ok(())

@@ -22,7 +22,10 @@ use support::*;
 
 /// Options for a peer that runs the program `sh -c script sh arguments`.
 fn shell<const N: usize>(script: &str, arguments: [&str; N]) -> StartOptions {
-    StartOptions::new().program(("sh", ["-c", script, "sh"])).args(arguments).name(peer::random_name("program"))
+    StartOptions::new()
+        .program(("sh", ["-c", script, "sh"]))
+        .args(arguments)
+        .name(peer::random_name("program"))
 }
 
 /// Removes the boot time-out.
@@ -36,5 +39,8 @@ const SOON: Duration = Duration::from_millis(300);
 /// The path of a program, found in `PATH`.
 fn which(program: &str) -> std::path::PathBuf {
     let path = std::env::var_os("PATH").unwrap();
-    std::env::split_paths(&path).map(|folder| folder.join(program)).find(|path| path.is_file()).unwrap()
+    std::env::split_paths(&path)
+        .map(|folder| folder.join(program))
+        .find(|path| path.is_file())
+        .unwrap()
 }

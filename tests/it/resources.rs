@@ -33,7 +33,10 @@ fn plainly(mut driven: Command) -> Command {
 
 /// The values that a run printed as `name=value`, one per line.
 fn reported(ran: &Ran, name: &str) -> Vec<String> {
-    let values = ran.stdout.lines().filter_map(|line| line.split_once(name)?.1.strip_prefix('='));
+    let values = ran
+        .stdout
+        .lines()
+        .filter_map(|line| line.split_once(name)?.1.strip_prefix('='));
     values.map(str::to_owned).collect()
 }
 
@@ -48,11 +51,15 @@ fn reported_once(ran: &Ran, name: &str) -> String {
 
 /// Permissions, without the kind of file.
 fn mode(path: &Path) -> u32 {
-    std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(path).unwrap().permissions()) & 0o7777
+    std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(path).unwrap().permissions())
+        & 0o7777
 }
 
 #[peer::test]
 fn a_thread_has_the_resources_of_its_test() -> peer::Result {
-    assert_eq!(std::thread::spawn(peer::priv_dir).join().unwrap()? == peer::priv_dir()?, FOLLOWS_THREADS);
+    assert_eq!(
+        std::thread::spawn(peer::priv_dir).join().unwrap()? == peer::priv_dir()?,
+        FOLLOWS_THREADS
+    );
     Ok(())
 }

@@ -14,7 +14,9 @@ const STOPPED: Duration = Duration::from_secs(6);
 /// Reports to the driving test, and returns when that closes the connection.
 #[remote]
 fn work(port: u16) {
-    report(port, std::process::id()).read_to_end(&mut Vec::new()).unwrap();
+    report(port, std::process::id())
+        .read_to_end(&mut Vec::new())
+        .unwrap();
 }
 
 #[peer_test(nodes = 1)]
@@ -29,7 +31,10 @@ async fn driven_call(nodes: Nodes) -> peer::Result {
 #[ignore = "run by `a_deadline_does_not_pass_while_its_origin_is_stopped`"]
 async fn driven_timetrap(nodes: Nodes) -> peer::Result {
     hold(driver_port());
-    nodes[0].call(work, (driver_port(),)).timeout(peer::UNLIMITED).await?;
+    nodes[0]
+        .call(work, (driver_port(),))
+        .timeout(peer::UNLIMITED)
+        .await?;
     Ok(())
 }
 
@@ -47,7 +52,10 @@ async fn driven_barrier(nodes: Nodes) -> peer::Result {
     hold(driver_port());
     let meeting = tokio::spawn(nodes[0].call(meet, ()).timeout(peer::UNLIMITED));
     mailbox::<()>("arrived").recv().await?;
-    nodes[0].call(work, (driver_port(),)).timeout(peer::UNLIMITED).await?;
+    nodes[0]
+        .call(work, (driver_port(),))
+        .timeout(peer::UNLIMITED)
+        .await?;
     barrier("met").await?;
     meeting.await??;
     Ok(())

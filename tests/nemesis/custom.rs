@@ -37,7 +37,12 @@ async fn both_functions_run_for_each_node(nodes: Nodes) -> peer::Result {
         .await?;
     let calls = calls.lock().unwrap().clone();
     for (what, calls) in ["begin", "end"].into_iter().zip([&calls[..2], &calls[2..]]) {
-        assert!(nodes.iter().all(|node| calls.contains(&format!("{what} {}", node.name()))), "{calls:?}");
+        assert!(
+            nodes
+                .iter()
+                .all(|node| calls.contains(&format!("{what} {}", node.name()))),
+            "{calls:?}"
+        );
     }
     Ok(())
 }
@@ -78,8 +83,14 @@ async fn a_paused_node_may_exit_once_it_is_resumed(nodes: Nodes) -> peer::Result
         async |_| Ok(()),
     )
     .stops_node();
-    let nemesis = playing(&nodes, "start pause 0 for 9ms\ncustom leave 0 for 1ms\ncustom leave 0 for 1ms");
-    nemesis.faults([leave]).run(Duration::ZERO, pending()).await?;
+    let nemesis = playing(
+        &nodes,
+        "start pause 0 for 9ms\ncustom leave 0 for 1ms\ncustom leave 0 for 1ms",
+    );
+    nemesis
+        .faults([leave])
+        .run(Duration::ZERO, pending())
+        .await?;
     assert_ne!(nodes[0].os_pid(), before);
     Ok(())
 }
@@ -100,7 +111,10 @@ async fn a_crash_is_excused_only_during_a_fault_that_stops_the_node(nodes: Nodes
     let nemesis = nemesis.faults([exit("leave", 7).stops_node(), exit("compact", 8)]);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
     is_crash_under_nemesis(&failure, &nodes[0], &Reason::Exited(8));
-    says(failure, &["if `custom compact` is meant to take its node down"]);
+    says(
+        failure,
+        &["if `custom compact` is meant to take its node down"],
+    );
 }
 
 #[peer_test(nodes = 1)]
@@ -111,10 +125,17 @@ async fn an_error_names_the_fault_and_end_still_runs(nodes: Nodes) {
         Ok(())
     };
     let fault = Fault::custom("leave", async |_| Err("no quorum".into()), end);
-    let failure = playing(&nodes, "custom leave 0 for 1h").faults([fault]).run(Duration::ZERO, pending()).await;
+    let failure = playing(&nodes, "custom leave 0 for 1h")
+        .faults([fault])
+        .run(Duration::ZERO, pending())
+        .await;
     says(
         failure.unwrap_err(),
-        &["`begin` of `custom leave 0 for 3600s`", "failed: no quorum", "tests/nemesis/custom.rs:"],
+        &[
+            "`begin` of `custom leave 0 for 3600s`",
+            "failed: no quorum",
+            "tests/nemesis/custom.rs:",
+        ],
     );
     assert!(HAS_ENDED.load(Ordering::SeqCst));
 }
@@ -122,27 +143,48 @@ async fn an_error_names_the_fault_and_end_still_runs(nodes: Nodes) {
 #[peer_test(nodes = 1)]
 async fn a_hang_names_the_fault(nodes: Nodes) {
     let fault = Fault::custom("leave", async |_| Ok(()), async |_| pending().await);
-    let nemesis = playing(&nodes, "start pause 0 for 9ms\ncustom leave 0 for 1ms").faults([fault]).recovery(SHORT);
+    let nemesis = playing(&nodes, "start pause 0 for 9ms\ncustom leave 0 for 1ms")
+        .faults([fault])
+        .recovery(SHORT);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
-    says(failure, &["`end`", "`custom leave 0 for 1ms`", "did not return within"]);
+    says(
+        failure,
+        &["`end`", "`custom leave 0 for 1ms`", "did not return within"],
+    );
 }
 
 #[peer_test(nodes = 1)]
 async fn a_function_may_wait_for_the_end_of_another_fault(nodes: Nodes) -> peer::Result {
     let fault = Fault::custom(
         "ask",
-        async |node| Ok(node.call(sum, (vec![],)).timeout(peer::UNLIMITED).await.map(drop)?),
+        async |node| {
+            Ok(node
+                .call(sum, (vec![],))
+                .timeout(peer::UNLIMITED)
+                .await
+                .map(drop)?)
+        },
         async |_| Ok(()),
     );
-    playing(&nodes, "start pause 0 for 9ms\ncustom ask 0 for 1ms").faults([fault]).run(Duration::ZERO, pending()).await
+    playing(&nodes, "start pause 0 for 9ms\ncustom ask 0 for 1ms")
+        .faults([fault])
+        .run(Duration::ZERO, pending())
+        .await
 }
 
 /// Fails if `compact` begins while the node is killed.
 #[peer_test(nodes = 1)]
 #[ignore = "other tests run it"]
 async fn needs_an_overlap(nodes: Nodes) -> peer::Result {
-    let begin = async |node: Peer| if node.state() == PeerState::Running { Ok(()) } else { Err("it is down".into()) };
-    let [gap, lasting] = [1, 5].map(|millis| Duration::from_millis(millis)..Duration::from_millis(millis));
+    let begin = async |node: Peer| {
+        if node.state() == PeerState::Running {
+            Ok(())
+        } else {
+            Err("it is down".into())
+        }
+    };
+    let [gap, lasting] =
+        [1, 5].map(|millis| Duration::from_millis(millis)..Duration::from_millis(millis));
     Nemesis::new(&nodes)
         .faults([Fault::kill()])
         .beside([idle("noise")])
@@ -158,12 +200,20 @@ async fn an_overlap_with_a_custom_fault_is_shrunk_and_replayed() {
     let [first, again] = [(); 2].map(|()| Folder::new());
     run(dumping(driven!("needs_an_overlap"), &first).env("PEER_SHRINK", "10m")).failed();
     let [(bundle, _)] = bundles(&first);
-    let shrunk = "peer schedule 3\nwait 1ms\nstart kill 0 for 5ms\nwait 0ns\ncustom compact 0 for 5ms\n";
+    let shrunk =
+        "peer schedule 3\nwait 1ms\nstart kill 0 for 5ms\nwait 0ns\ncustom compact 0 for 5ms\n";
     says(text(bundle.join("shrunk.txt")), &[shrunk]);
     assert_eq!(faults_in(bundle.join("shrunk.txt")), ["kill", "custom"]);
-    says(text(bundle.join("timeline.jsonl")), &["nodes[0]: noise", "nodes[0]: compact"]);
-    let replay = run(dumping(driven!("needs_an_overlap"), &again).env("PEER_NEMESIS", bundle.join("shrunk.txt")));
-    replay.failed().says(&["`custom compact 0 for 5ms`", "it is down"]);
+    says(
+        text(bundle.join("timeline.jsonl")),
+        &["nodes[0]: noise", "nodes[0]: compact"],
+    );
+    let replay =
+        run(dumping(driven!("needs_an_overlap"), &again)
+            .env("PEER_NEMESIS", bundle.join("shrunk.txt")));
+    replay
+        .failed()
+        .says(&["`custom compact 0 for 5ms`", "it is down"]);
 }
 
 #[peer_test(nodes = 1)]
@@ -190,7 +240,10 @@ async fn a_crash_of_the_process_that_rejoins_is_not_excused(nodes: Nodes) {
         Ok(())
     };
     let leave = Fault::custom("leave", async |node| Ok(node.stop().await?), rejoin).stops_node();
-    let failure = playing(&nodes, "custom leave 0 for 1ms").faults([leave]).run(Duration::ZERO, pending()).await;
+    let failure = playing(&nodes, "custom leave 0 for 1ms")
+        .faults([leave])
+        .run(Duration::ZERO, pending())
+        .await;
     is_crash_under_nemesis(&failure.unwrap_err(), &nodes[0], &Reason::Exited(101));
 }
 
@@ -203,11 +256,27 @@ async fn a_restart_that_spawns_no_process_after_an_excused_exit_fails_the_run() 
         node.cast(exit_with, (7,));
         Ok(())
     };
-    let leave = Fault::custom("leave", begin, async move |_| Ok(std::fs::remove_dir(&directory)?)).stops_node();
+    let leave = Fault::custom("leave", begin, async move |_| {
+        Ok(std::fs::remove_dir(&directory)?)
+    })
+    .stops_node();
     let nemesis = Nemesis::new(&nodes).schedule("peer schedule 3\ncustom leave 0 for 1ms\nend");
-    let failure = nemesis.faults([leave]).run(Duration::ZERO, pending()).await.unwrap_err();
-    assert!(failure.error().downcast_ref::<peer::Error>().is_some_and(peer::Error::is_boot_failed), "{failure}");
-    says(failure, &["`custom leave 0 for 1ms`", "cannot enter its directory"]);
+    let failure = nemesis
+        .faults([leave])
+        .run(Duration::ZERO, pending())
+        .await
+        .unwrap_err();
+    assert!(
+        failure
+            .error()
+            .downcast_ref::<peer::Error>()
+            .is_some_and(peer::Error::is_boot_failed),
+        "{failure}"
+    );
+    says(
+        failure,
+        &["`custom leave 0 for 1ms`", "cannot enter its directory"],
+    );
     Ok(())
 }
 
@@ -222,12 +291,17 @@ async fn leaves_late(nodes: Nodes) -> peer::Result {
     let (has_ended, mut ended) = tokio::sync::mpsc::unbounded_channel();
     let leave = Fault::custom("leave", begin, async move |_| Ok(has_ended.send(())?)).stops_node();
     let nemesis = playing(&nodes, "start pause 0 for 1h\ncustom leave 0 for 1ms").faults([leave]);
-    nemesis.run(Duration::ZERO, async { Ok(ended.recv().await.ok_or("no end")?) }).await
+    nemesis
+        .run(Duration::ZERO, async {
+            Ok(ended.recv().await.ok_or("no end")?)
+        })
+        .await
 }
 
 #[peer_test]
 async fn an_exit_that_is_excused_after_its_fault_is_named() {
-    run(&mut driven!("leaves_late"))
-        .passed()
-        .says(&[&format!("went down after `custom leave 0 for 1ms` had ended ({})", Reason::Exited(7))]);
+    run(&mut driven!("leaves_late")).passed().says(&[&format!(
+        "went down after `custom leave 0 for 1ms` had ended ({})",
+        Reason::Exited(7)
+    )]);
 }

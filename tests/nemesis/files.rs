@@ -20,17 +20,30 @@ async fn one_matching_file_of_the_target_is_damaged(nodes: Nodes) -> peer::Resul
     let names = ["Wal #1/a.Log", "Wal #1/b.log", "snapshot"];
     for node in nodes.iter() {
         fs::create_dir(node.priv_dir()?.join("Wal #1"))?;
-        names.iter().try_for_each(|name| fs::write(node.priv_dir().unwrap().join(name), ZEROS))?;
+        names
+            .iter()
+            .try_for_each(|name| fs::write(node.priv_dir().unwrap().join(name), ZEROS))?;
     }
     let file = |rank: usize, name: usize| nodes[rank].priv_dir().unwrap().join(names[name]);
     fs::set_permissions(file(0, 0), fs::Permissions::from_mode(0o440))?;
     let before = nodes[0].os_pid();
-    let nemesis = playing(&nodes, "flip_bit 7 \"Wal #1/*.Log\" 0 for 1ms\ntruncate 7 snap* 1 for 1ms");
+    let nemesis = playing(
+        &nodes,
+        "flip_bit 7 \"Wal #1/*.Log\" 0 for 1ms\ntruncate 7 snap* 1 for 1ms",
+    );
     nemesis.run(Duration::ZERO, pending()).await?;
     let read = |rank, name| fs::read(file(rank, name)).unwrap();
-    assert!([(0, 1), (0, 2), (1, 0), (1, 1)].into_iter().all(|(rank, name)| read(rank, name) == ZEROS));
+    assert!(
+        [(0, 1), (0, 2), (1, 0), (1, 1)]
+            .into_iter()
+            .all(|(rank, name)| read(rank, name) == ZEROS)
+    );
     // A seed gives the same damage in every release.
-    let flipped: Vec<_> = read(0, 0).into_iter().enumerate().filter(|(_, byte)| *byte != 0).collect();
+    let flipped: Vec<_> = read(0, 0)
+        .into_iter()
+        .enumerate()
+        .filter(|(_, byte)| *byte != 0)
+        .collect();
     assert_eq!((flipped, read(1, 2).len()), (vec![(860, 4)], 2128));
     assert_eq!(file(0, 0).metadata()?.permissions().mode() & 0o777, 0o440);
     assert_ne!(nodes[0].os_pid(), before);
@@ -48,7 +61,10 @@ async fn no_link_leads_the_damage_outside_and_a_miss_fails(nodes: Nodes) -> peer
     symlink(&files[0], own.join("soft.log"))?;
     fs::hard_link(&files[1], own.join("hard.log"))?;
     fs::write(own.join("unwritten.log"), "")?;
-    let nemesis = playing(&nodes, "flip_bit 1 **/*.log 0 for 1ms\ntruncate 1 directory/* 0 for 1ms");
+    let nemesis = playing(
+        &nodes,
+        "flip_bit 1 **/*.log 0 for 1ms\ntruncate 1 directory/* 0 for 1ms",
+    );
     says(
         nemesis.run(Duration::ZERO, pending()).await.unwrap_err(),
         &[
@@ -62,12 +78,24 @@ async fn no_link_leads_the_damage_outside_and_a_miss_fails(nodes: Nodes) -> peer
 
 #[peer_test(nodes = 1, own_dirs)]
 async fn a_directory_that_became_a_link_is_refused(nodes: Nodes) -> peer::Result {
-    let (own, moved) = (nodes[0].priv_dir()?.canonicalize()?, priv_dir()?.join("moved"));
+    let (own, moved) = (
+        nodes[0].priv_dir()?.canonicalize()?,
+        priv_dir()?.join("moved"),
+    );
     fs::write(own.join("data"), ZEROS)?;
     fs::rename(&own, &moved)?;
     symlink(&moved, &own)?;
-    let failure = playing(&nodes, "truncate 1 data 0 for 1h").run(Duration::ZERO, pending()).await.unwrap_err();
-    says(failure, &["could not inject `truncate 1 \"data\" 0 for 3600s`", "it is no longer a directory"]);
+    let failure = playing(&nodes, "truncate 1 data 0 for 1h")
+        .run(Duration::ZERO, pending())
+        .await
+        .unwrap_err();
+    says(
+        failure,
+        &[
+            "could not inject `truncate 1 \"data\" 0 for 3600s`",
+            "it is no longer a directory",
+        ],
+    );
     assert_eq!(fs::read(moved.join("data"))?, ZEROS);
     Ok(())
 }
@@ -76,7 +104,10 @@ async fn a_directory_that_became_a_link_is_refused(nodes: Nodes) -> peer::Result
 async fn nodes_that_share_a_directory_are_refused(nodes: Nodes) -> peer::Result {
     let lodger = ct_peer!({ current_dir: nodes[0].priv_dir()? }).await?;
     let nemesis = Nemesis::new(&[nodes[0].clone(), lodger]).faults([Fault::flip_bit("*")]);
-    says(nemesis.run(Duration::ZERO, pending()).await.unwrap_err(), &["shares its directory with"]);
+    says(
+        nemesis.run(Duration::ZERO, pending()).await.unwrap_err(),
+        &["shares its directory with"],
+    );
     Ok(())
 }
 
@@ -95,34 +126,60 @@ async fn a_later_crash_names_the_damage() -> peer::Result {
     let nemesis = playing(&nodes, "truncate 1 data 0 for 1ms\ncustom read 0 for 1h").faults([read]);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
     is_crash_under_nemesis(&failure, &nodes[0], &Reason::Killed(9));
-    says(failure, &["after `truncate 1 \"data\" 0 for 1ms` had damaged", "from 5 to"]);
+    says(
+        failure,
+        &[
+            "after `truncate 1 \"data\" 0 for 1ms` had damaged",
+            "from 5 to",
+        ],
+    );
     Ok(())
 }
 
 #[peer_test]
 #[ignore = "other tests run it"]
 async fn refuses_a_damaged_file() -> peer::Result {
-    let nodes = [ct_peer!(server("[ -e data ] || echo rows >data; [ \"$(cat data)\" = rows ] || exit 3")).await?];
-    playing(&nodes, "pause 0 for 1ms\nflip_bit 1 data 0 for 1ms").run(Duration::ZERO, pending()).await
+    let nodes = [ct_peer!(server(
+        "[ -e data ] || echo rows >data; [ \"$(cat data)\" = rows ] || exit 3"
+    ))
+    .await?];
+    playing(&nodes, "pause 0 for 1ms\nflip_bit 1 data 0 for 1ms")
+        .run(Duration::ZERO, pending())
+        .await
 }
 
 #[peer_test(weight = 2)]
 async fn the_report_names_the_fault_the_file_and_the_bit() {
     let folder = Folder::new();
-    let ran = run(dumping(driven!("refuses_a_damaged_file"), &folder).env("PEER_SHRINK", "10m")).failed();
+    let ran =
+        run(dumping(driven!("refuses_a_damaged_file"), &folder).env("PEER_SHRINK", "10m")).failed();
     let flipped = "flipped bit 0 of byte 3 in \"data\" (5 bytes)";
     ran.says(&[flipped]);
     let [(bundle, summary)] = bundles(&folder);
-    says(summary["headline"].as_str().unwrap(), &["`flip_bit 1 \"data\" 0 for 1ms`", &Reason::Exited(3).to_string()]);
+    says(
+        summary["headline"].as_str().unwrap(),
+        &[
+            "`flip_bit 1 \"data\" 0 for 1ms`",
+            &Reason::Exited(3).to_string(),
+        ],
+    );
     assert_eq!(faults_in(bundle.join("shrunk.txt")), ["flip_bit"]);
-    says(text(bundle.join("timeline.jsonl")), &["flip_bit (flipped bit"]);
+    says(
+        text(bundle.join("timeline.jsonl")),
+        &["flip_bit (flipped bit"],
+    );
 }
 
 #[peer_test(nodes = 2, own_dirs)]
 #[ignore = "other tests run it"]
 async fn only_one_node_has_the_file(nodes: Nodes) -> peer::Result {
     fs::write(nodes[0].priv_dir()?.join("data"), ZEROS)?;
-    playing(&nodes, "flip_bit 1 data 0 for 1ms\nflip_bit 1 data 1 for 1ms").run(Duration::ZERO, pending()).await
+    playing(
+        &nodes,
+        "flip_bit 1 data 0 for 1ms\nflip_bit 1 data 1 for 1ms",
+    )
+    .run(Duration::ZERO, pending())
+    .await
 }
 
 #[peer_test]

@@ -15,23 +15,37 @@ pub(crate) async fn reply<T>(value: T) -> Result<T, String> {
 /// The explanation without times and padding.
 #[track_caller]
 pub(crate) fn explanation<C: Checker>(history: &History<C>) -> Vec<String> {
-    let Verdict::Invalid(why) = history.verdict() else { panic!("{:?}", history.verdict()) };
-    let lines = why.lines().map(|line| &line[line.find("  client").unwrap_or(0)..]);
-    lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+    let Verdict::Invalid(why) = history.verdict() else {
+        panic!("{:?}", history.verdict())
+    };
+    let lines = why
+        .lines()
+        .map(|line| &line[line.find("  client").unwrap_or(0)..]);
+    lines
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+        .collect()
 }
 
 /// Asserts that the check fails because the history is vacuous, with all of `parts` in its explanation.
 async fn is_vacuous<C: Checker>(history: &History<C>, parts: &[&str]) {
-    let Verdict::Vacuous(why) = history.verdict() else { panic!("{:?}", history.verdict()) };
+    let Verdict::Vacuous(why) = history.verdict() else {
+        panic!("{:?}", history.verdict())
+    };
     says(&why, parts);
-    says(history.check().await.unwrap_err(), &Vec::from_iter(why.lines()));
+    says(
+        history.check().await.unwrap_err(),
+        &Vec::from_iter(why.lines()),
+    );
 }
 
 #[peer_test]
 async fn a_stale_read_is_explained_by_three_operations() {
     let history = History::<Registers<u64>>::new();
     for value in 0..100 {
-        history.client(2).write("x", value + 1000, ready(Err("reset"))).await;
+        history
+            .client(2)
+            .write("x", value + 1000, ready(Err("reset")))
+            .await;
         history.client(0).write("x", value, reply(())).await;
         history.client(1).write("y", 98, reply(())).await;
     }
@@ -45,7 +59,10 @@ async fn a_stale_read_is_explained_by_three_operations() {
     assert_eq!(lines[0], "key \"x\" is not linearizable");
     says(&lines[1], &["3", "201"]);
     assert_eq!(lines[2..], expected);
-    assert_eq!(history.check().await.unwrap_err().location().line(), line!());
+    assert_eq!(
+        history.check().await.unwrap_err().location().line(),
+        line!()
+    );
 }
 
 #[peer_test]
@@ -56,7 +73,9 @@ async fn an_unknown_write_may_take_effect_late_but_a_failed_one_never() {
     drop(client.invoke("x", Write(2)));
     client.invoke("x", Write(3)).fail("refused");
     client.invoke("y", Write(4)).ok(Done);
-    [Empty, Value(2), Value(1)].into_iter().for_each(|output| client.invoke("x", Read).ok(output));
+    [Empty, Value(2), Value(1)]
+        .into_iter()
+        .for_each(|output| client.invoke("x", Read).ok(output));
     assert_eq!(history.verdict(), Verdict::Valid);
     client.invoke("x", Read).ok(Value(3));
     says(&explanation(&history)[4], &["client 0 write 3", "refused"]);
@@ -64,13 +83,19 @@ async fn an_unknown_write_may_take_effect_late_but_a_failed_one_never() {
 
 #[peer_test]
 async fn lost_and_repeated_appends_are_named() {
-    for (read, note) in [("bc", "missing from the reply"), ("abac", "is in the reply 2 times")] {
+    for (read, note) in [
+        ("bc", "missing from the reply"),
+        ("abac", "is in the reply 2 times"),
+    ] {
         let history = History::<KeyValue>::new();
         for value in ["a", "b", "c"] {
             history.client(0).append("x", value, reply(())).await;
         }
         history.client(0).get("x", reply(read.to_owned())).await;
-        assert_eq!(explanation(&history)[2], format!("client 0 append \"a\" {note}"));
+        assert_eq!(
+            explanation(&history)[2],
+            format!("client 0 append \"a\" {note}")
+        );
     }
 }
 
@@ -90,7 +115,10 @@ async fn a_set_neither_loses_nor_invents_elements() -> peer::Result {
     history.check().await?;
     client.read("s", reply(vec![1, 3, 4])).await;
     client.add("s", 4, reply(())).await;
-    says(explanation(&history).join("\n"), &["has elements that were not added", "contains [3, 4]"]);
+    says(
+        explanation(&history).join("\n"),
+        &["has elements that were not added", "contains [3, 4]"],
+    );
     Ok(())
 }
 
@@ -110,14 +138,19 @@ impl Model for Stack {
 
 /// Concurrent pushes, and a pop of another value.
 fn impossible_pop(history: &History<Stack>, key: &str, pushes: u8) {
-    let open: Vec<_> = (0..pushes).map(|value| history.client(value.into()).invoke(key, Some(value))).collect();
+    let open: Vec<_> = (0..pushes)
+        .map(|value| history.client(value.into()).invoke(key, Some(value)))
+        .collect();
     open.into_iter().for_each(|push| push.ok(None));
     history.client(0).invoke(key, None).ok(Some(99));
 }
 
 #[peer_test]
 async fn a_search_past_a_limit_fails_as_undecided() {
-    let (small, short) = (History::new().memory_limit(1 << 20), History::new().time_limit(Duration::from_millis(50)));
+    let (small, short) = (
+        History::new().memory_limit(1 << 20),
+        History::new().time_limit(Duration::from_millis(50)),
+    );
     for (history, limit) in [(small, "`memory_limit`"), (short, "`time_limit`")] {
         impossible_pop(&history, "hard", 30);
         assert!(matches!(history.verdict(), Verdict::Undecided(_)));
@@ -139,7 +172,12 @@ async fn is_decided_in_a_nanosecond() -> bool {
 async fn the_timetrap_factor_multiplies_the_time_limit() -> peer::Result {
     for (factor, expected) in [("1", false), ("1e11", true)] {
         let node = ct_peer!(StartOptions::new().env_var("PEER_TIMETRAP_FACTOR", factor)).await?;
-        assert_eq!(node.call(is_decided_in_a_nanosecond, ()).timeout(support::DEADLINE).await?, expected);
+        assert_eq!(
+            node.call(is_decided_in_a_nanosecond, ())
+                .timeout(support::DEADLINE)
+                .await?,
+            expected
+        );
     }
     Ok(())
 }
@@ -149,7 +187,10 @@ async fn a_hard_key_does_not_hide_a_wrong_reply() {
     let history = History::new().memory_limit(usize::MAX);
     impossible_pop(&history, "hard", 30);
     impossible_pop(&history, "easy", 2);
-    says(explanation(&history).join("\n"), &["key \"easy\"", "the model returns Some(0) or Some(1)"]);
+    says(
+        explanation(&history).join("\n"),
+        &["key \"easy\"", "the model returns Some(0) or Some(1)"],
+    );
 }
 
 #[peer_test]

@@ -15,7 +15,11 @@ use tokio::sync::Notify;
 use crate::faults::{idle, playing, server};
 
 /// Plays `lines`, and runs `check` while their last faults are still in effect. The workload then ends.
-async fn check_after(nodes: &[Peer], lines: &str, check: impl Future<Output = peer::Result>) -> peer::Result {
+async fn check_after(
+    nodes: &[Peer],
+    lines: &str,
+    check: impl Future<Output = peer::Result>,
+) -> peer::Result {
     let reached = Arc::new(Notify::new());
     let notify = Arc::clone(&reached);
     let mark = Fault::custom(
@@ -30,7 +34,10 @@ async fn check_after(nodes: &[Peer], lines: &str, check: impl Future<Output = pe
         reached.notified().await;
         check.await
     };
-    playing(nodes, &format!("{lines}\ncustom mark 0 for 1h")).faults([mark]).run(Duration::ZERO, workload).await
+    playing(nodes, &format!("{lines}\ncustom mark 0 for 1h"))
+        .faults([mark])
+        .run(Duration::ZERO, workload)
+        .await
 }
 
 /// A custom fault, and a function that tells whether it is in effect.
@@ -43,15 +50,30 @@ fn flag(name: &str) -> (Fault, impl Fn() -> bool + Clone + Send + Sync + use<>) 
             Ok(())
         }
     };
-    (Fault::custom(name, set(true), set(false)), move || flag.load(Ordering::SeqCst))
+    (Fault::custom(name, set(true), set(false)), move || {
+        flag.load(Ordering::SeqCst)
+    })
 }
 
 #[peer_test(nodes = 4)]
 async fn a_node_comes_back_when_its_last_fault_ends(nodes: Nodes) -> peer::Result {
-    let lines = "start pause 0,1 for 1h\nstart kill 2,3 for 1h\npause 0,2 for 1ms\nkill 1,3 for 1ms";
+    let lines =
+        "start pause 0,1 for 1h\nstart kill 2,3 for 1h\npause 0,2 for 1ms\nkill 1,3 for 1ms";
     let check = async {
-        says(nodes[0].call(sum, (vec![],)).timeout(SHORT).await.unwrap_err(), &["paused"]);
-        assert!(nodes[1..].iter().all(|node| node.state() == PeerState::Down(Reason::Killed(9))), "{nodes:?}");
+        says(
+            nodes[0]
+                .call(sum, (vec![],))
+                .timeout(SHORT)
+                .await
+                .unwrap_err(),
+            &["paused"],
+        );
+        assert!(
+            nodes[1..]
+                .iter()
+                .all(|node| node.state() == PeerState::Down(Reason::Killed(9))),
+            "{nodes:?}"
+        );
         Ok(())
     };
     check_after(&nodes, lines, check).await?;
@@ -69,37 +91,57 @@ async fn a_restart_that_waits_for_another_fault_keeps_the_overlaps() -> peer::Re
         file(node)?.metadata()?;
         Ok(())
     };
-    let faults = [Fault::custom("block", block, unblock), Fault::custom("look", is_blocked, async |_| Ok(()))];
+    let faults = [
+        Fault::custom("block", block, unblock),
+        Fault::custom("look", is_blocked, async |_| Ok(())),
+    ];
     // The pause and the second kill hit a node that is booting.
     let lines = "start custom block 0 for 9ms\nkill 0 for 1ms\npause 0 for 1ms\nkill 0 for 1ms\ncustom look 0 for 1ms";
-    playing(&nodes, lines).faults(faults).run(Duration::ZERO, pending()).await?;
+    playing(&nodes, lines)
+        .faults(faults)
+        .run(Duration::ZERO, pending())
+        .await?;
     assert_eq!(nodes[0].state(), PeerState::Running);
     Ok(())
 }
 
 #[peer_test(nodes = 2)]
 async fn a_boot_does_not_time_out_during_another_fault(nodes: Nodes) -> peer::Result {
-    let hasty = nodes[0].options().clone().wait_boot(peer::WaitBoot::For(Duration::from_millis(1)));
-    check_after(&nodes, "start pause 1 for 1h", async { Ok(nodes[0].restart_with(hasty).await?) }).await
+    let hasty = nodes[0]
+        .options()
+        .clone()
+        .wait_boot(peer::WaitBoot::For(Duration::from_millis(1)));
+    check_after(&nodes, "start pause 1 for 1h", async {
+        Ok(nodes[0].restart_with(hasty).await?)
+    })
+    .await
 }
 
 #[peer_test(nodes = 2)]
 async fn a_role_may_be_vacant_until_the_other_fault_ends(nodes: Nodes) -> peer::Result {
     let ((election, is_vacant), before) = (flag("election"), nodes[1].os_pid());
-    playing(&nodes, "start custom election 0 for 9ms\nkill leader for 1ms")
-        .faults([election])
-        .role("leader", || ready(nodes.last().filter(|_| !is_vacant())))
-        .recovery(SHORT)
-        .run(Duration::ZERO, pending())
-        .await?;
+    playing(
+        &nodes,
+        "start custom election 0 for 9ms\nkill leader for 1ms",
+    )
+    .faults([election])
+    .role("leader", || ready(nodes.last().filter(|_| !is_vacant())))
+    .recovery(SHORT)
+    .run(Duration::ZERO, pending())
+    .await?;
     assert_ne!(nodes[1].os_pid(), before);
     Ok(())
 }
 
 #[peer_test(nodes = 1)]
 async fn a_role_that_stays_vacant_after_an_overlap_fails(nodes: Nodes) {
-    let nemesis = playing(&nodes, "start pause 0 for 9ms\nkill leader for 1ms").role("leader", || ready(None::<Peer>));
-    let failure = nemesis.recovery(SHORT).run(Duration::ZERO, pending()).await.unwrap_err();
+    let nemesis = playing(&nodes, "start pause 0 for 9ms\nkill leader for 1ms")
+        .role("leader", || ready(None::<Peer>));
+    let failure = nemesis
+        .recovery(SHORT)
+        .run(Duration::ZERO, pending())
+        .await
+        .unwrap_err();
     is_stall(&failure, &["`leader`", "`pause 0 for 9ms`"]);
 }
 
@@ -107,27 +149,65 @@ async fn a_role_that_stays_vacant_after_an_overlap_fails(nodes: Nodes) {
 async fn clients_need_to_succeed_only_after_all_faults_have_ended(nodes: Nodes) {
     let (history, first) = (History::<Registers<u64>>::new(), nodes[0].os_pid());
     let workload = history.clients(20, async |client| {
-        client.read("x", ready(if nodes[0].os_pid() == first { Ok(None) } else { Err("no quorum") })).await;
+        client
+            .read(
+                "x",
+                ready(if nodes[0].os_pid() == first {
+                    Ok(None)
+                } else {
+                    Err("no quorum")
+                }),
+            )
+            .await;
     });
-    let nemesis = playing(&nodes, "start custom long 0 for 9ms\nkill 0 for 1ms\npause 0 for 1ms");
-    let nemesis = nemesis.faults([idle("long")]).recovery(Duration::from_secs(2));
+    let nemesis = playing(
+        &nodes,
+        "start custom long 0 for 9ms\nkill 0 for 1ms\npause 0 for 1ms",
+    );
+    let nemesis = nemesis
+        .faults([idle("long")])
+        .recovery(Duration::from_secs(2));
     let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
-    is_stall(&failure, &["`custom long 0 for 9ms`", "`kill 0 for 1ms`", "`pause 0 for 1ms`", "Nemesis::recovery"]);
+    is_stall(
+        &failure,
+        &[
+            "`custom long 0 for 9ms`",
+            "`kill 0 for 1ms`",
+            "`pause 0 for 1ms`",
+            "Nemesis::recovery",
+        ],
+    );
 }
 
 #[peer_test(nodes = 2)]
 async fn an_error_of_one_fault_heals_the_others(nodes: Nodes) -> peer::Result {
-    let broken = Fault::custom("broken", async |_| Err("no quorum".into()), async |_| Ok(()));
-    let nemesis = playing(&nodes, "start pause 0 for 1h\nstart kill 1 for 1h\ncustom broken 0 for 1h").faults([broken]);
+    let broken = Fault::custom(
+        "broken",
+        async |_| Err("no quorum".into()),
+        async |_| Ok(()),
+    );
+    let nemesis = playing(
+        &nodes,
+        "start pause 0 for 1h\nstart kill 1 for 1h\ncustom broken 0 for 1h",
+    )
+    .faults([broken]);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
-    says(failure, &["no quorum", "the last overlapping faults: `pause 0 for 3600s`, `kill 1 for 3600s` and"]);
+    says(
+        failure,
+        &[
+            "no quorum",
+            "the last overlapping faults: `pause 0 for 3600s`, `kill 1 for 3600s` and",
+        ],
+    );
     assert_eq!(nodes.call_all(sum, (vec![1, 2],)).await?, [3; 2]);
     Ok(())
 }
 
 #[peer_test(nodes = 2, own_dirs)]
 async fn many_lanes_on_few_nodes_leave_all_nodes_running(nodes: Nodes) -> peer::Result {
-    nodes.iter().try_for_each(|node| std::fs::write(node.priv_dir().unwrap().join("data"), "rows"))?;
+    nodes
+        .iter()
+        .try_for_each(|node| std::fs::write(node.priv_dir().unwrap().join("data"), "rows"))?;
     let leave = Fault::custom(
         "leave",
         async |node| {
@@ -154,22 +234,41 @@ async fn many_lanes_on_few_nodes_leave_all_nodes_running(nodes: Nodes) -> peer::
 #[peer_test(nodes = 1)]
 #[ignore = "other tests run it"]
 async fn three_lanes(nodes: Nodes) -> peer::Result {
-    let [none, brief] = [0, 1].map(|millis| Duration::from_millis(millis)..Duration::from_millis(millis));
-    let nemesis = Nemesis::new(&nodes).faults([idle("alone").lasting(none)]).beside([Fault::pause()]);
-    nemesis.beside([Fault::kill()]).gaps(brief.clone()).lasting(brief).run(Duration::ZERO, pending()).await
+    let [none, brief] =
+        [0, 1].map(|millis| Duration::from_millis(millis)..Duration::from_millis(millis));
+    let nemesis = Nemesis::new(&nodes)
+        .faults([idle("alone").lasting(none)])
+        .beside([Fault::pause()]);
+    nemesis
+        .beside([Fault::kill()])
+        .gaps(brief.clone())
+        .lasting(brief)
+        .run(Duration::ZERO, pending())
+        .await
 }
 
 #[peer_test]
 async fn a_lane_that_never_overlapped_is_named() {
     let report = run(&mut driven!("three_lanes")).passed().text();
-    says(&report, &[&Doubt::LaneAlone("`custom alone`".into()).to_string()]);
-    assert_eq!(lines_like(&report, Doubt::LaneAlone(ANY.into())), 1, "{report}");
+    says(
+        &report,
+        &[&Doubt::LaneAlone("`custom alone`".into()).to_string()],
+    );
+    assert_eq!(
+        lines_like(&report, Doubt::LaneAlone(ANY.into())),
+        1,
+        "{report}"
+    );
 }
 
 static EACH_HANGS: AtomicBool = AtomicBool::new(false);
 
 async fn hanging(_: Peer, _: usize) -> peer::Result {
-    if EACH_HANGS.load(Ordering::SeqCst) { pending().await } else { Ok(()) }
+    if EACH_HANGS.load(Ordering::SeqCst) {
+        pending().await
+    } else {
+        Ok(())
+    }
 }
 
 #[peer_test(nodes = 2, each = hanging)]
@@ -183,7 +282,10 @@ async fn a_kill_ends_the_each_function_of_its_node(nodes: Nodes) -> peer::Result
         },
         async |_| Ok(()),
     );
-    let nemesis = playing(&nodes, "start pause 1 for 9ms\nkill 0 for 1ms\nstart kill 0 for 5ms\ncustom mend 1 for 1ms");
+    let nemesis = playing(
+        &nodes,
+        "start pause 1 for 9ms\nkill 0 for 1ms\nstart kill 0 for 5ms\ncustom mend 1 for 1ms",
+    );
     nemesis.faults([mend]).run(Duration::ZERO, pending()).await
 }
 
@@ -206,11 +308,8 @@ async fn an_each_function_that_fails_during_a_fault_runs_again(nodes: Nodes) -> 
             Ok(())
         }
     };
-    let nemesis = playing(&nodes, "start custom cut 1 for 1h\nkill 0 for 1ms").faults([Fault::custom(
-        "cut",
-        set(true),
-        set(false),
-    )]);
+    let nemesis = playing(&nodes, "start custom cut 1 for 1h\nkill 0 for 1ms")
+        .faults([Fault::custom("cut", set(true), set(false))]);
     nemesis
         .run(Duration::ZERO, async {
             EACH_RAN.notified().await;

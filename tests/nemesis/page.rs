@@ -10,7 +10,10 @@ use support::dumps::{bundles, dumping};
 use support::installed::installed;
 use support::{Folder, driven, run, says};
 
-const NARROW: Browser = Browser { width: 500, is_dark: true };
+const NARROW: Browser = Browser {
+    width: 500,
+    is_dark: true,
+};
 /// Adds an element to the page if the page takes it for HTML.
 const MARKUP: &str = "<img id=injected>";
 
@@ -28,15 +31,25 @@ impl Page {
         let folder = Folder::new();
         run(&mut dumping(driven(test), &folder)).failed();
         let [(bundle, summary)] = bundles(&folder);
-        Self { file: bundle.join("index.html"), summary, _folder: folder }
+        Self {
+            file: bundle.join("index.html"),
+            summary,
+            _folder: folder,
+        }
     }
 
     /// Replaces the timeline with one of ten seconds that has these bands: the start, the duration and the text.
     fn set_bands(&self, bands: &[(f64, f64, &str)]) {
         let band = |(at, took, text): &(f64, f64, &str)| json!({ "at": at, "took": took, "kind": "band", "node": "", "text": text, "nodes": [] });
         let failure = json!({ "at": 10, "kind": "failure", "node": "", "text": "failed" });
-        let lines = bands.iter().map(band).chain([failure]).map(|event| event.to_string());
-        edit(&self.file, "timeline", |_| lines.collect::<Vec<_>>().join("\n"));
+        let lines = bands
+            .iter()
+            .map(band)
+            .chain([failure])
+            .map(|event| event.to_string());
+        edit(&self.file, "timeline", |_| {
+            lines.collect::<Vec<_>>().join("\n")
+        });
     }
 
     /// Returns what `function` of `page.js` finds.
@@ -48,7 +61,11 @@ impl Page {
 
 /// One field of each item of a list.
 fn column(list: &Value, field: impl serde_json::value::Index) -> Value {
-    list.as_array().unwrap().iter().map(|item| item[&field].clone()).collect()
+    list.as_array()
+        .unwrap()
+        .iter()
+        .map(|item| item[&field].clone())
+        .collect()
 }
 
 fn operation(kind: &str, at: f64) -> Value {
@@ -60,13 +77,26 @@ fn operation(kind: &str, at: f64) -> Value {
 #[ignore = "other tests run it"]
 async fn write_skew(_nodes: Nodes) -> peer::Result {
     let (skewed, valid) = (History::<Lists>::new(), History::<Lists>::new());
-    for (history, client, read, appended) in [(&skewed, 0, "x", "y"), (&skewed, 1, "y", "x"), (&valid, 0, "x", "y")] {
-        let steps = [Step::Read(read.into()), Step::Append(appended.into(), client as u64 + 1)];
-        history.client(client).transact(&steps, async { Ok(vec![vec![]]) }).await;
+    for (history, client, read, appended) in [
+        (&skewed, 0, "x", "y"),
+        (&skewed, 1, "y", "x"),
+        (&valid, 0, "x", "y"),
+    ] {
+        let steps = [
+            Step::Read(read.into()),
+            Step::Append(appended.into(), client as u64 + 1),
+        ];
+        history
+            .client(client)
+            .transact(&steps, async { Ok(vec![vec![]]) })
+            .await;
     }
     // Only a history of several periods has charts.
     for history in [&skewed, &valid].repeat(20) {
-        history.client(2).transact(&[Step::Read("z".into())], async { Ok(vec![vec![]]) }).await;
+        history
+            .client(2)
+            .transact(&[Step::Read("z".into())], async { Ok(vec![vec![]]) })
+            .await;
     }
     valid.check().await?;
     skewed.check().await
@@ -76,13 +106,28 @@ async fn write_skew(_nodes: Nodes) -> peer::Result {
 async fn the_page_draws_the_cycle_of_write_skew_and_the_charts_of_each_history() {
     let page = Page::of("page::write_skew");
     let found = page.inspect(&Browser::DESKTOP, "cycle");
-    says(&found["heading"], &["G2-item", page.summary["violation"].as_str().unwrap()]);
+    says(
+        &found["heading"],
+        &["G2-item", page.summary["violation"].as_str().unwrap()],
+    );
     assert_eq!(found["arrows"], page.summary["cycle"]);
     assert_eq!(column(&found["arrows"], "kind"), json!(["rw", "rw"]));
     assert_eq!(found["collisions"], json!([]));
-    assert_eq!(column(&found["rows"], 1), json!(["T1 client 0", "T2 client 1"]));
-    assert_eq!(column(&found["rows"], 2), column(&page.summary["counterexample"], "text"));
-    says(&found["headings"], &["history: ■ successes per second", "history-2: ■ median and ■ slowest latency"]);
+    assert_eq!(
+        column(&found["rows"], 1),
+        json!(["T1 client 0", "T2 client 1"])
+    );
+    assert_eq!(
+        column(&found["rows"], 2),
+        column(&page.summary["counterexample"], "text")
+    );
+    says(
+        &found["headings"],
+        &[
+            "history: ■ successes per second",
+            "history-2: ■ median and ■ slowest latency",
+        ],
+    );
     assert_eq!(found["successes"], 43);
 }
 
@@ -91,17 +136,35 @@ async fn the_page_draws_the_counterexample_under_the_fault() {
     let page = Page::of("reports::forgetful");
     let found = page.inspect(&Browser::DESKTOP, "counterexample");
     let rows = found["rows"].as_array().unwrap();
-    let position = |row: Value| rows.iter().position(|it| *it == row).unwrap_or_else(|| panic!("{row} in {found:#}"));
+    let position = |row: Value| {
+        rows.iter()
+            .position(|it| *it == row)
+            .unwrap_or_else(|| panic!("{row} in {found:#}"))
+    };
     let fault = position(json!(["is-band", "fault", "kill all"]));
     let append = position(json!(["is-ok", "client 1", "append \"<b>\""]));
-    assert!(fault < append && append < position(json!(["is-wrong", "client 0", "get → \"\""])), "{found:#}");
+    assert!(
+        fault < append && append < position(json!(["is-wrong", "client 0", "get → \"\""])),
+        "{found:#}"
+    );
 
     let marks = found["marks"].as_array().unwrap();
-    assert_eq!(marks.len(), page.summary["counterexample"].as_array().unwrap().len());
+    assert_eq!(
+        marks.len(),
+        page.summary["counterexample"].as_array().unwrap().len()
+    );
     let red: Vec<_> = marks.iter().filter(|mark| mark["red"] == true).collect();
     assert_eq!(red.len(), 1, "{found:#}");
-    let wrong = page.summary["counterexample"].as_array().unwrap().iter().find(|row| row["kind"] == "wrong").unwrap();
-    says(red[0]["title"].as_str().unwrap(), &["client 0: get → ", wrong["note"].as_str().unwrap()]);
+    let wrong = page.summary["counterexample"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|row| row["kind"] == "wrong")
+        .unwrap();
+    says(
+        red[0]["title"].as_str().unwrap(),
+        &["client 0: get → ", wrong["note"].as_str().unwrap()],
+    );
 }
 
 #[peer_test(weight = 2, timetrap = "2m")]
@@ -110,12 +173,25 @@ async fn a_counterexample_may_have_no_wrong_operation_or_several() {
     page.set_bands(&[(1.0, 1.0, "kill all")]);
     page.summary["violation"] = json!(MARKUP);
     for (kind, is_red) in [("ok", false), ("wrong", true)] {
-        page.summary["counterexample"] = json!([operation("unknown", 3.0), operation(kind, 5.0), operation(kind, 8.0)]);
+        page.summary["counterexample"] = json!([
+            operation("unknown", 3.0),
+            operation(kind, 5.0),
+            operation(kind, 8.0)
+        ]);
         let found = page.inspect(&NARROW, "counterexample");
-        assert_eq!(found["heading"], json!([format!("Counterexample: {MARKUP}")]));
-        assert_eq!(column(&found["rows"], 2), json!(["kill all", MARKUP, MARKUP, MARKUP]));
+        assert_eq!(
+            found["heading"],
+            json!([format!("Counterexample: {MARKUP}")])
+        );
+        assert_eq!(
+            column(&found["rows"], 2),
+            json!(["kill all", MARKUP, MARKUP, MARKUP])
+        );
         assert_eq!(column(&found["marks"], "second"), json!([3, 5, 8]));
-        assert_eq!(column(&found["marks"], "red"), json!([false, is_red, is_red]));
+        assert_eq!(
+            column(&found["marks"], "red"),
+            json!([false, is_red, is_red])
+        );
     }
 }
 
@@ -126,7 +202,8 @@ async fn each_arrow_of_a_long_cycle_joins_its_transactions() {
         let label = |index: usize| format!("T{}", index % length + 1);
         let transaction = |index| {
             let mut row = operation("ok", 0.0);
-            (row["label"], row["text"]) = (json!(label(index)), json!("append k0-2 7, ".repeat(40)));
+            (row["label"], row["text"]) =
+                (json!(label(index)), json!("append k0-2 7, ".repeat(40)));
             row
         };
         let edge = |index: usize| {
@@ -147,10 +224,18 @@ async fn nodes_are_in_natural_order_and_faults_are_named_by_their_action() {
     let mut page = Page::of("page::write_skew");
     let node = |(name, label): (&str, &str)| {
         let mut node = page.summary["nodes"][0].clone();
-        (node["name"], node["label"], node["short_name"]) = (json!(name), json!(label), json!(label));
+        (node["name"], node["label"], node["short_name"]) =
+            (json!(name), json!(label), json!(label));
         node
     };
-    page.summary["nodes"] = json!([("a@h", "nodes[10]"), ("b@h", "nodes[2]"), ("c@h", "nodes[1]")].map(node));
+    page.summary["nodes"] = json!(
+        [
+            ("a@h", "nodes[10]"),
+            ("b@h", "nodes[2]"),
+            ("c@h", "nodes[1]")
+        ]
+        .map(node)
+    );
     page.set_bands(&[
         (1.0, 3.0, "nodes[1]: kill leader"),
         (1.0, 0.001, "loss 50 %: nodes[1] <-> nodes[2]"),
@@ -162,7 +247,10 @@ async fn nodes_are_in_natural_order_and_faults_are_named_by_their_action() {
         (9.99, 0.01, "ring"),
     ]);
     let found = page.inspect(&Browser::DESKTOP, "faults");
-    assert_eq!(found["lanes"], json!(["test", "nodes[1]", "nodes[2]", "nodes[10]"]));
+    assert_eq!(
+        found["lanes"],
+        json!(["test", "nodes[1]", "nodes[2]", "nodes[10]"])
+    );
     assert_eq!(found["cards"], json!(["nodes[1]", "nodes[2]", "nodes[10]"]));
     let captions = [
         &format!("{MARKUP}: nodes[1]"),
@@ -174,9 +262,15 @@ async fn nodes_are_in_natural_order_and_faults_are_named_by_their_action() {
         "ring",
     ];
     assert_eq!(found["captions"], json!(captions));
-    says(&found["titles"], &["3.000 s to 3.001 s: power loss: nodes[2] (1 file changed)"]);
+    says(
+        &found["titles"],
+        &["3.000 s to 3.001 s: power loss: nodes[2] (1 file changed)"],
+    );
     for found in [found, page.inspect(&NARROW, "faults")] {
-        assert_eq!(found["strips"], json!([MARKUP, "kill", "loss", "power loss", "ring"]));
+        assert_eq!(
+            found["strips"],
+            json!([MARKUP, "kill", "loss", "power loss", "ring"])
+        );
         assert_eq!(found["collisions"], json!([]));
     }
 }
@@ -196,12 +290,27 @@ async fn the_charts_have_a_gap_without_successes_and_follow_the_zoom() {
     page.summary["counterexample"] = json!([operation("ok", 4.0), operation("wrong", 7.99)]);
     let found = page.inspect(&Browser::DESKTOP, "charts");
     let (whole, zoomed) = (&found["whole"], &found["zoomed"]);
-    assert_eq!(whole["ok"], json!({ "spans": [[0, 2], [2, 4], [6, 8]], "peak": "400" }));
+    assert_eq!(
+        whole["ok"],
+        json!({ "spans": [[0, 2], [2, 4], [6, 8]], "peak": "400" })
+    );
     assert_eq!(whole["fail"], json!({ "spans": [[4, 6]], "peak": "3K" }));
     assert_eq!(whole["unknown"]["spans"], json!([[6, 8]]));
-    assert_eq!(whole["median"], json!({ "spans": [[0, 4], [6, 8]], "peak": "10 ms" }));
-    assert_eq!(whole["slowest"], json!({ "spans": [[0, 4], [6, 8]], "peak": "1 s" }));
-    assert_eq!(zoomed["ok"], json!({ "spans": [[3, 4], [6, 8]], "peak": "30" }));
-    assert_eq!(zoomed["slowest"], json!({ "spans": [[3, 4], [6, 8]], "peak": "100 ms" }));
+    assert_eq!(
+        whole["median"],
+        json!({ "spans": [[0, 4], [6, 8]], "peak": "10 ms" })
+    );
+    assert_eq!(
+        whole["slowest"],
+        json!({ "spans": [[0, 4], [6, 8]], "peak": "1 s" })
+    );
+    assert_eq!(
+        zoomed["ok"],
+        json!({ "spans": [[3, 4], [6, 8]], "peak": "30" })
+    );
+    assert_eq!(
+        zoomed["slowest"],
+        json!({ "spans": [[3, 4], [6, 8]], "peak": "100 ms" })
+    );
     assert_eq!([&whole["shaded"], &zoomed["shaded"]], [&json!([[3, 5]]); 2]);
 }

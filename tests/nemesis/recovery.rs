@@ -15,12 +15,26 @@ use crate::histories::explanation;
 #[ignore = "other tests run it"]
 async fn one_client_stays_silent(nodes: Nodes) -> peer::Result {
     let (history, first) = (History::<Registers<u64>>::new(), nodes[0].os_pid());
-    history.client(0).write("x", 1, ready(Ok::<_, String>(()))).await;
+    history
+        .client(0)
+        .write("x", 1, ready(Ok::<_, String>(())))
+        .await;
     let workload = history.clients(2, async |client| {
         let is_served = client.rank() == 0 || nodes[0].os_pid() == first;
-        client.read("x", ready(if is_served { Ok(Some(1)) } else { Err("no quorum") })).await;
+        client
+            .read(
+                "x",
+                ready(if is_served {
+                    Ok(Some(1))
+                } else {
+                    Err("no quorum")
+                }),
+            )
+            .await;
     });
-    playing(&nodes, "kill 0 for 1ms").run(Duration::ZERO, workload).await?;
+    playing(&nodes, "kill 0 for 1ms")
+        .run(Duration::ZERO, workload)
+        .await?;
     history.check().await
 }
 
@@ -34,12 +48,30 @@ async fn a_client_that_never_recovers_is_named() {
 #[peer_test(nodes = 1)]
 async fn a_stall_checks_the_history(nodes: Nodes) {
     let history = History::<Registers<u64>>::new();
-    history.client(0).write("x", 1, ready(Ok::<_, String>(()))).await;
-    history.client(0).read("x", ready(Ok::<_, String>(None))).await;
-    let nemesis = playing(&nodes, "kill leader for 1ms").role("leader", || ready(None::<Peer>)).recovery(SHORT);
+    history
+        .client(0)
+        .write("x", 1, ready(Ok::<_, String>(())))
+        .await;
+    history
+        .client(0)
+        .read("x", ready(Ok::<_, String>(None)))
+        .await;
+    let nemesis = playing(&nodes, "kill leader for 1ms")
+        .role("leader", || ready(None::<Peer>))
+        .recovery(SHORT);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
-    is_stall(&failure, &["`leader`", "the history up to here is invalid", &explanation(&history)[0]]);
-    assert!(!failure.to_string().contains("Nemesis::recovery"), "{failure}");
+    is_stall(
+        &failure,
+        &[
+            "`leader`",
+            "the history up to here is invalid",
+            &explanation(&history)[0],
+        ],
+    );
+    assert!(
+        !failure.to_string().contains("Nemesis::recovery"),
+        "{failure}"
+    );
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
@@ -57,17 +89,34 @@ impl Model for Hangs {
 #[peer_test(nodes = 1)]
 async fn a_stall_is_reported_although_the_model_hangs(nodes: Nodes) {
     let history = History::<Hangs>::new();
-    history.client(0).call("x", (), ready(Ok::<_, String>(()))).await;
-    let nemesis = playing(&nodes, "kill leader for 1ms").role("leader", || ready(None::<Peer>)).recovery(SHORT);
-    is_stall(&nemesis.run(Duration::ZERO, pending()).await.unwrap_err(), &["`leader`"]);
+    history
+        .client(0)
+        .call("x", (), ready(Ok::<_, String>(())))
+        .await;
+    let nemesis = playing(&nodes, "kill leader for 1ms")
+        .role("leader", || ready(None::<Peer>))
+        .recovery(SHORT);
+    is_stall(
+        &nemesis.run(Duration::ZERO, pending()).await.unwrap_err(),
+        &["`leader`"],
+    );
 }
 
 #[peer_test(nodes = 1)]
 async fn a_stall_names_the_nodes_that_the_test_has_stopped(nodes: Nodes) -> peer::Result {
     nodes[0].stop().await?;
-    let nemesis = playing(&nodes, "kill leader for 1ms").role("leader", || ready(None::<Peer>)).recovery(SHORT);
-    let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err().to_string();
-    says(&failure, &["down, but not through a fault: `", nodes[0].name()]);
+    let nemesis = playing(&nodes, "kill leader for 1ms")
+        .role("leader", || ready(None::<Peer>))
+        .recovery(SHORT);
+    let failure = nemesis
+        .run(Duration::ZERO, pending())
+        .await
+        .unwrap_err()
+        .to_string();
+    says(
+        &failure,
+        &["down, but not through a fault: `", nodes[0].name()],
+    );
     assert!(!failure.contains("Nemesis::recovery"), "{failure}");
     Ok(())
 }
@@ -78,13 +127,25 @@ async fn clients_go_back_through_the_old_keys_after_a_fault(nodes: Nodes) -> pee
     let (newest, old_keys) = (Cell::new(0), RefCell::new(Vec::new()));
     let clients = history.clients(1, async |client| {
         let key = client.key();
-        let number: usize = key.rsplit(|letter: char| !letter.is_ascii_digit()).next().unwrap().parse().unwrap();
+        let number: usize = key
+            .rsplit(|letter: char| !letter.is_ascii_digit())
+            .next()
+            .unwrap()
+            .parse()
+            .unwrap();
         newest.set(newest.get().max(number));
-        old_keys.borrow_mut().extend((number + 3 <= newest.get()).then_some(number));
+        old_keys
+            .borrow_mut()
+            .extend((number + 3 <= newest.get()).then_some(number));
         client.read(&key, ready(Ok::<_, String>(None))).await;
     });
     // Without a fault, the clients sample the old keys in ascending order.
-    let has_gone_back = async || old_keys.borrow().windows(5).any(|keys| keys.is_sorted_by(|a, b| *a == b + 1));
+    let has_gone_back = async || {
+        old_keys
+            .borrow()
+            .windows(5)
+            .any(|keys| keys.is_sorted_by(|a, b| *a == b + 1))
+    };
     let workload = async {
         tokio::select! {
             result = clients => result,
@@ -92,7 +153,10 @@ async fn clients_go_back_through_the_old_keys_after_a_fault(nodes: Nodes) -> pee
         }
     };
     let nemesis = playing(&nodes, "pause late for 1ms\nwait 1h");
-    nemesis.role("late", || ready(nodes.first().filter(|_| newest.get() > 9))).run(Duration::ZERO, workload).await
+    nemesis
+        .role("late", || ready(nodes.first().filter(|_| newest.get() > 9)))
+        .run(Duration::ZERO, workload)
+        .await
 }
 
 #[peer_test(nodes = 1)]
@@ -105,17 +169,24 @@ async fn trickles(nodes: Nodes) -> peer::Result {
         }
     });
     // A client pauses for 100 ms after an error, so it cannot have 20 successes.
-    playing(&nodes, "").recovery(Duration::from_millis(1500)).run(Duration::ZERO, workload).await
+    playing(&nodes, "")
+        .recovery(Duration::from_millis(1500))
+        .run(Duration::ZERO, workload)
+        .await
 }
 
 #[peer_test]
 async fn a_cluster_that_only_trickles_is_a_warning() {
-    run(&mut driven!("trickles")).passed().says(&["warning (history): the cluster hardly recovered"]);
+    run(&mut driven!("trickles"))
+        .passed()
+        .says(&["warning (history): the cluster hardly recovered"]);
 }
 
 #[peer_test(nodes = 1, allow = ["history"])]
 async fn a_schedule_makes_half_of_the_clients_patient_and_all_faster(nodes: Nodes) -> peer::Result {
-    let history = History::<Registers<u64>>::new().timeout(Duration::from_millis(1)).interval(Duration::from_secs(100));
+    let history = History::<Registers<u64>>::new()
+        .timeout(Duration::from_millis(1))
+        .interval(Duration::from_secs(100));
     let rounds = RefCell::new([0; 2]);
     let clients = history.clients(2, async |client| {
         client.read("x", pending::<Result<_, String>>()).await;
@@ -129,7 +200,9 @@ async fn a_schedule_makes_half_of_the_clients_patient_and_all_faster(nodes: Node
             () = until("three rounds", async || rounds.borrow().iter().any(|count| *count >= 3)) => Ok(()),
         }
     };
-    playing(&nodes, "client_patience 1h\nclient_pace 1000\nwait 1h").run(Duration::ZERO, workload).await?;
+    playing(&nodes, "client_patience 1h\nclient_pace 1000\nwait 1h")
+        .run(Duration::ZERO, workload)
+        .await?;
     assert!(rounds.borrow().contains(&0), "{rounds:?}");
     Ok(())
 }

@@ -25,7 +25,10 @@ fn is_down(node: &Peer) -> bool {
 
 /// Makes a node print the line, until `victim` is down. The trigger may not be armed at first.
 async fn provoke(node: &Peer, line: &str, victim: &Peer) {
-    until("the fault", async || (node.input(format!("{line}\n")), is_down(victim)).1).await;
+    until("the fault", async || {
+        (node.input(format!("{line}\n")), is_down(victim)).1
+    })
+    .await;
 }
 
 #[peer_test(weight = 3, strict)]
@@ -36,11 +39,20 @@ async fn a_trigger_hits_the_node_that_has_printed_its_text() -> peer::Result {
     let hour = Duration::from_secs(3600);
     let workload = async {
         nodes[2].input("won election\n")?;
-        provoke(&nodes[1], "n1 \x1b[1mWon\x1b[0m election in term 7", &nodes[1]).await;
+        provoke(
+            &nodes[1],
+            "n1 \x1b[1mWon\x1b[0m election in term 7",
+            &nodes[1],
+        )
+        .await;
         assert!(!is_down(&nodes[0]) && !is_down(&nodes[2]));
         Ok(())
     };
-    Nemesis::new(&nodes).faults([Fault::kill().when("Won election")]).lasting(hour..hour).run(hour, workload).await?;
+    Nemesis::new(&nodes)
+        .faults([Fault::kill().when("Won election")])
+        .lasting(hour..hour)
+        .run(hour, workload)
+        .await?;
     assert!(!is_down(&nodes[1]));
     Ok(())
 }
@@ -67,29 +79,43 @@ async fn a_trigger_can_aim_elsewhere_and_fire_during_another_fault() -> peer::Re
 async fn fragile_after_a_restart() -> peer::Result {
     let nodes = [ct_peer!(server("echo >> boots; echo boot $(wc -l < boots)")).await?];
     let lines = "pause it for 1ms when never\npause 0 for 1ms\nkill it for 1ms when \"boot 2\"\nkill 0 for 1ms\npause 0 for 1ms";
-    playing(&nodes, lines).run(Duration::ZERO, pending()).await?;
-    assert!(text(nodes[0].priv_dir()?.join("boots")).len() != 3, "it was killed twice");
+    playing(&nodes, lines)
+        .run(Duration::ZERO, pending())
+        .await?;
+    assert!(
+        text(nodes[0].priv_dir()?.join("boots")).len() != 3,
+        "it was killed twice"
+    );
     Ok(())
 }
 
 #[peer_test]
 async fn a_triggered_fault_is_recorded_replayed_and_shrunk() {
     let folder = Folder::new();
-    let ran = run(dumping(driven!("fragile_after_a_restart"), &folder).env("PEER_SHRINK", "10m")).failed();
+    let ran = run(dumping(driven!("fragile_after_a_restart"), &folder).env("PEER_SHRINK", "10m"))
+        .failed();
     ran.says(&["kill (after it printed \"boot 2\")", ALWAYS_FAILED]);
     let [(bundle, _)] = bundles(&folder);
-    assert_eq!(["played.txt", "schedule.txt"].map(|file| faults_in(bundle.join(file)).len()), [4, 5]);
+    assert_eq!(
+        ["played.txt", "schedule.txt"].map(|file| faults_in(bundle.join(file)).len()),
+        [4, 5]
+    );
     assert!(!text(bundle.join("played.txt")).contains("never"));
     let shrunk = "peer schedule 6\nrepeat 1\nwait 0ns\nkill it for 1ms when \"boot 2\" after 0ns\nwait 0ns\nkill 0 for 1ms\nwait 0ns\nend\n";
     assert_eq!(text(bundle.join("shrunk.txt")), shrunk);
     let mut replay = dumping(driven!("fragile_after_a_restart"), &folder);
-    run(replay.env("PEER_NEMESIS", bundle.join("shrunk.txt"))).failed().says(&["it was killed twice"]);
+    run(replay.env("PEER_NEMESIS", bundle.join("shrunk.txt")))
+        .failed()
+        .says(&["it was killed twice"]);
 }
 
 #[peer_test(nodes = 1)]
 #[ignore = "other tests run it"]
 async fn waits_in_vain(nodes: Nodes) -> peer::Result {
-    Nemesis::new(&nodes).faults([Fault::kill().when("compacting")]).run(Duration::from_millis(1), pending()).await
+    Nemesis::new(&nodes)
+        .faults([Fault::kill().when("compacting")])
+        .run(Duration::from_millis(1), pending())
+        .await
 }
 
 #[peer_test]
@@ -98,23 +124,33 @@ async fn a_trigger_that_never_fires_is_one_warning_also_in_a_campaign() {
     for campaign in ["", "100ms"] {
         let (lenient, strict) = (Folder::new(), Folder::new());
         let test = |strict, folder| {
-            run(dumping(driven!("waits_in_vain"), folder).envs([("PEER_CAMPAIGN", campaign), ("PEER_STRICT", strict)]))
+            run(dumping(driven!("waits_in_vain"), folder)
+                .envs([("PEER_CAMPAIGN", campaign), ("PEER_STRICT", strict)]))
         };
         let printed = test("off", &lenient).passed().stderr;
         assert_eq!(printed.matches(warning).count(), 1, "{printed}");
         let ran = test("on", &strict).failed();
         says(&ran.stdout, &[warning]);
-        let findings = summary(&strict).map(|(_, summary)| summary["findings"].as_array().unwrap().len());
-        assert_eq!(findings, (!campaign.is_empty()).then_some(1), "{}", ran.stderr);
+        let findings =
+            summary(&strict).map(|(_, summary)| summary["findings"].as_array().unwrap().len());
+        assert_eq!(
+            findings,
+            (!campaign.is_empty()).then_some(1),
+            "{}",
+            ran.stderr
+        );
     }
 }
 
 #[peer_test(strict)]
 async fn a_repeated_schedule_goes_on_until_its_trigger_has_fired() -> peer::Result {
     let nodes = [ct_peer!(server("echo >> boots; echo boot $(wc -l < boots)")).await?];
-    playing(&nodes, "repeat 2\npause it for 1ms when \"boot 5\"\nkill 0 for 1ms")
-        .run(Duration::ZERO, pending())
-        .await?;
+    playing(
+        &nodes,
+        "repeat 2\npause it for 1ms when \"boot 5\"\nkill 0 for 1ms",
+    )
+    .run(Duration::ZERO, pending())
+    .await?;
     assert_eq!(text(nodes[0].priv_dir()?.join("boots")).len(), 5);
     Ok(())
 }
@@ -122,7 +158,12 @@ async fn a_repeated_schedule_goes_on_until_its_trigger_has_fired() -> peer::Resu
 #[peer_test]
 async fn a_repeated_schedule_warns_if_its_trigger_fires_in_no_pass() -> peer::Result {
     let file = priv_dir()?.join("shrunk.txt");
-    std::fs::write(&file, "peer schedule 6\nrepeat 2\nkill it for 1ms when never\npause 0 for 1ms\nend")?;
-    run(driven!("waits_in_vain").env("PEER_NEMESIS", file)).passed().says(&["never fired", "injected 12 faults"]);
+    std::fs::write(
+        &file,
+        "peer schedule 6\nrepeat 2\nkill it for 1ms when never\npause 0 for 1ms\nend",
+    )?;
+    run(driven!("waits_in_vain").env("PEER_NEMESIS", file))
+        .passed()
+        .says(&["never fired", "injected 12 faults"]);
     Ok(())
 }

@@ -5,7 +5,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::future::{pending, ready};
 
 use peer::history::{
-    Counterexample, Custom, History, Isolation, KeyValue, Lists, Log, Outcome, RequestError, Set, Step, Verdict,
+    Counterexample, Custom, History, Isolation, KeyValue, Lists, Log, Outcome, RequestError, Set,
+    Step, Verdict,
 };
 use peer::nemesis::Nemesis;
 use peer::prelude::*;
@@ -32,21 +33,38 @@ async fn the_final_phase_reads_every_key_through_every_client() -> peer::Result 
     let read = async |rank: usize, key: &str| {
         attempts.borrow_mut().push(format!("{rank}{key}"));
         match (rank, key) {
-            (2, _) if attempts.borrow().iter().filter(|it| *it == "2a").count() < 3 => Err("starting"),
+            (2, _) if attempts.borrow().iter().filter(|it| *it == "2a").count() < 3 => {
+                Err("starting")
+            }
             (0, "b") => Ok(vec![]),
             (_, "a") => Ok(vec![1]),
             _ => Ok(vec![3]),
         }
     };
-    history.finally(3, async |client, key| client.read(key, read(client.rank(), key)).await).await?;
+    history
+        .finally(3, async |client, key| {
+            client.read(key, read(client.rank(), key)).await
+        })
+        .await?;
     attempts.borrow_mut().sort();
-    assert_eq!(*attempts.borrow(), ["0a", "0b", "0b", "1a", "1b", "1b", "2a", "2a", "2a", "2b", "2b"]);
+    assert_eq!(
+        *attempts.borrow(),
+        [
+            "0a", "0b", "0b", "1a", "1b", "1b", "2a", "2a", "2a", "2b", "2b"
+        ]
+    );
     let lines = explanation(&history);
     says(&lines[0], &["\"b\""]);
-    says(lines[2..].join("\n"), &["client 0 add 3", "client 0 read → []", "read → [3]"]);
+    says(
+        lines[2..].join("\n"),
+        &["client 0 add 3", "client 0 read → []", "read → [3]"],
+    );
 
     history.save(priv_dir()?.join("saved"))?;
-    assert_eq!(explanation(&History::<Set<u64>>::load(priv_dir()?.join("saved"))?), explanation(&history));
+    assert_eq!(
+        explanation(&History::<Set<u64>>::load(priv_dir()?.join("saved"))?),
+        explanation(&history)
+    );
     Ok(())
 }
 
@@ -55,8 +73,17 @@ async fn replicas_that_differ_in_an_unacknowledged_element_are_found() -> peer::
     let history = History::<Set<u64>>::new();
     history.client(0).add("s", 1, reply(())).await;
     history.client(0).add("s", 2, ready(Err("reset"))).await;
-    history.finally(2, async |client, key| client.read(key, reply([1, 2][..=client.rank()].to_vec())).await).await?;
-    says(explanation(&history).join("\n"), &["client 1 read → [1, 2]", "client 0 read → [1]"]);
+    history
+        .finally(2, async |client, key| {
+            client
+                .read(key, reply([1, 2][..=client.rank()].to_vec()))
+                .await
+        })
+        .await?;
+    says(
+        explanation(&history).join("\n"),
+        &["client 1 read → [1, 2]", "client 0 read → [1]"],
+    );
     Ok(())
 }
 
@@ -73,11 +100,20 @@ async fn the_final_phase_names_each_client_that_cannot_read() {
     let failure = phase.await.unwrap_err().to_string();
     says(
         &failure,
-        &["client 1 could not read the key \"orders\"", "no such stream", "client 2", "no read", "client 3"],
+        &[
+            "client 1 could not read the key \"orders\"",
+            "no such stream",
+            "client 2",
+            "no read",
+            "client 3",
+        ],
     );
     says(&failure, &["raise `History::recovery`"]);
     assert!(!failure.contains("client 0"), "{failure}");
-    says(history.finally(0, async |_, _| {}).await.unwrap_err(), &["at least one client"]);
+    says(
+        history.finally(0, async |_, _| {}).await.unwrap_err(),
+        &["at least one client"],
+    );
 }
 
 #[peer_test(nodes = 3)]
@@ -85,7 +121,9 @@ async fn the_final_phase_heals_faults_but_starts_no_stopped_node(nodes: Nodes) -
     nodes[0].kill().await?;
     nodes[1].pause().await?;
     nodes[2].stop().await?;
-    History::<KeyValue>::new().finally(1, async |_, _| {}).await?;
+    History::<KeyValue>::new()
+        .finally(1, async |_, _| {})
+        .await?;
     for node in &nodes[..2] {
         assert_eq!(node.call(sum, (vec![1, 2],)).await?, 3);
     }
@@ -118,8 +156,22 @@ async fn old_keys_are_revisited_after_a_fault(nodes: Nodes) {
     }
     let nemesis = Nemesis::new(&nodes).schedule("peer schedule 1\npause 0 for 1ms\nend");
     nemesis.run(Duration::ZERO, pending()).await.unwrap();
-    let numbers = (0..1000).map(|_| history.client(0).key().split_once('-').unwrap().1.parse().unwrap());
-    assert!(numbers.filter(|number: &usize| *number < 50).take(50).eq((0..50).rev()));
+    let numbers = (0..1000).map(|_| {
+        history
+            .client(0)
+            .key()
+            .split_once('-')
+            .unwrap()
+            .1
+            .parse()
+            .unwrap()
+    });
+    assert!(
+        numbers
+            .filter(|number: &usize| *number < 50)
+            .take(50)
+            .eq((0..50).rev())
+    );
 }
 
 #[peer_test]
@@ -129,19 +181,35 @@ async fn each_client_keeps_its_state() -> peer::Result {
         *count += 1;
         client.call("", *count, reply(())).await;
     };
-    let inputs =
-        |rank| -> Vec<_> { history.operations().iter().filter(|it| it.client == rank).map(|it| it.input).collect() };
-    running(history.clients_with(2, |rank| 100 * rank, round), || inputs(0).len() > 2 && inputs(1).len() > 2).await;
-    assert_eq!((&inputs(0)[..3], &inputs(1)[..3]), (&[1, 2, 3][..], &[101, 102, 103][..]));
+    let inputs = |rank| -> Vec<_> {
+        history
+            .operations()
+            .iter()
+            .filter(|it| it.client == rank)
+            .map(|it| it.input)
+            .collect()
+    };
+    running(history.clients_with(2, |rank| 100 * rank, round), || {
+        inputs(0).len() > 2 && inputs(1).len() > 2
+    })
+    .await;
+    assert_eq!(
+        (&inputs(0)[..3], &inputs(1)[..3]),
+        (&[1, 2, 3][..], &[101, 102, 103][..])
+    );
     says(history.check().await.unwrap_err(), &["`check_with`"]);
     history.check_with(|_| Ok(()))
 }
 
 /// A workload whose round is `Send` can run in a task of its own.
 fn _spawn(history: History<KeyValue>) {
-    tokio::spawn(
-        async move { history.clients(1, async |client| drop(client.get("x", reply(String::new())).await)).await },
-    );
+    tokio::spawn(async move {
+        history
+            .clients(1, async |client| {
+                drop(client.get("x", reply(String::new())).await)
+            })
+            .await
+    });
 }
 
 /// Executes transactions one at a time.
@@ -159,7 +227,9 @@ fn execute(store: &RefCell<HashMap<String, Vec<u64>>>, steps: &[Step]) -> Vec<Ve
 
 #[peer_test]
 async fn transactions_are_generated_recorded_and_read_at_the_end() -> peer::Result {
-    let history = History::<Lists>::new().isolation(Isolation::StrictSerializable).interval(Duration::ZERO);
+    let history = History::<Lists>::new()
+        .isolation(Isolation::StrictSerializable)
+        .interval(Duration::ZERO);
     let (store, rounds) = (RefCell::default(), Cell::new(0));
     let workload = history.clients(4, async |client| {
         let steps = client.steps(2..=4);
@@ -174,18 +244,29 @@ async fn transactions_are_generated_recorded_and_read_at_the_end() -> peer::Resu
     });
     running(workload, || rounds.get() > 200).await;
     let all = history.operations();
-    assert!(matches!((&all[5].outcome, &all[6].outcome), (Outcome::Fail(_), Outcome::Unknown(_))));
-    assert_eq!(all.iter().map(|it| it.input.len()).collect::<BTreeSet<_>>(), BTreeSet::from([2, 3, 4]));
+    assert!(matches!(
+        (&all[5].outcome, &all[6].outcome),
+        (Outcome::Fail(_), Outcome::Unknown(_))
+    ));
+    assert_eq!(
+        all.iter().map(|it| it.input.len()).collect::<BTreeSet<_>>(),
+        BTreeSet::from([2, 3, 4])
+    );
 
     let read = async |client: peer::history::Client<Lists>, key: &str| {
         let steps = [Step::Read(key.to_owned())];
-        client.transact(&steps, async { Ok(execute(&store, &steps)) }).await
+        client
+            .transact(&steps, async { Ok(execute(&store, &steps)) })
+            .await
     };
     history.finally(1, read).await?;
     assert_eq!(history.verdict(), Verdict::Valid);
     store.borrow_mut().clear();
     history.finally(1, read).await?;
-    says(&explanation(&history)[0], &["violates durability: lost append"]);
+    says(
+        &explanation(&history)[0],
+        &["violates durability: lost append"],
+    );
     Ok(())
 }
 
@@ -196,7 +277,16 @@ async fn doubtful() -> peer::Result {
     history.client(0).add("s", 1, reply(())).await;
     history.client(1).read("s", reply(vec![])).await;
     let workload = history.clients(3, async |client| {
-        client.read("s", ready(if client.rank() == 0 { Ok(vec![1]) } else { Err("refused") })).await;
+        client
+            .read(
+                "s",
+                ready(if client.rank() == 0 {
+                    Ok(vec![1])
+                } else {
+                    Err("refused")
+                }),
+            )
+            .await;
     });
     workload.lasting(Duration::from_millis(1)).await?;
     history.client(0).read("s", reply(vec![1])).await;
@@ -207,9 +297,15 @@ async fn doubtful() -> peer::Result {
 #[peer_test]
 async fn a_pass_names_stale_and_silent_clients() {
     let output = run(&mut driven!("doubtful")).passed().text();
-    says(&output, &["the last read of client 1 lacks 1 of the elements of key \"s\""]);
+    says(
+        &output,
+        &["the last read of client 1 lacks 1 of the elements of key \"s\""],
+    );
     says(&output, &["client 1 had no success", "refused"]);
-    assert!(!output.contains("client 0") && !output.contains("client 2"), "{output}");
+    assert!(
+        !output.contains("client 0") && !output.contains("client 2"),
+        "{output}"
+    );
 }
 
 #[peer_test]
@@ -217,16 +313,25 @@ async fn a_pass_names_stale_and_silent_clients() {
 async fn own_check() -> peer::Result {
     let history = History::<Custom<usize, usize>>::new();
     for rank in 0..2 {
-        history.client(rank).call("", history.client(rank).random(1 << 30), reply(rank)).await;
+        history
+            .client(rank)
+            .call("", history.client(rank).random(1 << 30), reply(rank))
+            .await;
     }
-    history.check_with(|all| Err(Counterexample::new("odd reply").context(&all[0], "even").wrong(&all[1], "odd")))
+    history.check_with(|all| {
+        Err(Counterexample::new("odd reply")
+            .context(&all[0], "even")
+            .wrong(&all[1], "odd"))
+    })
 }
 
 #[peer_test(weight = 2)]
 async fn an_own_counterexample_is_reported_with_the_seed_of_the_clients() {
     let fail = |seed: &str| {
         let folder = Folder::new();
-        let output = run(dumping(driven!("own_check"), &folder).env("PEER_SEED", seed)).failed().text();
+        let output = run(dumping(driven!("own_check"), &folder).env("PEER_SEED", seed))
+            .failed()
+            .text();
         let [(bundle, summary)] = bundles(&folder);
         let rows = &summary["counterexample"];
         assert_eq!(
@@ -241,8 +346,24 @@ async fn an_own_counterexample_is_reported_with_the_seed_of_the_clients() {
         (output, numbers)
     };
     let (output, numbers) = fail("");
-    says(&output, &["odd reply", "  even\n", "  odd\n", "repeats the random choices"]);
-    let seed: u64 = output.split_once("PEER_SEED=").unwrap().1.split(' ').next().unwrap().parse().unwrap();
+    says(
+        &output,
+        &[
+            "odd reply",
+            "  even\n",
+            "  odd\n",
+            "repeats the random choices",
+        ],
+    );
+    let seed: u64 = output
+        .split_once("PEER_SEED=")
+        .unwrap()
+        .1
+        .split(' ')
+        .next()
+        .unwrap()
+        .parse()
+        .unwrap();
     assert_eq!(fail(&seed.to_string()).1, numbers);
     assert_ne!(fail(&(seed + 1).to_string()).1, numbers);
 }
@@ -259,13 +380,31 @@ async fn fails_before_its_check() -> peer::Result {
 #[peer_test]
 async fn a_history_is_checked_although_its_test_failed_earlier() {
     let folder = Folder::new();
-    let output = run(&mut dumping(driven!("fails_before_its_check"), &folder)).failed().text();
+    let output = run(&mut dumping(driven!("fails_before_its_check"), &folder))
+        .failed()
+        .text();
     let [(bundle, summary)] = bundles(&folder);
     let violation = summary["violation"].as_str().unwrap();
-    for report in [output, text(bundle.join("report.txt")), summary["cause"].as_str().unwrap().to_owned()] {
-        let first_paragraph =
-            report.split_once("`workloads::fails_before_its_check`").unwrap().1.split("\n\n").next().unwrap();
-        says(first_paragraph, &["stalled", "`history.txt`, which is invalid so far", violation]);
+    for report in [
+        output,
+        text(bundle.join("report.txt")),
+        summary["cause"].as_str().unwrap().to_owned(),
+    ] {
+        let first_paragraph = report
+            .split_once("`workloads::fails_before_its_check`")
+            .unwrap()
+            .1
+            .split("\n\n")
+            .next()
+            .unwrap();
+        says(
+            first_paragraph,
+            &[
+                "stalled",
+                "`history.txt`, which is invalid so far",
+                violation,
+            ],
+        );
         assert_eq!(report.matches(violation).count(), 1, "{report}");
     }
     says(violation, &["\"x\""]);

@@ -15,13 +15,26 @@ use crate::etcd::{self, program};
 
 fn arguments(node: &peer::Member) -> Vec<String> {
     let quick = ["--heartbeat-interval=50", "--election-timeout=500"];
-    etcd::arguments(node).into_iter().chain(quick.map(str::to_owned)).collect()
+    etcd::arguments(node)
+        .into_iter()
+        .chain(quick.map(str::to_owned))
+        .collect()
 }
 
 async fn post(node: &Peer, path: &str, body: Value) -> io::Result<Value> {
-    let (mut stream, body, mut reply) = (TcpStream::connect(node.addr(2379)).await?, body.to_string(), String::new());
+    let (mut stream, body, mut reply) = (
+        TcpStream::connect(node.addr(2379)).await?,
+        body.to_string(),
+        String::new(),
+    );
     stream
-        .write_all(format!("POST /v3/{path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
+        .write_all(
+            format!(
+                "POST /v3/{path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            )
+            .as_bytes(),
+        )
         .await?;
     stream.read_to_string(&mut reply).await?;
     match reply.split_once("\r\n\r\n") {
@@ -31,8 +44,21 @@ async fn post(node: &Peer, path: &str, body: Value) -> io::Result<Value> {
 }
 
 async fn get(node: &Peer, key: &str, serializable: bool) -> io::Result<Option<u64>> {
-    let reply = post(node, "kv/range", json!({ "key": BASE64.encode(key), "serializable": serializable })).await?;
-    let decode = |value| u64::from_be_bytes(BASE64.decode(value).expect("base64").try_into().expect("8 bytes"));
+    let reply = post(
+        node,
+        "kv/range",
+        json!({ "key": BASE64.encode(key), "serializable": serializable }),
+    )
+    .await?;
+    let decode = |value| {
+        u64::from_be_bytes(
+            BASE64
+                .decode(value)
+                .expect("base64")
+                .try_into()
+                .expect("8 bytes"),
+        )
+    };
     Ok(reply["kvs"][0]["value"].as_str().map(decode))
 }
 
@@ -65,13 +91,32 @@ async fn formed(nodes: &Nodes) -> peer::Result<History<Registers<u64>>> {
     Ok(History::new().interval(Duration::from_millis(200)))
 }
 
-async fn workload(history: &History<Registers<u64>>, nodes: &Nodes, serializable: bool) -> peer::Result {
+async fn workload(
+    history: &History<Registers<u64>>,
+    nodes: &Nodes,
+    serializable: bool,
+) -> peer::Result {
     let clients = history.clients(6, async |client| {
-        let (node, key, new) = (&nodes[client.rank() % nodes.len()], client.key(), client.unique());
-        match (client.read(&key, get(node, &key, serializable)).await, client.random(3)) {
-            (Some(Some(old)), 0) => _ = client.compare_and_set(&key, Some(old), new, swap(node, &key, old, new)).await,
+        let (node, key, new) = (
+            &nodes[client.rank() % nodes.len()],
+            client.key(),
+            client.unique(),
+        );
+        match (
+            client.read(&key, get(node, &key, serializable)).await,
+            client.random(3),
+        ) {
+            (Some(Some(old)), 0) => {
+                _ = client
+                    .compare_and_set(&key, Some(old), new, swap(node, &key, old, new))
+                    .await
+            }
             (_, 1) => {
-                _ = client.write(&key, new, async { post(node, "kv/put", pair(&key, new)).await.map(drop) }).await
+                _ = client
+                    .write(&key, new, async {
+                        post(node, "kv/put", pair(&key, new)).await.map(drop)
+                    })
+                    .await
             }
             _ => {}
         }
@@ -86,10 +131,23 @@ async fn default_reads_are_linearizable(nodes: Nodes) -> peer::Result {
     let history = formed(&nodes).await?;
     Nemesis::new(&nodes)
         .role("leader", || leader(&nodes))
-        .faults([Fault::isolate().of("leader"), Fault::partition(), Fault::mute(), Fault::loss(0.2)])
-        .faults([Fault::kill().of("leader"), Fault::pause(), Fault::power_off(), Fault::power_off().of_all()])
+        .faults([
+            Fault::isolate().of("leader"),
+            Fault::partition(),
+            Fault::mute(),
+            Fault::loss(0.2),
+        ])
+        .faults([
+            Fault::kill().of("leader"),
+            Fault::pause(),
+            Fault::power_off(),
+            Fault::power_off().of_all(),
+        ])
         .seed(1)
-        .run(Duration::from_secs(seconds), workload(&history, &nodes, false))
+        .run(
+            Duration::from_secs(seconds),
+            workload(&history, &nodes, false),
+        )
         .await?;
     history.check().await
 }
@@ -99,7 +157,9 @@ async fn default_reads_are_linearizable(nodes: Nodes) -> peer::Result {
 async fn serializable_reads_are_stale(nodes: Nodes) -> peer::Result {
     let history = formed(&nodes).await?;
     let is_invalid = async || matches!(history.verdict(), Verdict::Invalid(_));
-    let nemesis = Nemesis::new(&nodes).role("leader", || leader(&nodes)).faults([Fault::isolate().of("leader")]);
+    let nemesis = Nemesis::new(&nodes)
+        .role("leader", || leader(&nodes))
+        .faults([Fault::isolate().of("leader")]);
     tokio::select! {
         ran = nemesis.run(Duration::from_secs(60), workload(&history, &nodes, true)) => ran?,
         found = eventually(peer::UNLIMITED, is_invalid) => found?,

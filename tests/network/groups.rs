@@ -28,7 +28,9 @@ mod shared {
 
     #[peer_test(nodes = 1)]
     async fn a_test_joins_and_leaves_a_fault(cluster: &Cluster, nodes: Nodes) -> peer::Result {
-        nodes[0].call(echo, (cluster.0[0].addr(ECHO).to_string(), 1)).await??;
+        nodes[0]
+            .call(echo, (cluster.0[0].addr(ECHO).to_string(), 1))
+            .await??;
         cluster.1.isolate(&cluster.0[2]).await?;
         nodes[0].call(send, (cluster.0[2].ip(), vec![9])).await?;
         while cluster.1.reserve().is_ok() {}
@@ -44,8 +46,15 @@ mod shared {
     }
 
     #[peer_test(nodes = 1, network)]
-    async fn a_node_of_another_network_is_refused(cluster: &Cluster, nodes: Nodes, net: Net) -> peer::Result {
-        says(net.cut(&nodes[0], &cluster.0[1]).await.unwrap_err(), &[cluster.0[1].name(), "is in another network"]);
+    async fn a_node_of_another_network_is_refused(
+        cluster: &Cluster,
+        nodes: Nodes,
+        net: Net,
+    ) -> peer::Result {
+        says(
+            net.cut(&nodes[0], &cluster.0[1]).await.unwrap_err(),
+            &[cluster.0[1].name(), "is in another network"],
+        );
         round_trip(&std::net::TcpStream::connect(cluster.0[1].addr(ECHO))?, 1)?;
         ENDED.get_or_init(|| (net, nodes[0].clone()));
         Ok(())
@@ -53,9 +62,14 @@ mod shared {
 
     #[peer_test]
     async fn an_ended_network_refuses_everything() {
-        let Some((net, node)) = ENDED.get() else { skip("it follows the previous test in one process") };
+        let Some((net, node)) = ENDED.get() else {
+            skip("it follows the previous test in one process")
+        };
         assert!(net.isolate(node).await.unwrap_err().is_noscope());
-        says(ct_peer!(node.options().clone()).await.unwrap_err(), &["its network has ended"]);
+        says(
+            ct_peer!(node.options().clone()).await.unwrap_err(),
+            &["its network has ended"],
+        );
         let error = std::net::TcpListener::bind(net.client().addr(0)).unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::NetworkUnreachable);
     }

@@ -20,20 +20,40 @@ fn require_root() {
 /// the command `wrapper`.
 pub(crate) async fn origin_after(setup: &str, wrapper: &str) -> peer::Result<Peer> {
     require_root();
-    let (script, tests) = (format!("{setup}\nexec {wrapper} \"$0\" \"$@\""), std::env::current_exe()?);
-    let arguments = ["--mount", "--net", "sh", "-ec", &script, tests.to_str().unwrap()];
+    let (script, tests) = (
+        format!("{setup}\nexec {wrapper} \"$0\" \"$@\""),
+        std::env::current_exe()?,
+    );
+    let arguments = [
+        "--mount",
+        "--net",
+        "sh",
+        "-ec",
+        &script,
+        tests.to_str().unwrap(),
+    ];
     Ok(ct_peer!({ exec: (installed("unshare", "util-linux"), arguments), own_dir: true }).await?)
 }
 
 /// Changes an IPv4 setting in the namespace of a node.
 fn set(node: &Peer, name: &str, value: &str) {
     require_root();
-    let (pid, path) = (node.os_pid().unwrap().to_string(), format!("/proc/sys/net/ipv4/{name}"));
+    let (pid, path) = (
+        node.os_pid().unwrap().to_string(),
+        format!("/proc/sys/net/ipv4/{name}"),
+    );
     let inside = |script: String| {
-        run(command(installed("nsenter", "util-linux")).args(["--net", "--target", &pid, "sh", "-c", &script]))
+        run(command(installed("nsenter", "util-linux"))
+            .args(["--net", "--target", &pid, "sh", "-c", &script]))
     };
-    if inside(format!("[ -e {path} ] || echo missing")).passed().stdout.contains("missing") {
-        skip(format!("this kernel has no `{name}` for each network namespace"));
+    if inside(format!("[ -e {path} ] || echo missing"))
+        .passed()
+        .stdout
+        .contains("missing")
+    {
+        skip(format!(
+            "this kernel has no `{name}` for each network namespace"
+        ));
     }
     inside(format!("echo {value} >{path}")).passed();
 }
@@ -48,7 +68,8 @@ async fn reach_a_node_by_name() -> peer::Result {
 
 #[remote]
 async fn start_nscd() -> peer::Result {
-    ct_peer!({ program: ("nscd", ["--foreground"]), ready: Ready::Unix("/run/nscd/socket") }).await?;
+    ct_peer!({ program: ("nscd", ["--foreground"]), ready: Ready::Unix("/run/nscd/socket") })
+        .await?;
     Ok(())
 }
 
@@ -56,24 +77,40 @@ async fn start_nscd() -> peer::Result {
 async fn names_resolve_beside_nscd() -> peer::Result {
     require_root();
     installed("nscd", "nscd");
-    let setup = "mount -t tmpfs none /run; mount -t tmpfs none /var/cache; mkdir /run/nscd /var/cache/nscd";
+    let setup =
+        "mount -t tmpfs none /run; mount -t tmpfs none /var/cache; mkdir /run/nscd /var/cache/nscd";
     let origin = origin_after(setup, "").await?;
     origin.call(start_nscd, ()).timeout(DEADLINE).await?;
-    Ok(origin.call(reach_a_node_by_name, ()).timeout(DEADLINE).await?)
+    Ok(origin
+        .call(reach_a_node_by_name, ())
+        .timeout(DEADLINE)
+        .await?)
 }
 
 #[peer_test]
 async fn names_resolve_where_another_service_precedes_the_hosts_file() -> peer::Result {
     installed("mount", "mount");
     let setup = "echo 'hosts: dns [!SUCCESS=return] files' >services; mount --bind services /etc/nsswitch.conf";
-    Ok(origin_after(setup, "").await?.call(reach_a_node_by_name, ()).timeout(DEADLINE).await?)
+    Ok(origin_after(setup, "")
+        .await?
+        .call(reach_a_node_by_name, ())
+        .timeout(DEADLINE)
+        .await?)
 }
 
 #[peer_test]
 async fn root_without_setfcap_fails_with_the_fix() -> peer::Result {
     let origin = origin_after("", "setpriv --bounding-set=-setfcap").await?;
-    let error = origin.call(reach_a_node_by_name, ()).timeout(DEADLINE).await.unwrap_err().to_string();
-    assert!(error.contains("CAP_SETFCAP") && !error.contains("apparmor"), "{error}");
+    let error = origin
+        .call(reach_a_node_by_name, ())
+        .timeout(DEADLINE)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("CAP_SETFCAP") && !error.contains("apparmor"),
+        "{error}"
+    );
     Ok(())
 }
 
@@ -81,12 +118,23 @@ async fn root_without_setfcap_fails_with_the_fix() -> peer::Result {
 async fn a_reset_does_not_depend_on_challenge_acks(nodes: Nodes, net: Net) -> peer::Result {
     set(&nodes[0], "tcp_challenge_ack_limit", "2");
     let streams = [(); 30].map(|()| TcpStream::connect(nodes[0].addr(ECHO)).unwrap());
-    streams.iter().try_for_each(|stream| round_trip(stream, 1))?;
+    streams
+        .iter()
+        .try_for_each(|stream| round_trip(stream, 1))?;
     assert_eq!(net.reset(net.client(), &nodes).await?, streams.len());
     for mut stream in &streams {
-        assert_eq!(stream.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);
+        assert_eq!(
+            stream.read(&mut [0]).unwrap_err().kind(),
+            ErrorKind::ConnectionReset
+        );
     }
-    let resets = || nodes[0].output().iter().filter(|line| line.text().contains("ConnectionReset")).count();
+    let resets = || {
+        nodes[0]
+            .output()
+            .iter()
+            .filter(|line| line.text().contains("ConnectionReset"))
+            .count()
+    };
     until("all resets in the node", async || resets() == streams.len()).await;
     Ok(())
 }
@@ -94,13 +142,24 @@ async fn a_reset_does_not_depend_on_challenge_acks(nodes: Nodes, net: Net) -> pe
 /// Opens a connection and closes it first, which leaves its port in `TIME_WAIT`. Returns whether a port was free.
 #[remote]
 fn connect_briefly(to: SocketAddr) -> bool {
-    TcpStream::connect(to).and_then(|mut it| it.shutdown(Shutdown::Write).and_then(|()| it.read(&mut [0]))).is_ok()
+    TcpStream::connect(to)
+        .and_then(|mut it| {
+            it.shutdown(Shutdown::Write)
+                .and_then(|()| it.read(&mut [0]))
+        })
+        .is_ok()
 }
 
 #[peer_test(nodes = 2, network, each = serving)]
 async fn the_port_of_a_closed_connection_is_reused(nodes: Nodes) {
     set(&nodes[0], "ip_local_port_range", "40000 40001");
     for _ in 0..3 {
-        until("a free port", async || nodes[0].call(connect_briefly, (nodes[1].addr(ECHO),)).await.unwrap()).await;
+        until("a free port", async || {
+            nodes[0]
+                .call(connect_briefly, (nodes[1].addr(ECHO),))
+                .await
+                .unwrap()
+        })
+        .await;
     }
 }

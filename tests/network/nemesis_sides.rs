@@ -16,15 +16,30 @@ async fn nodes_with_one_address_stay_on_one_side(nodes: Nodes, net: Net) -> peer
         all.push(ct_peer!({ network: net.endpoint(node)? }).await?);
     }
     let brief = Duration::from_millis(1)..Duration::from_millis(1);
-    let faults = [Fault::partition(), Fault::mute(), Fault::mute().of_any(7), Fault::ring(), Fault::isolate()];
-    Nemesis::new(&all).faults(faults).lasting(brief.clone()).gaps(brief).run(Duration::from_millis(60), pending()).await
+    let faults = [
+        Fault::partition(),
+        Fault::mute(),
+        Fault::mute().of_any(7),
+        Fault::ring(),
+        Fault::isolate(),
+    ];
+    Nemesis::new(&all)
+        .faults(faults)
+        .lasting(brief.clone())
+        .gaps(brief)
+        .run(Duration::from_millis(60), pending())
+        .await
 }
 
 #[peer_test(nodes = 2, network)]
 #[ignore = "another test runs it"]
 async fn silent(nodes: Nodes) -> peer::Result {
-    let schedule = "peer schedule 3\nisolate 0 for 1ms\nstart pause all for 3ms\nisolate 1 for 1ms\nend";
-    Nemesis::new(&nodes).schedule(schedule).run(Duration::ZERO, pending()).await
+    let schedule =
+        "peer schedule 3\nisolate 0 for 1ms\nstart pause all for 3ms\nisolate 1 for 1ms\nend";
+    Nemesis::new(&nodes)
+        .schedule(schedule)
+        .run(Duration::ZERO, pending())
+        .await
 }
 
 #[peer_test(weight = 2)]
@@ -35,6 +50,16 @@ async fn a_fault_that_another_one_has_silenced_counts_as_not_run() {
         &Doubt::FaultIdle("isolate 1 for 1ms".into()).to_string(),
     ]);
     // The count of the nemesis leaves that fault out.
-    assert_eq!(lines_like(&ran.stderr, format!("nemesis {ANY} 2 ")), 1, "{}", ran.stderr);
-    assert_eq!(lines_like(&ran.stderr, Doubt::NoTraffic(ANY.into())), 1, "{}", ran.stderr);
+    assert_eq!(
+        lines_like(&ran.stderr, format!("nemesis {ANY} 2 ")),
+        1,
+        "{}",
+        ran.stderr
+    );
+    assert_eq!(
+        lines_like(&ran.stderr, Doubt::NoTraffic(ANY.into())),
+        1,
+        "{}",
+        ran.stderr
+    );
 }

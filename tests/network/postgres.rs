@@ -21,7 +21,14 @@ async fn starts_and_answers() -> peer::Result {
     })
     .await?;
     let ip = server.ip().to_string();
-    let answer = run(command(psql).args(["-h", &ip, "-U", "postgres", "-AtXc", "select host(inet_server_addr())"]));
+    let answer = run(command(psql).args([
+        "-h",
+        &ip,
+        "-U",
+        "postgres",
+        "-AtXc",
+        "select host(inet_server_addr())",
+    ]));
     assert_eq!(answer.passed().stdout.trim(), ip);
     Ok(())
 }

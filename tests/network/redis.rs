@@ -10,7 +10,10 @@ const SENTINEL: u16 = 26379;
 
 fn ask(host: impl ToString, port: u16, words: &str) -> String {
     let mut client = command(installed("redis-cli", "redis-tools"));
-    run(client.args(["-h", &host.to_string(), "-p", &port.to_string()]).args(words.split(' '))).stdout
+    run(client
+        .args(["-h", &host.to_string(), "-p", &port.to_string()])
+        .args(words.split(' ')))
+    .stdout
 }
 
 #[peer_test(nodes = 2, network, own_dirs, program = |_| installed("redis-server", "redis-server"),
@@ -20,10 +23,16 @@ async fn a_failover_loses_acknowledged_writes(nodes: Nodes, net: Net) -> peer::R
     let (old, new) = (nodes[0].ip(), nodes[1].ip());
     assert_eq!(ask(old, REDIS, "set early 1"), "OK\n");
     assert_eq!(ask(new, REDIS, &format!("replicaof {old} {REDIS}")), "OK\n");
-    until("the replica", async || ask(new, REDIS, "get early") == "1\n").await;
+    until("the replica", async || {
+        ask(new, REDIS, "get early") == "1\n"
+    })
+    .await;
 
     let config = priv_dir()?.join("sentinel.conf");
-    std::fs::write(&config, format!("sentinel monitor db {old} {REDIS} 1\nsentinel failover-timeout db 4000\n"))?;
+    std::fs::write(
+        &config,
+        format!("sentinel monitor db {old} {REDIS} 1\nsentinel failover-timeout db 4000\n"),
+    )?;
     let sentinel = ct_peer!({
         program: installed("redis-sentinel", "redis-sentinel"),
         args: [config],
@@ -35,10 +44,27 @@ async fn a_failover_loses_acknowledged_writes(nodes: Nodes, net: Net) -> peer::R
 
     net.isolate(&nodes[0]).await?;
     // Only now, so that a busy machine causes no failover.
-    assert_eq!(ask(new, SENTINEL, "sentinel set db down-after-milliseconds 1000"), "OK\n");
+    assert_eq!(
+        ask(
+            new,
+            SENTINEL,
+            "sentinel set db down-after-milliseconds 1000"
+        ),
+        "OK\n"
+    );
     assert_eq!(ask(old, REDIS, "set late 1"), "OK\n");
-    sentinel.wait_for_line("+switch-master").timeout(peer::UNLIMITED).await?;
-    assert_eq!(ask(new, SENTINEL, "sentinel set db down-after-milliseconds 60000"), "OK\n");
+    sentinel
+        .wait_for_line("+switch-master")
+        .timeout(peer::UNLIMITED)
+        .await?;
+    assert_eq!(
+        ask(
+            new,
+            SENTINEL,
+            "sentinel set db down-after-milliseconds 60000"
+        ),
+        "OK\n"
+    );
     net.heal().await?;
 
     let advertised = ask(new, SENTINEL, "sentinel get-master-addr-by-name db");

@@ -12,13 +12,22 @@ async fn an_invalid_fault_changes_nothing(nodes: Nodes, net: Net) -> peer::Resul
     let outsider = ct_peer!({ network: None }).await?;
     let link = || net.link(&nodes, &nodes).loss(1.0);
     for (result, expected) in [
-        (net.partition([&nodes[..2], &nodes[1..]]).await, "(n2) is on two sides"),
+        (
+            net.partition([&nodes[..2], &nodes[1..]]).await,
+            "(n2) is on two sides",
+        ),
         (net.partition([&nodes]).await, "at least two sides"),
         (net.cut(&nodes[0], &nodes).await, "(n1) is on two sides"),
         (net.cut(&nodes[0], &nodes[3..]).await, "a side has no node"),
         (net.cut(&nodes[0], &nodes[1]).loss(0.5).await, "use `link`"),
-        (net.isolate([&nodes[0], &outsider]).await, "is in no network"),
-        (net.link(&nodes[0], &nodes[0]).loss(1.0).await, "the same endpoint"),
+        (
+            net.isolate([&nodes[0], &outsider]).await,
+            "is in no network",
+        ),
+        (
+            net.link(&nodes[0], &nodes[0]).loss(1.0).await,
+            "the same endpoint",
+        ),
         (net.link(&nodes, &nodes).await, "the fault has no effect"),
         (link().loss(5.0).await, "`loss(5)` is not between 0 and 1"),
         (link().reorder(f64::NAN).await, "`reorder(NaN)`"),
@@ -43,7 +52,10 @@ async fn options_that_leave_the_network_are_refused(net: Net) -> peer::Result {
         (options().on(Host::placed()), "must run on this machine"),
         (options().exec(("docker", ["--version"])), "`network: None`"),
         (options().connection(Connection::Tcp(0)), "standard I/O"),
-        (options().env_var("PEER_IP", "127.0.0.2"), "sets the address"),
+        (
+            options().env_var("PEER_IP", "127.0.0.2"),
+            "sets the address",
+        ),
     ] {
         let error = ct_peer!(options).await.unwrap_err();
         assert!(error.is_bad_option(), "{error}");
@@ -56,17 +68,32 @@ async fn options_that_leave_the_network_are_refused(net: Net) -> peer::Result {
 
 /// A test with a network, and one without.
 fn two_tests() -> std::process::Command {
-    suite::suite("suite_network", &["--exact", "mixed::a::networked", "mixed::a::plain"])
+    suite::suite(
+        "suite_network",
+        &["--exact", "mixed::a::networked", "mixed::a::plain"],
+    )
 }
 
 #[peer_test(timetrap = "10m")]
 async fn refused_namespaces_fail_with_the_fix() -> peer::Result {
     let mut tests = two_tests();
     // As Docker's default profile does.
-    let (rules, refuse) = ([(libc::SYS_unshare, Vec::new())].into(), SeccompAction::Errno(libc::EPERM as u32));
-    let filter = SeccompFilter::new(rules, SeccompAction::Allow, refuse, std::env::consts::ARCH.try_into()?)?;
+    let (rules, refuse) = (
+        [(libc::SYS_unshare, Vec::new())].into(),
+        SeccompAction::Errno(libc::EPERM as u32),
+    );
+    let filter = SeccompFilter::new(
+        rules,
+        SeccompAction::Allow,
+        refuse,
+        std::env::consts::ARCH.try_into()?,
+    )?;
     seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?;
-    let expected = ["cannot create a user namespace", "--security-opt seccomp=unconfined", "1 passed; 1 failed"];
+    let expected = [
+        "cannot create a user namespace",
+        "--security-opt seccomp=unconfined",
+        "1 passed; 1 failed",
+    ];
     run(&mut tests).failed().says(&expected);
     Ok(())
 }
@@ -76,6 +103,10 @@ async fn a_refused_filter_fails_with_the_fix() -> peer::Result {
     let mut tests = two_tests();
     // The child inherits this filter, and a process can have only one with a listener.
     Net::create().await?;
-    run(&mut tests).failed().says(&["seccomp filter", "PEER_NET_FILTER=off", "1 passed; 1 failed"]);
+    run(&mut tests).failed().says(&[
+        "seccomp filter",
+        "PEER_NET_FILTER=off",
+        "1 passed; 1 failed",
+    ]);
     Ok(())
 }

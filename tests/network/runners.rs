@@ -16,7 +16,10 @@ fn passes_in_every_round(mut command: Command) {
 
 #[peer_test(timetrap = "10m", weight = 4)]
 async fn mixed_tests_pass_under_our_harness() {
-    passes_in_every_round(suite("suite_network", &["mixed", "--shuffle", "--test-threads=40"]));
+    passes_in_every_round(suite(
+        "suite_network",
+        &["mixed", "--shuffle", "--test-threads=40"],
+    ));
 }
 
 #[peer_test(timetrap = "10m", weight = 4)]
@@ -32,9 +35,18 @@ async fn mixed_tests_pass_under_nextest() {
 
 #[peer_test(timetrap = "10m")]
 async fn either_kind_of_test_may_start_the_shared_runtime() {
-    for (first, filter) in [("a::networked", "on"), ("a::plain", "on"), ("a::networked", "off")] {
-        let mut in_order = suite("suite_network_stock", &["--test-threads=1", first, "::b::", "::c::"]);
-        run(in_order.env("PEER_NET_FILTER", filter)).passed().says(&["5 passed"]);
+    for (first, filter) in [
+        ("a::networked", "on"),
+        ("a::plain", "on"),
+        ("a::networked", "off"),
+    ] {
+        let mut in_order = suite(
+            "suite_network_stock",
+            &["--test-threads=1", first, "::b::", "::c::"],
+        );
+        run(in_order.env("PEER_NET_FILTER", filter))
+            .passed()
+            .says(&["5 passed"]);
     }
 }
 
@@ -45,17 +57,35 @@ async fn real_servers_work_for_an_ordinary_user() -> peer::Result {
     }
     // That user cannot enter the directories of root.
     let (folder, etcd) = (Folder::new(), crate::etcd::program);
-    for (name, program) in [("tests", std::env::current_exe()?), ("etcd", etcd("etcd")), ("etcdctl", etcd("etcdctl"))] {
+    for (name, program) in [
+        ("tests", std::env::current_exe()?),
+        ("etcd", etcd("etcd")),
+        ("etcdctl", etcd("etcdctl")),
+    ] {
         copy_program(&program, &folder.path(name));
     }
     let (home, mut tests) = (folder.path(""), command(installed("setpriv", "util-linux")));
     std::os::unix::fs::chown(&home, Some(1), Some(1))?;
-    tests.args(["--reuid=1", "--regid=1", "--clear-groups", "./tests", "etcd::", "redis::", "postgres::", "clients::"]);
-    tests.current_dir(&home).env_clear().envs(std::env::var("CI").map(|value| ("CI", value)));
+    tests.args([
+        "--reuid=1",
+        "--regid=1",
+        "--clear-groups",
+        "./tests",
+        "etcd::",
+        "redis::",
+        "postgres::",
+        "clients::",
+    ]);
+    tests
+        .current_dir(&home)
+        .env_clear()
+        .envs(std::env::var("CI").map(|value| ("CI", value)));
     // The members of etcd must not use it.
     let proxy = std::net::TcpListener::bind("127.0.0.1:0")?;
     tests.env("HTTP_PROXY", format!("http://{}", proxy.local_addr()?));
-    tests.env("PATH", format!("{}:/usr/bin:/bin", home.display())).env("PEER_JOBS", "16");
+    tests
+        .env("PATH", format!("{}:/usr/bin:/bin", home.display()))
+        .env("PEER_JOBS", "16");
     run(tests.envs(["HOME", "TMPDIR", "XDG_RUNTIME_DIR"].map(|name| (name, &home))))
         .passed()
         .says(&["running 13 tests"]);

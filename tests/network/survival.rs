@@ -8,14 +8,22 @@ use peer::prelude::*;
 use support::*;
 
 fn below(runner: u32, argument: &str) -> u32 {
-    let is_it = |pid: &u32| fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|it| it.contains(argument));
+    let is_it = |pid: &u32| {
+        fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|it| it.contains(argument))
+    };
     // A new child of the keeper has its command line for a moment.
-    children(runner).into_iter().chain(descendants(runner)).find(is_it).unwrap()
+    children(runner)
+        .into_iter()
+        .chain(descendants(runner))
+        .find(is_it)
+        .unwrap()
 }
 
 /// The processes that keep the namespaces of a network alive.
 fn inside(user_namespace: &std::path::Path) -> Vec<u32> {
-    let is_inside = |pid: &u32| fs::read_link(format!("/proc/{pid}/ns/user")).is_ok_and(|it| it == user_namespace);
+    let is_inside = |pid: &u32| {
+        fs::read_link(format!("/proc/{pid}/ns/user")).is_ok_and(|it| it == user_namespace)
+    };
     // A zombie has left its network namespace.
     processes()
         .into_iter()
@@ -29,11 +37,22 @@ fn inside(user_namespace: &std::path::Path) -> Vec<u32> {
 async fn no_process_and_no_namespace_remains() -> peer::Result {
     for round in 0..std::env::var("NETWORK_KILLS").map_or(Ok(12), |kills| kills.parse())? {
         let mut runner = Command::new(suite::executable("suite_network"));
-        let mut runner =
-            without_harness(&mut runner).args(["runs_until_killed", "--format=json"]).stdout(Stdio::piped()).spawn()?;
-        let mut lines = BufReader::new(runner.stdout.take().unwrap()).lines().map(Result::unwrap);
-        lines.by_ref().filter(|line| line == "step").nth(round % 4).unwrap();
-        let (keeper, switch) = (below(runner.id(), "--peer-keeper"), below(runner.id(), "--peer-switch"));
+        let mut runner = without_harness(&mut runner)
+            .args(["runs_until_killed", "--format=json"])
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let mut lines = BufReader::new(runner.stdout.take().unwrap())
+            .lines()
+            .map(Result::unwrap);
+        lines
+            .by_ref()
+            .filter(|line| line == "step")
+            .nth(round % 4)
+            .unwrap();
+        let (keeper, switch) = (
+            below(runner.id(), "--peer-keeper"),
+            below(runner.id(), "--peer-switch"),
+        );
         // While it is open, no other namespace gets its number.
         let path = format!("/proc/{switch}/ns/user");
         let (_open, namespace) = (fs::File::open(&path)?, fs::read_link(&path)?);
@@ -44,10 +63,16 @@ async fn no_process_and_no_namespace_remains() -> peer::Result {
         let report = lines.collect::<Vec<_>>().join("\n");
         assert!(!runner.wait()?.success(), "{report}");
         if victim != runner.id() {
-            says(report, &[r#""verdict":"infrastructure""#, "the switch of the network"]);
+            says(
+                report,
+                &[r#""verdict":"infrastructure""#, "the switch of the network"],
+            );
         }
         ended(keeper).await;
-        until("the end of the namespaces", async || inside(&namespace).is_empty()).await;
+        until("the end of the namespaces", async || {
+            inside(&namespace).is_empty()
+        })
+        .await;
     }
     Ok(())
 }

@@ -16,7 +16,8 @@ pub(crate) const INBOX: u16 = 7009;
 /// The number that follows the last one.
 const END: u8 = u8::MAX;
 
-static NUMBERS: LazyLock<UdpSocket> = LazyLock::new(|| UdpSocket::bind(("0.0.0.0", INBOX)).unwrap());
+static NUMBERS: LazyLock<UdpSocket> =
+    LazyLock::new(|| UdpSocket::bind(("0.0.0.0", INBOX)).unwrap());
 static CONNECTION: OnceLock<TcpStream> = OnceLock::new();
 
 /// The argument `each` of most tests.
@@ -35,16 +36,28 @@ fn serve() {
         }
     });
     // As Go and Java do, where the kernel has IPv6.
-    echo_on(TcpListener::bind(("::", ECHO)).or_else(|_| TcpListener::bind(("0.0.0.0", ECHO))).unwrap());
+    echo_on(
+        TcpListener::bind(("::", ECHO))
+            .or_else(|_| TcpListener::bind(("0.0.0.0", ECHO)))
+            .unwrap(),
+    );
 }
 
 fn echo_on(listener: TcpListener) {
     let echo = |stream: TcpStream| println!("echoed: {:?}", io::copy(&mut &stream, &mut &stream));
-    thread::spawn(move || listener.incoming().flatten().for_each(|stream| drop(thread::spawn(move || echo(stream)))));
+    thread::spawn(move || {
+        listener
+            .incoming()
+            .flatten()
+            .for_each(|stream| drop(thread::spawn(move || echo(stream))))
+    });
 }
 
 pub(crate) fn round_trip(mut stream: &TcpStream, bytes: usize) -> io::Result<()> {
-    let (sent, mut received): (Vec<u8>, _) = ((0..bytes).map(|at| (at % 251) as u8).collect(), vec![0; bytes]);
+    let (sent, mut received): (Vec<u8>, _) = (
+        (0..bytes).map(|at| (at % 251) as u8).collect(),
+        vec![0; bytes],
+    );
     thread::scope(|threads| {
         let (mut writer, sent) = (stream, &sent);
         threads.spawn(move || writer.write_all(sent));
@@ -56,12 +69,18 @@ pub(crate) fn round_trip(mut stream: &TcpStream, bytes: usize) -> io::Result<()>
 
 #[remote]
 pub(crate) fn echo(address: String, bytes: usize) -> Result<(), String> {
-    TcpStream::connect(address).and_then(|stream| round_trip(&stream, bytes)).map_err(|error| error.to_string())
+    TcpStream::connect(address)
+        .and_then(|stream| round_trip(&stream, bytes))
+        .map_err(|error| error.to_string())
 }
 
 #[remote]
 pub(crate) fn hold_connection(to: SocketAddr) {
-    round_trip(CONNECTION.get_or_init(|| TcpStream::connect(to).unwrap()), 1).unwrap();
+    round_trip(
+        CONNECTION.get_or_init(|| TcpStream::connect(to).unwrap()),
+        1,
+    )
+    .unwrap();
 }
 
 #[remote]
@@ -85,7 +104,9 @@ pub(crate) fn next_number() -> u8 {
 
 #[remote]
 fn numbers() -> Vec<u8> {
-    std::iter::repeat_with(next_number).take_while(|number| *number != END).collect()
+    std::iter::repeat_with(next_number)
+        .take_while(|number| *number != END)
+        .collect()
 }
 
 /// Heals the network. Returns the numbers that the node has received.

@@ -17,15 +17,25 @@ const WAITING: usize = 12;
 /// Runs a test of this file that fails. Returns its report without the output of its nodes, and its `summary.json`.
 fn fail(name: &str) -> (String, Value) {
     let (folder, mut command) = (Folder::new(), command(std::env::current_exe().unwrap()));
-    command.args(["--ignored", "--exact", &format!("facts::{name}")]).env("PEER_DUMP_DIR", folder.path(""));
+    command
+        .args(["--ignored", "--exact", &format!("facts::{name}")])
+        .env("PEER_DUMP_DIR", folder.path(""));
     let text = run(&mut command).failed().text();
     let mut paths = vec![folder.path("")];
     while !paths.last().expect("a bundle").ends_with("summary.json") {
-        let entries = std::fs::read_dir(paths.pop().unwrap()).into_iter().flatten();
+        let entries = std::fs::read_dir(paths.pop().unwrap())
+            .into_iter()
+            .flatten();
         paths.extend(entries.map(|entry| entry.unwrap().path()));
     }
     let summary = serde_json::from_slice(&std::fs::read(paths.last().unwrap()).unwrap()).unwrap();
-    (text.lines().filter(|line| !line.contains(" | ")).collect::<Vec<_>>().join("\n"), summary)
+    (
+        text.lines()
+            .filter(|line| !line.contains(" | "))
+            .collect::<Vec<_>>()
+            .join("\n"),
+        summary,
+    )
 }
 
 /// Connects until the server has no descriptor left, and then [`WAITING`] more times.
@@ -50,15 +60,32 @@ async fn exhaust(server: &Peer, port: u16) -> peer::Result {
 fn serve_and_leak() -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
-    setrlimit(Resource::Nofile, Rlimit { current: Some(LIMIT), maximum: Some(LIMIT) }).unwrap();
+    setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: Some(LIMIT),
+            maximum: Some(LIMIT),
+        },
+    )
+    .unwrap();
     std::thread::spawn(move || {
         let mut leaked = Vec::new();
         while let Ok((client, _)) = listener.accept() {
             leaked.push(client);
-            println!("INFO client: {}", if listener.try_clone().is_ok() { "no error" } else { "the last one" });
+            println!(
+                "INFO client: {}",
+                if listener.try_clone().is_ok() {
+                    "no error"
+                } else {
+                    "the last one"
+                }
+            );
         }
         for attempt in 0..16 {
-            println!("13:20:{attempt:02} ERROR accept: {}", listener.accept().unwrap_err());
+            println!(
+                "13:20:{attempt:02} ERROR accept: {}",
+                listener.accept().unwrap_err()
+            );
         }
         println!("INFO it gives up");
         loop {
@@ -99,17 +126,30 @@ signal.pause()
 #[peer_test]
 #[ignore = "run by the tests of this file"]
 async fn leaking_program() -> peer::Result {
-    let (port, script) = (peer::free_port()?, format!(r#"ulimit -n {LIMIT}; python3 -c "$0" "$1"; exit"#));
-    let options =
-        StartOptions::new().name(ct_peer_name!()).program("sh").args(["-c", &script, LEAKING, &port.to_string()]);
-    exhaust(&peer::start_link(options.ready(Ready::Line("listening"))).await?, port).await
+    let (port, script) = (
+        peer::free_port()?,
+        format!(r#"ulimit -n {LIMIT}; python3 -c "$0" "$1"; exit"#),
+    );
+    let options = StartOptions::new()
+        .name(ct_peer_name!())
+        .program("sh")
+        .args(["-c", &script, LEAKING, &port.to_string()]);
+    exhaust(
+        &peer::start_link(options.ready(Ready::Line("listening"))).await?,
+        port,
+    )
+    .await
 }
 
 /// The only line of the first cause that has `part`.
 #[track_caller]
 fn fact<'a>(summary: &'a Value, part: &str) -> &'a str {
     let text = summary["first_cause"]["text"].as_str().unwrap();
-    match text.lines().filter(|line| line.contains(part)).collect::<Vec<_>>()[..] {
+    match text
+        .lines()
+        .filter(|line| line.contains(part))
+        .collect::<Vec<_>>()[..]
+    {
         [line] => line,
         _ => panic!("not exactly one line has `{part}`:\n{text}"),
     }
@@ -119,15 +159,33 @@ fn fact<'a>(summary: &'a Value, part: &str) -> &'a str {
 fn shows_the_leak(name: &str, position: usize) {
     let (_, summary) = fail(name);
     let node = &summary["nodes"][position];
-    let shown = node["label"].as_str().or(node["name"].as_str().unwrap().split('@').next()).unwrap();
-    says(fact(&summary, &format!(" {LIMIT} ")), &[shown, &format!(" {WAITING} ")]);
-    says(fact(&summary, "accept: Too many open files"), &[shown, " 16 "]);
+    let shown = node["label"]
+        .as_str()
+        .or(node["name"].as_str().unwrap().split('@').next())
+        .unwrap();
+    says(
+        fact(&summary, &format!(" {LIMIT} ")),
+        &[shown, &format!(" {WAITING} ")],
+    );
+    says(
+        fact(&summary, "accept: Too many open files"),
+        &[shown, " 16 "],
+    );
 
     for (at, node) in summary["nodes"].as_array().unwrap().iter().enumerate() {
         assert!(node["resident_bytes"].as_u64() > Some(1 << 20), "{node}");
         if at == position {
-            assert_eq!(node["descriptors"], json!({ "used": LIMIT, "limit": LIMIT }));
-            assert_eq!([&node["listeners"][0]["unaccepted"], &node["errors"][0]["count"]], [WAITING, 16]);
+            assert_eq!(
+                node["descriptors"],
+                json!({ "used": LIMIT, "limit": LIMIT })
+            );
+            assert_eq!(
+                [
+                    &node["listeners"][0]["unaccepted"],
+                    &node["errors"][0]["count"]
+                ],
+                [WAITING, 16]
+            );
         } else {
             assert_eq!([&node["listeners"], &node["errors"]], [&json!([]); 2]);
         }
@@ -182,12 +240,22 @@ fn a_connection_that_a_node_is_about_to_accept_is_not_shown() {
 #[ignore = "run by the tests of this file"]
 async fn replicas_without_a_primary() -> peer::Result {
     for at in 0..3 {
-        let (port, primary) = (peer::free_port()?.to_string(), peer::free_port()?.to_string());
-        let options = StartOptions::new().name(ct_peer_name!()).program("redis-server").own_dir(true);
+        let (port, primary) = (
+            peer::free_port()?.to_string(),
+            peer::free_port()?.to_string(),
+        );
+        let options = StartOptions::new()
+            .name(ct_peer_name!())
+            .program("redis-server")
+            .own_dir(true);
         let options = options.args(["--bind", "127.0.0.1", "--port", &port, "--save", ""]);
         let options = match at {
             0 => options.ready(Ready::Line("Ready to accept")),
-            _ => options.arg("--replicaof").arg("127.0.0.1").arg(&primary).ready(Ready::Line("Error condition")),
+            _ => options
+                .arg("--replicaof")
+                .arg("127.0.0.1")
+                .arg(&primary)
+                .ready(Ready::Line("Error condition")),
         };
         peer::start_link(options).await?;
     }
@@ -201,7 +269,10 @@ fn the_errors_of_redis_are_read_from_its_log() {
     for replica in [1, 2] {
         let errors = summary["nodes"][replica]["errors"].as_array().unwrap();
         let texts: Vec<_> = errors.iter().map(|error| &error["text"]).collect();
-        assert_eq!(texts, ["Error condition on socket for SYNC: Connection refused"]);
+        assert_eq!(
+            texts,
+            ["Error condition on socket for SYNC: Connection refused"]
+        );
     }
     assert_eq!(summary["nodes"][0]["errors"], json!([]));
     assert_eq!(summary["nodes"][0]["not_rust"], true);
@@ -227,10 +298,14 @@ fn flush() -> Result<(), String> {
 async fn unwrapped_error(nodes: Nodes) -> peer::Result {
     // A peer that has exited with status 0 is blamed only if nothing else may explain the failure.
     let script = ("sh", ["-c", "echo up; cat"]);
-    let finishing = ct_peer!({ program: script, ready: Ready::Line("up"), input: Input::Fed }).await?;
+    let finishing =
+        ct_peer!({ program: script, ready: Ready::Line("up"), input: Input::Fed }).await?;
     let process = format!("/proc/{}", finishing.os_pid().unwrap());
     finishing.end_input()?;
-    eventually(Duration::from_secs(30), async || !std::path::Path::new(&process).exists()).await?;
+    eventually(Duration::from_secs(30), async || {
+        !std::path::Path::new(&process).exists()
+    })
+    .await?;
     nodes[0].call(flush, ()).await?.unwrap_err();
     nodes[1].call(put, ()).await?.unwrap();
     Ok(())
@@ -240,14 +315,20 @@ async fn unwrapped_error(nodes: Nodes) -> peer::Result {
 #[ignore = "run by the tests of this file"]
 async fn propagated_error(nodes: Nodes) -> peer::Result {
     nodes[0].call(put, ()).await?.unwrap_err();
-    Ok(nodes[1].apply::<Result<(), String>, _>(module_path!(), "flush", ()).await??)
+    Ok(nodes[1]
+        .apply::<Result<(), String>, _>(module_path!(), "flush", ())
+        .await??)
 }
 
 #[peer_test]
 fn the_last_err_of_each_node_is_listed_and_not_blamed() {
     for name in ["unwrapped_error", "propagated_error"] {
         let (report, summary) = fail(name);
-        let lists = |function| report.lines().any(|it| it.contains("last `Err`:") && it.contains(function));
+        let lists = |function| {
+            report
+                .lines()
+                .any(|it| it.contains("last `Err`:") && it.contains(function))
+        };
         assert!(lists("put") && lists("flush"), "{report}");
         assert!(summary["first_cause"]["node"].is_null(), "{summary:#}");
     }

@@ -19,7 +19,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 fn subject(test: &str, end: &str) -> Command {
     let mut subject = as_in_docker();
-    subject.args([&format!("leftovers::{test}"), "--exact", "--nocapture"]).env(END, end);
+    subject
+        .args([&format!("leftovers::{test}"), "--exact", "--nocapture"])
+        .env(END, end);
     subject
 }
 
@@ -33,18 +35,31 @@ fn end_as(end: &str) {
 /// Returns the value that the subject has printed as `name=value`.
 fn told(ran: &Ran, name: &str) -> String {
     let text = ran.text();
-    text.lines().find_map(|line| line.split_once(&format!("{name}="))).expect(&text).1.to_owned()
+    text.lines()
+        .find_map(|line| line.split_once(&format!("{name}=")))
+        .expect(&text)
+        .1
+        .to_owned()
 }
 
 fn exists(segment: &str) -> bool {
-    fs::read_to_string("/proc/sysvipc/shm").unwrap().lines().any(|row| row.split_whitespace().nth(1) == Some(segment))
+    fs::read_to_string("/proc/sysvipc/shm")
+        .unwrap()
+        .lines()
+        .any(|row| row.split_whitespace().nth(1) == Some(segment))
 }
 
 /// Starts a peer whose child creates a segment. Returns the peer, the segment and the pid of the keeper.
 async fn creator() -> peer::Result<(Peer, String, u32)> {
-    let script = r#""$0" -e '$| = 1; print 0 + shmget(0, 64, 0600), " $ARGV[0]\n"; sleep' $PPID; exit"#;
-    let user = Some(rustix::process::geteuid().as_raw()).filter(|uid| *uid != 0).unwrap_or(4711);
-    let options = shell(script).arg(installed("perl", "perl-base")).env_var("LC_ALL", "C").user(user);
+    let script =
+        r#""$0" -e '$| = 1; print 0 + shmget(0, 64, 0600), " $ARGV[0]\n"; sleep' $PPID; exit"#;
+    let user = Some(rustix::process::geteuid().as_raw())
+        .filter(|uid| *uid != 0)
+        .unwrap_or(4711);
+    let options = shell(script)
+        .arg(installed("perl", "perl-base"))
+        .env_var("LC_ALL", "C")
+        .user(user);
     let peer = ct_peer!(options.ready(Ready::Line(" "))).await?;
     let line = peer.output()[0].text().to_owned();
     let (segment, keeper) = line.split_once(' ').unwrap();
@@ -92,7 +107,8 @@ async fn a_segment_ends_with_its_scope_while_the_keeper_goes_on() -> peer::Resul
 async fn the_files_of_another_user_stay_only_after_a_failure() -> peer::Result {
     needs_root();
     if let Ok(end) = std::env::var(END) {
-        let options = shell("mkdir logs; echo why > logs/db.log; : > $TMPDIR/file; dirname $TMPDIR");
+        let options =
+            shell("mkdir logs; echo why > logs/db.log; : > $TMPDIR/file; dirname $TMPDIR");
         let name = peer::random_name("db");
         let annex = output(options.name(&name).user(4711).own_dir(true).own_tmp(true)).await?;
         println!("annex={annex}\nusual={}", priv_dir()?.join(name).display());
@@ -100,17 +116,37 @@ async fn the_files_of_another_user_stay_only_after_a_failure() -> peer::Result {
         return Ok(());
     }
     // `/dev/shm` is a file system of its own.
-    for (end, tmp) in [("pass", "/tmp"), ("fail", "/tmp"), ("fail", "/dev/shm"), ("kill", "/tmp")] {
-        let (bundles, mut subject) =
-            (Folder::new(), subject("the_files_of_another_user_stay_only_after_a_failure", end));
-        let ran = run(subject.env("TMPDIR", tmp).env("PEER_DUMP_DIR", bundles.path("")));
+    for (end, tmp) in [
+        ("pass", "/tmp"),
+        ("fail", "/tmp"),
+        ("fail", "/dev/shm"),
+        ("kill", "/tmp"),
+    ] {
+        let (bundles, mut subject) = (
+            Folder::new(),
+            subject("the_files_of_another_user_stay_only_after_a_failure", end),
+        );
+        let ran = run(subject
+            .env("TMPDIR", tmp)
+            .env("PEER_DUMP_DIR", bundles.path("")));
         let [annex, usual] = ["annex", "usual"].map(|name| PathBuf::from(told(&ran, name)));
         eventually(PATIENCE, || async { !annex.exists() }).await?;
-        let in_bundle = run(command("find").arg(bundles.path("")).args(["-path", "*/files/db*/logs/db.log"])).stdout;
+        let in_bundle = run(command("find")
+            .arg(bundles.path(""))
+            .args(["-path", "*/files/db*/logs/db.log"]))
+        .stdout;
         for log in [usual.join("logs/db.log"), in_bundle.trim().into()] {
-            assert_eq!(fs::read_to_string(log).ok().as_deref(), (end == "fail").then_some("why\n"), "{}", ran.text());
+            assert_eq!(
+                fs::read_to_string(log).ok().as_deref(),
+                (end == "fail").then_some("why\n"),
+                "{}",
+                ran.text()
+            );
         }
-        assert_eq!(fs::remove_dir_all(usual.parent().unwrap()).is_err(), end == "pass");
+        assert_eq!(
+            fs::remove_dir_all(usual.parent().unwrap()).is_err(),
+            end == "pass"
+        );
     }
     Ok(())
 }
@@ -127,24 +163,51 @@ async fn the_directories_of_old_runs_are_pruned() -> peer::Result {
         return Ok(());
     }
     let place = Folder::new();
-    if rustix::fs::setxattr(place.path(""), "user.test", b"1", rustix::fs::XattrFlags::empty()).is_err() {
+    if rustix::fs::setxattr(
+        place.path(""),
+        "user.test",
+        b"1",
+        rustix::fs::XattrFlags::empty(),
+    )
+    .is_err()
+    {
         peer::skip("the temporary directory has no extended attributes");
     }
     // Outside cargo's target directory, an executable has its directories in `TMPDIR`.
-    run(command("cp").arg(std::env::current_exe()?).arg(place.path("subject"))).passed();
+    run(command("cp")
+        .arg(std::env::current_exe()?)
+        .arg(place.path("subject")))
+    .passed();
     let leave_with = |end, keep| {
         let mut subject = command(place.path("subject"));
-        subject.args(["leftovers::the_directories_of_old_runs_are_pruned", "--exact", "--nocapture"]);
-        without_harness(&mut subject).current_dir(place.path("")).env("TMPDIR", place.path(""));
-        let directory = PathBuf::from(told(&run(subject.env(END, end).env("PEER_KEEP_DIRS", keep)), "directory"));
+        subject.args([
+            "leftovers::the_directories_of_old_runs_are_pruned",
+            "--exact",
+            "--nocapture",
+        ]);
+        without_harness(&mut subject)
+            .current_dir(place.path(""))
+            .env("TMPDIR", place.path(""));
+        let directory = PathBuf::from(told(
+            &run(subject.env(END, end).env("PEER_KEEP_DIRS", keep)),
+            "directory",
+        ));
         assert!(directory.starts_with(place.path("")), "{directory:?}");
         directory
     };
     let leave = |end| leave_with(end, "0");
     let age = |path: &Path| File::open(path)?.set_modified(SystemTime::UNIX_EPOCH);
-    let (old, to_rename, recent) = (["fail", "kill", "node"].map(leave), leave("fail"), ["kill"; 9].map(leave));
-    let spared =
-        [to_rename.with_extension("saved"), to_rename.clone(), leave_with("pass", "1"), leave_with("node", "1")];
+    let (old, to_rename, recent) = (
+        ["fail", "kill", "node"].map(leave),
+        leave("fail"),
+        ["kill"; 9].map(leave),
+    );
+    let spared = [
+        to_rename.with_extension("saved"),
+        to_rename.clone(),
+        leave_with("pass", "1"),
+        leave_with("node", "1"),
+    ];
     fs::rename(&to_rename, &spared[0])?;
     fs::create_dir(&to_rename)?;
     old.iter().chain(&spared).try_for_each(|path| age(path))?;
@@ -173,8 +236,15 @@ async fn a_later_scope_removes_the_tmp_of_an_origin_without_a_keeper() -> peer::
         end_as(&end);
         return Ok(());
     }
-    let leave =
-        |end| told(&run(&mut subject("a_later_scope_removes_the_tmp_of_an_origin_without_a_keeper", end)), "tmp");
+    let leave = |end| {
+        told(
+            &run(&mut subject(
+                "a_later_scope_removes_the_tmp_of_an_origin_without_a_keeper",
+                end,
+            )),
+            "tmp",
+        )
+    };
     let [left, _] = ["kill", "pass"].map(leave);
     // A parallel test may be the one that removes it.
     eventually(PATIENCE, || async { !Path::new(&left).exists() }).await?;
@@ -198,13 +268,22 @@ async fn one_look_finds_the_segments_of_many_orphans() -> peer::Result {
         }
         close W; wait; 1 while kill 0, -$child;
         print "reads=", reads() - $before, "\n""#;
-    let perl = shell(r#"LC_ALL=C exec "$0" -e "$1""#).arg(installed("perl", "perl-base")).arg(script);
+    let perl = shell(r#"LC_ALL=C exec "$0" -e "$1""#)
+        .arg(installed("perl", "perl-base"))
+        .arg(script);
     if std::env::var(END).is_ok() {
         println!("{}", output(perl).await?);
         return Ok(());
     }
-    let ran = run(&mut subject("one_look_finds_the_segments_of_many_orphans", "pass"));
-    assert!(told(&ran, "reads").parse::<u32>()? < 400 && !exists(&told(&ran, "segment")), "{}", ran.text());
+    let ran = run(&mut subject(
+        "one_look_finds_the_segments_of_many_orphans",
+        "pass",
+    ));
+    assert!(
+        told(&ran, "reads").parse::<u32>()? < 400 && !exists(&told(&ran, "segment")),
+        "{}",
+        ran.text()
+    );
     Ok(())
 }
 
@@ -214,14 +293,32 @@ async fn a_kill_during_initdb_leaves_no_segment() -> peer::Result {
     let script = r#"share=$("$1" --sharedir); cp "$share"/*.* "$TMPDIR"
         echo dynamic_shared_memory_type = sysv >> "$TMPDIR/postgresql.conf.sample"
         exec "$0" -L "$TMPDIR" -N --locale=C ."#;
-    let initdb = shell(script).args(["initdb", "pg_config"].map(|it| installed(it, "postgresql"))).own_tmp(true);
+    let initdb = shell(script)
+        .args(["initdb", "pg_config"].map(|it| installed(it, "postgresql")))
+        .own_tmp(true);
     if let Ok(end) = std::env::var(END) {
-        let initdb = if rustix::process::geteuid().is_root() { initdb.user("postgres") } else { initdb };
+        let initdb = if rustix::process::geteuid().is_root() {
+            initdb.user("postgres")
+        } else {
+            initdb
+        };
         let initdb = ct_peer!(initdb.own_dir(true)).await?;
         let lock = initdb.priv_dir()?.join("postmaster.pid");
         // The child of `initdb` writes the key and the id of its segment into the seventh line.
-        let read = || Some(fs::read_to_string(&lock).ok()?.lines().nth(6)?.split_whitespace().nth(1)?.to_owned());
-        initdb.wait_for_line("creating configuration files ... ok").await?;
+        let read = || {
+            Some(
+                fs::read_to_string(&lock)
+                    .ok()?
+                    .lines()
+                    .nth(6)?
+                    .split_whitespace()
+                    .nth(1)?
+                    .to_owned(),
+            )
+        };
+        initdb
+            .wait_for_line("creating configuration files ... ok")
+            .await?;
         let segment = eventually(PATIENCE, || async { read() }).await?;
         println!("segment={segment}\ndirectory={}", priv_dir()?.display());
         end_as(&end);
@@ -232,7 +329,10 @@ async fn a_kill_during_initdb_leaves_no_segment() -> peer::Result {
         let ran = run(&mut subject("a_kill_during_initdb_leaves_no_segment", end));
         let segment = told(&ran, "segment");
         eventually(PATIENCE, || async { !exists(&segment) }).await?;
-        assert_eq!(fs::remove_dir_all(told(&ran, "directory")).is_ok(), end == "kill");
+        assert_eq!(
+            fs::remove_dir_all(told(&ran, "directory")).is_ok(),
+            end == "kill"
+        );
     }
     Ok(())
 }

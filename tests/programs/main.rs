@@ -1,7 +1,13 @@
 //! Tests that need a program besides Rust and the C linker: real servers, cargo-nextest, a validator.
 //!
 //! `peer::main!()` runs them: it reports a test whose program is missing as ignored, with the name of the package.
-#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "tests"
+)]
 
 mod ci;
 mod facts;

@@ -15,7 +15,16 @@ fn redis(folder: &Folder, port: u16) -> StartOptions {
         .name(ct_peer_name!())
         .program(installed("redis-server", "redis-server"))
         // redis acknowledges a write only after it is on the disk.
-        .args(["--appendonly", "yes", "--appendfsync", "always", "--port", &port.to_string(), "--bind", "127.0.0.1"])
+        .args([
+            "--appendonly",
+            "yes",
+            "--appendfsync",
+            "always",
+            "--port",
+            &port.to_string(),
+            "--bind",
+            "127.0.0.1",
+        ])
         .current_dir(folder.path(""))
 }
 
@@ -32,7 +41,9 @@ impl Client {
 
     /// Sends a command. Returns the first line of the reply.
     fn ask(&mut self, command: &str) -> std::io::Result<String> {
-        self.0.get_mut().write_all(format!("{command}\r\n").as_bytes())?;
+        self.0
+            .get_mut()
+            .write_all(format!("{command}\r\n").as_bytes())?;
         self.line()
     }
 
@@ -45,7 +56,11 @@ impl Client {
     }
 
     fn get(&mut self, key: &str) -> std::io::Result<Option<String>> {
-        if self.ask(&format!("GET {key}"))? == "$-1" { Ok(None) } else { self.line().map(Some) }
+        if self.ask(&format!("GET {key}"))? == "$-1" {
+            Ok(None)
+        } else {
+            self.line().map(Some)
+        }
     }
 }
 
@@ -53,13 +68,23 @@ impl Client {
 async fn redis_is_ready_when_it_says_so_or_listens_or_answers() -> peer::Result {
     let folder = Folder::new();
     let port = peer::free_port().unwrap();
-    let ping = format!("[ $({} -p {port} ping) = PONG ]", installed("redis-cli", "redis-tools").display());
-    for ready in [Ready::Line("Ready to accept"), Ready::Tcp(port), Ready::Probe(("sh", ["-c", &ping]))] {
+    let ping = format!(
+        "[ $({} -p {port} ping) = PONG ]",
+        installed("redis-cli", "redis-tools").display()
+    );
+    for ready in [
+        Ready::Line("Ready to accept"),
+        Ready::Tcp(port),
+        Ready::Probe(("sh", ["-c", &ping])),
+    ] {
         let server = peer::start_link(redis(&folder, port).ready(ready.clone())).await?;
         let mut client = Client::connect(port).unwrap_or_else(|error| panic!("{ready}: {error}"));
         // A server that listens may still be loading its data.
         let answer = client.ask("PING")?;
-        assert!(answer == "+PONG" || ready == Ready::Tcp(port) && answer.starts_with("-LOADING"), "{ready}: {answer}");
+        assert!(
+            answer == "+PONG" || ready == Ready::Tcp(port) && answer.starts_with("-LOADING"),
+            "{ready}: {answer}"
+        );
         assert!(!working_in(&folder.path("")).is_empty());
         server.stop().await?;
         // It names the signal unless it is still loading its data.
@@ -74,7 +99,8 @@ async fn redis_is_ready_when_it_says_so_or_listens_or_answers() -> peer::Result 
 async fn a_redis_that_cannot_start_says_why() {
     let folder = Folder::new();
     let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let options = redis(&folder, taken.local_addr().unwrap().port()).ready(Ready::Line("Ready to accept"));
+    let options =
+        redis(&folder, taken.local_addr().unwrap().port()).ready(Ready::Line("Ready to accept"));
     let error = refused(peer::start_link(patient(options))).await;
     assert_eq!(error.down_reason(), Some(&Reason::Exited(1)), "{error}");
     assert!(error.is_boot_failed(), "{error}");
@@ -85,7 +111,8 @@ async fn a_redis_that_cannot_start_says_why() {
 async fn acknowledged_redis_writes_survive_a_kill() -> peer::Result {
     let folder = Folder::new();
     let port = peer::free_port().unwrap();
-    let server = peer::start_link(redis(&folder, port).ready(Ready::Line("Ready to accept"))).await?;
+    let server =
+        peer::start_link(redis(&folder, port).ready(Ready::Line("Ready to accept"))).await?;
     let mut acknowledged = 0;
     for round in 1..=3 {
         let mut client = Client::connect(port)?;
@@ -116,7 +143,11 @@ async fn acknowledged_redis_writes_survive_a_kill() -> peer::Result {
         let mut client = Client::connect(port)?;
         for key in 0..acknowledged {
             let found = client.get(&format!("key{key}"))?;
-            assert_eq!(found, Some(format!("value{key}")), "round {round}, of {acknowledged}");
+            assert_eq!(
+                found,
+                Some(format!("value{key}")),
+                "round {round}, of {acknowledged}"
+            );
         }
     }
     server.stop().await?;
@@ -127,7 +158,8 @@ async fn acknowledged_redis_writes_survive_a_kill() -> peer::Result {
 async fn a_paused_redis_does_not_answer_and_loses_nothing() -> peer::Result {
     let folder = Folder::new();
     let port = peer::free_port().unwrap();
-    let server = peer::start_link(redis(&folder, port).ready(Ready::Line("Ready to accept"))).await?;
+    let server =
+        peer::start_link(redis(&folder, port).ready(Ready::Line("Ready to accept"))).await?;
     let mut client = Client::connect(port)?;
     assert_eq!(client.ask("SET key value")?, "+OK");
     server.pause().await?;
@@ -135,7 +167,10 @@ async fn a_paused_redis_does_not_answer_and_loses_nothing() -> peer::Result {
     assert!(client.ask("GET key").is_err());
     client.0.get_ref().set_read_timeout(Some(DEADLINE))?;
     server.resume().await?;
-    assert_eq!((client.line()?, client.line()?), ("$5".to_owned(), "value".to_owned()));
+    assert_eq!(
+        (client.line()?, client.line()?),
+        ("$5".to_owned(), "value".to_owned())
+    );
     // A paused server stops like any other.
     server.pause().await?;
     server.stop().await?;
@@ -146,12 +181,19 @@ async fn a_paused_redis_does_not_answer_and_loses_nothing() -> peer::Result {
 /// redis handles its crash with `SA_NODEFER`, and computes a long report.
 async fn crashing(folder: &Folder) -> peer::Result<Peer> {
     let port = peer::free_port()?;
-    let server =
-        ct_peer!(redis(folder, port).arg("--enable-debug-command").arg("yes").ready(Ready::Line("Ready to accept")))
-            .await?;
+    let server = ct_peer!(
+        redis(folder, port)
+            .arg("--enable-debug-command")
+            .arg("yes")
+            .ready(Ready::Line("Ready to accept"))
+    )
+    .await?;
     let mut client = Client::connect(port)?;
     client.0.get_mut().write_all(b"DEBUG SEGFAULT\r\n")?;
-    server.wait_for_line("BUG REPORT START").timeout(DEADLINE).await?;
+    server
+        .wait_for_line("BUG REPORT START")
+        .timeout(DEADLINE)
+        .await?;
     Ok(server)
 }
 
@@ -172,7 +214,10 @@ async fn a_server_that_is_still_reporting_its_crash_is_listed_as_down() {
 async fn a_kill_does_not_hide_a_crash_that_redis_is_still_reporting() -> peer::Result {
     let folder = Folder::new();
     let server = crashing(&folder).await?;
-    assert_eq!(server.kill().await.unwrap_err().down_reason(), Some(&Reason::Killed(11)));
+    assert_eq!(
+        server.kill().await.unwrap_err().down_reason(),
+        Some(&Reason::Killed(11))
+    );
     assert_eq!(server.gone().await, Reason::Killed(11));
     Ok(())
 }

@@ -58,8 +58,20 @@ fn main() {
 "#;
 
 fn git(folder: &Path, args: &[&str]) {
-    let identity = ["-c", "user.name=toy", "-c", "user.email=toy@localhost", "-c", "init.defaultBranch=main"];
-    let done = Command::new("git").current_dir(folder).args(identity).args(args).output().unwrap();
+    let identity = [
+        "-c",
+        "user.name=toy",
+        "-c",
+        "user.email=toy@localhost",
+        "-c",
+        "init.defaultBranch=main",
+    ];
+    let done = Command::new("git")
+        .current_dir(folder)
+        .args(identity)
+        .args(args)
+        .output()
+        .unwrap();
     assert!(done.status.success(), "{done:?}");
 }
 
@@ -69,7 +81,10 @@ fn repository() -> peer::Result<Folder> {
     let folder = Folder::new();
     let root = env!("CARGO_MANIFEST_DIR");
     std::fs::write(folder.path("Cargo.toml"), MANIFEST.replace("PEER", root))?;
-    std::fs::copy(Path::new(root).join("Cargo.lock"), folder.path("Cargo.lock"))?;
+    std::fs::copy(
+        Path::new(root).join("Cargo.lock"),
+        folder.path("Cargo.lock"),
+    )?;
     git(&folder.path(""), &["init", "--quiet"]);
     let releases = [
         ("v1", "", "row"),
@@ -80,7 +95,10 @@ fn repository() -> peer::Result<Folder> {
         ),
     ];
     for (tag, write, read) in releases {
-        std::fs::write(folder.path("main.rs"), SOURCE.replace("WRITE", write).replace("READ", read))?;
+        std::fs::write(
+            folder.path("main.rs"),
+            SOURCE.replace("WRITE", write).replace("READ", read),
+        )?;
         git(&folder.path(""), &["add", "--all"]);
         git(&folder.path(""), &["commit", "--quiet", "--message", tag]);
         git(&folder.path(""), &["tag", tag]);
@@ -151,9 +169,10 @@ async fn two_releases_form_a_cluster() -> peer::Result {
         "release: \"v1\"",
         "release: \"v2\"",
     ]);
-    run("has_no_such_release")
-        .failed()
-        .says(&["building `toy` of release `v3` failed: exit status 1", "there is no tag, branch or commit `v3`"]);
+    run("has_no_such_release").failed().says(&[
+        "building `toy` of release `v3` failed: exit status 1",
+        "there is no tag, branch or commit `v3`",
+    ]);
     Ok(())
 }
 

@@ -13,19 +13,37 @@ async fn junit_reports_are_valid() {
     let schema = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/junit.xsd");
     let folder = Folder::new();
     let runs: [(&str, &[&str]); 5] = [
-        ("suite_main", &["--include-ignored", "--exact", "cases::fails_with_options", "cases::passes"]),
+        (
+            "suite_main",
+            &[
+                "--include-ignored",
+                "--exact",
+                "cases::fails_with_options",
+                "cases::passes",
+            ],
+        ),
         ("suite_groups", &["controls::"]),
         ("suite_groups", &["directories::", "--test-threads=1"]),
         ("suite_hanging", &["--ignored", "--exact", "hanging::exits"]),
         (
             "suite_hanging",
-            &["--ignored", "--exact", "--test-threads=1", "crashing::fails", "crashing::exits_on_a_worker"],
+            &[
+                "--ignored",
+                "--exact",
+                "--test-threads=1",
+                "crashing::fails",
+                "crashing::exits_on_a_worker",
+            ],
         ),
     ];
     for (name, arguments) in runs {
         let report = folder.path("report.xml");
         let mut command = suite(name, arguments);
-        run(command.arg("--junit").arg(&report).env("PEER_KEEP_DIRS", "0")).failed();
+        run(command
+            .arg("--junit")
+            .arg(&report)
+            .env("PEER_KEEP_DIRS", "0"))
+        .failed();
         valid(&xmllint, schema, &report);
         std::fs::remove_file(&report).unwrap();
     }
@@ -33,5 +51,8 @@ async fn junit_reports_are_valid() {
 
 #[track_caller]
 fn valid(xmllint: &Path, schema: &str, report: &Path) {
-    run(command(xmllint).args(["--noout", "--schema", schema]).arg(report)).passed();
+    run(command(xmllint)
+        .args(["--noout", "--schema", schema])
+        .arg(report))
+    .passed();
 }

@@ -26,7 +26,9 @@ fn postgres() -> peer::servers::Postgres {
 fn directory(files: &[(&str, &str)]) -> PathBuf {
     let directory = peer::priv_dir().unwrap().join(peer::random_name("files"));
     std::fs::create_dir(&directory).unwrap();
-    files.iter().for_each(|(name, text)| std::fs::write(directory.join(name), text).unwrap());
+    files
+        .iter()
+        .for_each(|(name, text)| std::fs::write(directory.join(name), text).unwrap());
     directory
 }
 

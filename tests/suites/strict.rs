@@ -11,7 +11,9 @@ peer::main!(strict);
 fn starts_a_static() {
     static SHARED: OnceLock<Peer> = OnceLock::new();
     let script = "trap 'exit 3' TERM; echo up; while :; do :; done";
-    let options = StartOptions::new().program(("sh", ["-c", script])).ready(Ready::Line("up"));
+    let options = StartOptions::new()
+        .program(("sh", ["-c", script]))
+        .ready(Ready::Line("up"));
     SHARED.get_or_init(|| peer::block_on(peer::start(options)).unwrap());
     if std::env::var_os("ALLOWS").is_some() {
         peer::allow(peer::Warning::Stop);

@@ -31,11 +31,27 @@ pub(crate) struct Bystander {
 impl Bystander {
     pub(crate) fn start() -> Self {
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", "--ignored", "bystander::driven_bystander", "--nocapture", "--test-threads=1"]);
-        without_harness(&mut command).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.args([
+            "--exact",
+            "--ignored",
+            "bystander::driven_bystander",
+            "--nocapture",
+            "--test-threads=1",
+        ]);
+        without_harness(&mut command)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
         let mut process = command.spawn().unwrap();
         let mut output = BufReader::new(process.stdout.take().unwrap());
-        let ready = move || (output.by_ref().lines().any(|line| line.is_ok_and(|line| line == "ready")), output);
+        let ready = move || {
+            (
+                output
+                    .by_ref()
+                    .lines()
+                    .any(|line| line.is_ok_and(|line| line == "ready")),
+                output,
+            )
+        };
         let (ready, output) = within("the bystander", ready);
         assert!(ready, "the bystander has no peer");
         Self { process, output }
@@ -50,6 +66,9 @@ impl Bystander {
             let _ = self.output.lines().count();
             self.process.wait()
         });
-        assert!(status.unwrap().success(), "the bystander or its peer was touched");
+        assert!(
+            status.unwrap().success(),
+            "the bystander or its peer was touched"
+        );
     }
 }

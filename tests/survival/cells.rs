@@ -72,7 +72,10 @@ impl Way {
     /// Whether a signal from outside ends the origin, at any moment.
     pub(crate) fn is_signal(self) -> bool {
         use Way::*;
-        matches!(self, Term | Int | Hup | Kill | KillCargo | KillNextest | KillBoth)
+        matches!(
+            self,
+            Term | Int | Hup | Kill | KillCargo | KillNextest | KillBoth
+        )
     }
 
     /// Whether the process of the origin continues, so that only the processes below it must end.
@@ -167,14 +170,20 @@ impl Cell {
             Kin::NestedTest => &[("nested-origin", 1), ("nested-peer", 1)],
         };
         let kin = kin.iter().map(|(name, count)| (*name, count * peers));
-        [("origin", 1), ("peer", peers)].into_iter().chain(kin).collect()
+        [("origin", 1), ("peer", peers)]
+            .into_iter()
+            .chain(kin)
+            .collect()
     }
 
     pub(crate) fn makes_sense(&self) -> bool {
         // A peer that has not started cannot be an origin.
         let is_started = !matches!(self.state, State::BeforeHello | State::Booting);
         // Below cargo, the origin gets no message when its descendants have started. These states need none.
-        let needs_no_word = matches!(self.state, State::BeforeHello | State::Booting | State::Idle | State::Busy);
+        let needs_no_word = matches!(
+            self.state,
+            State::BeforeHello | State::Booting | State::Idle | State::Busy
+        );
         (is_started || self.kin != Kin::NestedNode) && (needs_no_word || !self.way.has_cargo())
     }
 }
@@ -187,7 +196,14 @@ pub(crate) fn table() -> Vec<Cell> {
             for round in 0..4 {
                 let way = Way::PLAIN[(s + k + 3 * round) % Way::PLAIN.len()];
                 let (tcp, linked) = ((round ^ k) & 1 == 1, ((round >> 1) ^ s) & 1 == 0);
-                cells.push(Cell { way, state: *state, kin: *kin, tcp, linked, after: None });
+                cells.push(Cell {
+                    way,
+                    state: *state,
+                    kin: *kin,
+                    tcp,
+                    linked,
+                    after: None,
+                });
             }
         }
     }
@@ -204,7 +220,14 @@ pub(crate) fn below(way: Way) -> impl Iterator<Item = Cell> {
         (State::Booting, Kin::Hidden, false),
         (State::BeforeHello, Kin::NestedTest, true),
     ];
-    let cell = move |(state, kin, tcp)| Cell { way, state, kin, tcp, linked: true, after: None };
+    let cell = move |(state, kin, tcp)| Cell {
+        way,
+        state,
+        kin,
+        tcp,
+        linked: true,
+        after: None,
+    };
     cells.into_iter().map(cell).filter(Cell::makes_sense)
 }
 
@@ -212,20 +235,44 @@ pub(crate) fn below(way: Way) -> impl Iterator<Item = Cell> {
 pub(crate) fn random(count: usize, seed: u64) -> Vec<Cell> {
     let mut random = StdRng::seed_from_u64(seed);
     let pick = |random: &mut StdRng| {
-        let ways = if random.random_ratio(1, 50) { Way::CARGO } else { Way::PLAIN };
+        let ways = if random.random_ratio(1, 50) {
+            Way::CARGO
+        } else {
+            Way::PLAIN
+        };
         let way = *ways.choose(random)?;
         let (state, kin) = (*State::ALL.choose(random)?, *Kin::ALL.choose(random)?);
         let after = (way.is_signal() && random.random()).then(|| random.random_range(0..400));
-        Some(Cell { way, state, kin, tcp: random.random(), linked: random.random(), after })
+        Some(Cell {
+            way,
+            state,
+            kin,
+            tcp: random.random(),
+            linked: random.random(),
+            after,
+        })
     };
-    std::iter::from_fn(|| pick(&mut random)).filter(Cell::makes_sense).take(count).collect()
+    std::iter::from_fn(|| pick(&mut random))
+        .filter(Cell::makes_sense)
+        .take(count)
+        .collect()
 }
 
 /// Writes `sigkill/busy/daemon/tcp/linked`, and adds `/137` if the origin ends after 137 ms.
 impl fmt::Display for Cell {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { way, state, kin, tcp, linked, after } = self;
-        let (connection, link) = (if *tcp { "tcp" } else { "stdio" }, if *linked { "linked" } else { "unlinked" });
+        let Self {
+            way,
+            state,
+            kin,
+            tcp,
+            linked,
+            after,
+        } = self;
+        let (connection, link) = (
+            if *tcp { "tcp" } else { "stdio" },
+            if *linked { "linked" } else { "unlinked" },
+        );
         write!(f, "{way}/{state}/{kin}/{connection}/{link}")?;
         after.map_or(Ok(()), |ms| write!(f, "/{ms}"))
     }
@@ -238,11 +285,24 @@ impl FromStr for Cell {
         let parts: Vec<&str> = text.split('/').collect();
         let (&[way, state, kin, connection, link], after) = match &parts[..] {
             [five @ .., ms] if parts.len() == 6 => (five.try_into().map_err(|_| text)?, Some(ms)),
-            five => (five.try_into().map_err(|_| format!("`{text}` is no cell"))?, None),
+            five => (
+                five.try_into()
+                    .map_err(|_| format!("`{text}` is no cell"))?,
+                None,
+            ),
         };
-        let after = after.map(|ms| ms.parse().map_err(|error| format!("{ms}: {error}"))).transpose()?;
+        let after = after
+            .map(|ms| ms.parse().map_err(|error| format!("{ms}: {error}")))
+            .transpose()?;
         let (tcp, linked) = (connection == "tcp", link == "linked");
-        Ok(Self { way: way.parse()?, state: state.parse()?, kin: kin.parse()?, tcp, linked, after })
+        Ok(Self {
+            way: way.parse()?,
+            state: state.parse()?,
+            kin: kin.parse()?,
+            tcp,
+            linked,
+            after,
+        })
     }
 }
 
@@ -253,15 +313,24 @@ fn the_table_has_every_pair() {
     let has = |matches: &dyn Fn(&Cell) -> bool| cells.iter().any(matches);
     for state in State::ALL {
         for way in Way::PLAIN {
-            assert!(has(&|cell| cell.way == *way && cell.state == *state), "{way} and {state}");
+            assert!(
+                has(&|cell| cell.way == *way && cell.state == *state),
+                "{way} and {state}"
+            );
         }
         for connection in [false, true] {
-            assert!(has(&|cell| cell.tcp == connection && cell.state == *state), "{connection} and {state}");
+            assert!(
+                has(&|cell| cell.tcp == connection && cell.state == *state),
+                "{connection} and {state}"
+            );
         }
     }
     for kin in Kin::ALL {
         for way in Way::PLAIN {
-            assert!(has(&|cell| cell.way == *way && cell.kin == *kin), "{way} and {kin}");
+            assert!(
+                has(&|cell| cell.way == *way && cell.kin == *kin),
+                "{way} and {kin}"
+            );
         }
     }
     let different: std::collections::HashSet<String> = cells.iter().map(Cell::to_string).collect();

@@ -69,9 +69,11 @@ pub(crate) fn script(kin: Kin) -> &'static str {
 }
 
 /// Starts the descendants, then sleeps without becoming a node. `$1` and `$2` are as above, `$3` is their script.
-pub(crate) const NEVER_ENTERS: &str = r#"sh -c "$3" sh "$1" "$2" </dev/null & echo "$$ peer" 1<>"$1"; exec sleep 120"#;
+pub(crate) const NEVER_ENTERS: &str =
+    r#"sh -c "$3" sh "$1" "$2" </dev/null & echo "$$ peer" 1<>"$1"; exec sleep 120"#;
 /// Starts the descendants, and then runs the command in the further arguments in the same process.
-pub(crate) const BECOMES: &str = r#"sh -c "$3" sh "$1" "$2" </dev/null & echo "$$ peer" 1<>"$1"; shift 3; exec "$@""#;
+pub(crate) const BECOMES: &str =
+    r#"sh -c "$3" sh "$1" "$2" </dev/null & echo "$$ peer" 1<>"$1"; shift 3; exec "$@""#;
 
 /// Writes into the ledger that this process runs, and as what.
 pub(crate) fn report(ledger: &str, what: &str) {
@@ -84,7 +86,9 @@ fn open(ledger: &str) -> File {
 
 fn report_in(mut ledger: &File, what: &str) {
     // One write, so that lines of several processes do not mix.
-    ledger.write_all(format!("{} {what}\n", std::process::id()).as_bytes()).unwrap();
+    ledger
+        .write_all(format!("{} {what}\n", std::process::id()).as_bytes())
+        .unwrap();
 }
 
 /// Starts the descendants of this node.
@@ -99,7 +103,12 @@ pub(crate) async fn begin(ledger: String, kin: String) {
     }
     let exe = std::env::current_exe().unwrap();
     let mut shell = Command::new("sh");
-    let mut child = shell.args(["-c", script(kin), "sh", &ledger]).arg(exe).stdin(Stdio::null()).spawn().unwrap();
+    let mut child = shell
+        .args(["-c", script(kin), "sh", &ledger])
+        .arg(exe)
+        .stdin(Stdio::null())
+        .spawn()
+        .unwrap();
     thread::spawn(move || child.wait());
 }
 
@@ -167,7 +176,14 @@ pub(crate) fn flood(ledger: String) {
 #[remote]
 pub(crate) fn exhaust_descriptors(ledger: String) {
     let ledger = open(&ledger);
-    setrlimit(Resource::Nofile, Rlimit { current: Some(64), maximum: Some(64) }).unwrap();
+    setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: Some(64),
+            maximum: Some(64),
+        },
+    )
+    .unwrap();
     let mut held = Vec::new();
     let error = loop {
         match ledger.as_fd().try_clone_to_owned() {
@@ -175,7 +191,10 @@ pub(crate) fn exhaust_descriptors(ledger: String) {
             Err(error) => break error,
         }
     };
-    assert_eq!(error.raw_os_error(), Some(rustix::io::Errno::MFILE.raw_os_error()));
+    assert_eq!(
+        error.raw_os_error(),
+        Some(rustix::io::Errno::MFILE.raw_os_error())
+    );
     report_in(&ledger, STATE);
     std::mem::forget(held);
 }

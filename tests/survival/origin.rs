@@ -35,7 +35,10 @@ async fn driven_timetrap() -> peer::Result {
 #[ignore = "run by a peer of a cell"]
 async fn driven_nested() -> peer::Result {
     report(&reported("SURVIVAL_LEDGER"), "nested-origin");
-    ct_peer!().await?.call(kin::begin_nested, (reported("SURVIVAL_LEDGER"),)).await?;
+    ct_peer!()
+        .await?
+        .call(kin::begin_nested, (reported("SURVIVAL_LEDGER"),))
+        .await?;
     last_resort().await
 }
 
@@ -65,7 +68,12 @@ async fn act() -> peer::Result {
 /// Returns an event for each line of standard input. The origin continues at each of them.
 fn words() -> mpsc::UnboundedReceiver<()> {
     let (said, words) = mpsc::unbounded_channel();
-    thread::spawn(move || std::io::stdin().lock().lines().all(|line| line.is_ok() && said.send(()).is_ok()));
+    thread::spawn(move || {
+        std::io::stdin()
+            .lock()
+            .lines()
+            .all(|line| line.is_ok() && said.send(()).is_ok())
+    });
     words
 }
 
@@ -76,17 +84,31 @@ async fn start(cell: &Cell, ledger: &str) -> peer::Result<Vec<Peer>> {
         (State::StopHook, true) => vec![Shutdown::Graceful(peer::UNLIMITED)],
         // The test waits for this shutdown, which takes long enough to be observed.
         (State::StopHook, false) => vec![Shutdown::Graceful(2 * second)],
-        (State::Stopping, _) => vec![Shutdown::Close, Shutdown::HaltWithin(second), Shutdown::Graceful(second)],
+        (State::Stopping, _) => vec![
+            Shutdown::Close,
+            Shutdown::HaltWithin(second),
+            Shutdown::Graceful(second),
+        ],
         _ => vec![Shutdown::HaltWithin(second)],
     };
     let mut peers = Vec::new();
     for shutdown in shutdowns {
-        let connection = if cell.tcp { Connection::Tcp(0) } else { Connection::StandardIo };
-        let options = StartOptions::new().connection(connection).shutdown(shutdown);
+        let connection = if cell.tcp {
+            Connection::Tcp(0)
+        } else {
+            Connection::StandardIo
+        };
+        let options = StartOptions::new()
+            .connection(connection)
+            .shutdown(shutdown);
         let options = match cell.state {
-            State::BeforeHello => options.exec(prefix(kin::NEVER_ENTERS, cell.kin, ledger)).wait_boot(WaitBoot::No),
+            State::BeforeHello => options
+                .exec(prefix(kin::NEVER_ENTERS, cell.kin, ledger))
+                .wait_boot(WaitBoot::No),
             State::Booting => {
-                let options = options.exec(prefix(kin::BECOMES, cell.kin, ledger)).wait_boot(WaitBoot::No);
+                let options = options
+                    .exec(prefix(kin::BECOMES, cell.kin, ledger))
+                    .wait_boot(WaitBoot::No);
                 options.args(["--load".into(), fifo_of(ledger)])
             }
             _ => options,
@@ -97,7 +119,9 @@ async fn start(cell: &Cell, ledger: &str) -> peer::Result<Vec<Peer>> {
             _ => peer::start(options).await?,
         };
         if !matches!(cell.state, State::BeforeHello | State::Booting) {
-            peer.call(kin::begin, (ledger.to_owned(), cell.kin.to_string())).timeout(DEADLINE).await?;
+            peer.call(kin::begin, (ledger.to_owned(), cell.kin.to_string()))
+                .timeout(DEADLINE)
+                .await?;
         }
         peers.push(peer);
     }
@@ -106,8 +130,18 @@ async fn start(cell: &Cell, ledger: &str) -> peer::Result<Vec<Peer>> {
 
 /// Returns the program and the first arguments of a peer that starts its descendants before it is a node.
 pub(crate) fn prefix(script: &str, kin: Kin, ledger: &str) -> (String, Vec<String>) {
-    let exe = std::env::current_exe().unwrap().into_os_string().into_string().unwrap();
-    let mut args = vec!["-c".to_owned(), script.to_owned(), "sh".to_owned(), ledger.to_owned(), exe];
+    let exe = std::env::current_exe()
+        .unwrap()
+        .into_os_string()
+        .into_string()
+        .unwrap();
+    let mut args = vec![
+        "-c".to_owned(),
+        script.to_owned(),
+        "sh".to_owned(),
+        ledger.to_owned(),
+        exe,
+    ];
     args.push(kin::script(kin).to_owned());
     if script == kin::BECOMES {
         args.push(reported("SURVIVAL_SERVER"));
@@ -124,10 +158,14 @@ fn fifo_of(ledger: &str) -> PathBuf {
 /// that a `OnceLock` starts is such a thread.
 fn start_without_scope(options: StartOptions) -> Peer {
     let start = move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
         runtime.block_on(peer::start(options)).unwrap()
     };
-    std::sync::OnceLock::new().get_or_init(|| thread::spawn(start).join().unwrap()).clone()
+    std::sync::OnceLock::new()
+        .get_or_init(|| thread::spawn(start).join().unwrap())
+        .clone()
 }
 
 /// Brings the peers to the state of the cell, which one of the processes reports.
@@ -154,7 +192,9 @@ async fn reach(cell: &Cell, peers: &[Peer], ledger: &str) -> peer::Result<Option
             }
         }
         State::StopHook => {
-            peer.call(kin::hang_when_stopped, line()).timeout(DEADLINE).await?;
+            peer.call(kin::hang_when_stopped, line())
+                .timeout(DEADLINE)
+                .await?;
             tokio::spawn(peer.stop());
         }
         State::Stopping => {
@@ -187,9 +227,19 @@ async fn driven_fifty() -> peer::Result {
     let ledger = reported("SURVIVAL_LEDGER");
     report(&ledger, "origin");
     let starts = (0..50).map(|number| {
-        let connection = if number % 2 == 0 { Connection::StandardIo } else { Connection::Tcp(0) };
-        let options = StartOptions::new().exec(prefix(kin::BECOMES, Kin::Daemon, &ledger)).connection(connection);
-        tokio::spawn(peer::start_link(options.args(["--load".into(), fifo_of(&ledger)]).wait_boot(WaitBoot::No)))
+        let connection = if number % 2 == 0 {
+            Connection::StandardIo
+        } else {
+            Connection::Tcp(0)
+        };
+        let options = StartOptions::new()
+            .exec(prefix(kin::BECOMES, Kin::Daemon, &ledger))
+            .connection(connection);
+        tokio::spawn(peer::start_link(
+            options
+                .args(["--load".into(), fifo_of(&ledger)])
+                .wait_boot(WaitBoot::No),
+        ))
     });
     for start in starts.collect::<Vec<_>>() {
         start.await??;
@@ -204,10 +254,14 @@ async fn driven_looks(nodes: Nodes) -> peer::Result {
     let ledger = reported("SURVIVAL_LEDGER");
     report(&ledger, "origin");
     for node in nodes.iter() {
-        node.call(kin::begin, (ledger.clone(), Kin::None.to_string())).await?;
+        node.call(kin::begin, (ledger.clone(), Kin::None.to_string()))
+            .await?;
         node.cast(kin::block_a_thread, ());
     }
-    Ok(nodes[0].call(kin::block_a_thread, ()).timeout(Duration::from_millis(1)).await?)
+    Ok(nodes[0]
+        .call(kin::block_a_thread, ())
+        .timeout(Duration::from_millis(1))
+        .await?)
 }
 
 async fn end(way: Way, ledger: &str) -> peer::Result {
@@ -232,7 +286,9 @@ async fn end(way: Way, ledger: &str) -> peer::Result {
         },
         Way::Exec => {
             let script = format!(r#"echo "$$ {REPLACED}" 1<>"$1"; exec sleep 120"#);
-            Err(Command::new("sh").args(["-c", &script, "sh", ledger]).exec())?
+            Err(Command::new("sh")
+                .args(["-c", &script, "sh", ledger])
+                .exec())?
         }
         _ => last_resort().await,
     }
@@ -240,5 +296,9 @@ async fn end(way: Way, ledger: &str) -> peer::Result {
 
 fn overflow(depth: u64) -> u64 {
     let frame = std::hint::black_box([depth; 64]);
-    if depth == u64::MAX { 0 } else { overflow(depth + 1) + std::hint::black_box(frame)[63] }
+    if depth == u64::MAX {
+        0
+    } else {
+        overflow(depth + 1) + std::hint::black_box(frame)[63]
+    }
 }

@@ -39,7 +39,9 @@ impl Found {
 
     /// Returns the names under which the processes that are left had reported.
     pub(crate) fn left_names(&self) -> impl Iterator<Item = &str> {
-        self.left.iter().filter_map(|left| Some(left.split_once(',')?.0))
+        self.left
+            .iter()
+            .filter_map(|left| Some(left.split_once(',')?.0))
     }
 
     pub(crate) fn is_valid(&self) -> bool {
@@ -57,11 +59,23 @@ impl fmt::Display for Found {
             writeln!(f, "  survived: {left}")?;
         }
         if !self.is_valid() {
-            for line in self.output.lines().rev().take(30).collect::<Vec<_>>().into_iter().rev() {
+            for line in self
+                .output
+                .lines()
+                .rev()
+                .take(30)
+                .collect::<Vec<_>>()
+                .into_iter()
+                .rev()
+            {
                 writeln!(f, "  | {line:.200}")?;
             }
         }
-        write!(f, "  again: SURVIVAL_CELL={} cargo test --test survival", self.cell)
+        write!(
+            f,
+            "  again: SURVIVAL_CELL={} cargo test --test survival",
+            self.cell
+        )
     }
 }
 
@@ -90,20 +104,43 @@ fn warden(cell: &str) -> Found {
     folder.fifo("rows");
     let mut command = Command::new("env");
     // Restores the default actions: ignored signals are inherited, and the origin may get one right after its start.
-    command.arg("--default-signal=TERM,INT,HUP,QUIT").arg(std::env::current_exe().unwrap());
-    command.args(["--exact", "--ignored", "warden::warden", "--nocapture", "--test-threads=1"]);
+    command
+        .arg("--default-signal=TERM,INT,HUP,QUIT")
+        .arg(std::env::current_exe().unwrap());
+    command.args([
+        "--exact",
+        "--ignored",
+        "warden::warden",
+        "--nocapture",
+        "--test-threads=1",
+    ]);
     without_harness(&mut command).env("RUST_BACKTRACE", "0");
     let programs = programs();
-    command.env("SURVIVAL_SERVER", &programs.server).env("SURVIVAL_LEADERLESS", &programs.leaderless);
-    command.env("SURVIVAL_CELL", cell).env("SURVIVAL_LEDGER", folder.fifo("ledger"));
-    let mut warden = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    command
+        .env("SURVIVAL_SERVER", &programs.server)
+        .env("SURVIVAL_LEADERLESS", &programs.leaderless);
+    command
+        .env("SURVIVAL_CELL", cell)
+        .env("SURVIVAL_LEDGER", folder.fifo("ledger"));
+    let mut warden = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     // The warden ends the cell when this closes.
     let interest = warden.stdin.take();
     let output = warden.wait_with_output().unwrap();
     drop(interest);
-    let mut found = Found { cell: cell.to_owned(), ..Found::default() };
+    let mut found = Found {
+        cell: cell.to_owned(),
+        ..Found::default()
+    };
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    for line in text(&output.stdout).lines().filter_map(|line| line.strip_prefix("warden: ")) {
+    for line in text(&output.stdout)
+        .lines()
+        .filter_map(|line| line.strip_prefix("warden: "))
+    {
         match line.split_once(": ") {
             Some(("started", number)) => found.started = number.parse().unwrap(),
             Some(("gone", ms)) => found.gone = Some(Duration::from_millis(ms.parse().unwrap())),
@@ -112,11 +149,17 @@ fn warden(cell: &str) -> Found {
         }
     }
     if !output.status.success() {
-        found.faults.push(format!("its warden failed: {}\n{}", text(&output.stderr), text(&output.stdout)));
+        found.faults.push(format!(
+            "its warden failed: {}\n{}",
+            text(&output.stderr),
+            text(&output.stdout)
+        ));
     }
     // Only faulty cells keep their output: some of the thousands of cells print megabytes.
     if !found.is_valid() {
-        found.output = std::fs::read(folder.path("output")).map(|output| text(&output)).unwrap_or_default();
+        found.output = std::fs::read(folder.path("output"))
+            .map(|output| text(&output))
+            .unwrap_or_default();
     }
     found
 }
@@ -124,8 +167,12 @@ fn warden(cell: &str) -> Found {
 /// Returns one line with the numbers of cells, processes and survivors, and the slowest cell.
 pub(crate) fn summary(found: &[Found], which: &str) -> String {
     let sum = |count: fn(&Found) -> usize| found.iter().map(count).sum();
-    let slowest = found.iter().filter_map(|found| Some((found.gone?, &found.cell))).max();
-    let (longest, cell) = slowest.map_or((Duration::ZERO, "none"), |(longest, cell)| (longest, cell));
+    let slowest = found
+        .iter()
+        .filter_map(|found| Some((found.gone?, &found.cell)))
+        .max();
+    let (longest, cell) =
+        slowest.map_or((Duration::ZERO, "none"), |(longest, cell)| (longest, cell));
     format!(
         "survival: {} cells, {} processes started, {} survived ({which}; gone after {:.2} s at the latest, {cell})",
         thousands(found.len()),
@@ -137,14 +184,21 @@ pub(crate) fn summary(found: &[Found], which: &str) -> String {
 
 fn thousands(number: usize) -> String {
     let digits = number.to_string();
-    let groups: Vec<&str> = digits.as_bytes().rchunks(3).rev().map(|group| str::from_utf8(group).unwrap()).collect();
+    let groups: Vec<&str> = digits
+        .as_bytes()
+        .rchunks(3)
+        .rev()
+        .map(|group| str::from_utf8(group).unwrap())
+        .collect();
     groups.join(",")
 }
 
 /// Prints a text that the harness shows even if the test passes.
 pub(crate) fn say(text: &str) {
     // libtest captures what macros print.
-    std::io::stdout().write_all(format!("{text}\n").as_bytes()).unwrap();
+    std::io::stdout()
+        .write_all(format!("{text}\n").as_bytes())
+        .unwrap();
 }
 
 /// Returns the arguments with which cargo finds its earlier build, so that no cell compiles anything.
@@ -168,13 +222,22 @@ fn programs() -> &'static Programs {
     PROGRAMS.get_or_init(|| {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
         let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-        build(Command::new(cargo).args(["build", "--example", "server"]).args(built()).current_dir(package));
+        build(
+            Command::new(cargo)
+                .args(["build", "--example", "server"])
+                .args(built())
+                .current_dir(package),
+        );
         let server = support::example("server");
         let leaderless = Path::new(env!("CARGO_TARGET_TMPDIR")).join("leaderless");
         let new = leaderless.with_extension(std::process::id().to_string());
         // Rust links with a C compiler, so there is one.
         let source = package.join("tests/survival/leaderless.c");
-        build(Command::new("cc").args(["-pthread", "-o"]).args([&new, &source]));
+        build(
+            Command::new("cc")
+                .args(["-pthread", "-o"])
+                .args([&new, &source]),
+        );
         // Replaces the file at once, since other runs may be using it.
         std::fs::rename(&new, &leaderless).unwrap();
         Programs { server, leaderless }
@@ -182,6 +245,12 @@ fn programs() -> &'static Programs {
 }
 
 fn build(command: &mut Command) {
-    let built = without_harness(command).output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    assert!(built.status.success(), "{command:?}: {}", String::from_utf8_lossy(&built.stderr));
+    let built = without_harness(command)
+        .output()
+        .unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    assert!(
+        built.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&built.stderr)
+    );
 }

@@ -24,7 +24,13 @@ pub(crate) struct Process {
 
 impl fmt::Display for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { pid, parent, state, command, .. } = self;
+        let Self {
+            pid,
+            parent,
+            state,
+            command,
+            ..
+        } = self;
         write!(f, "pid {pid}, state {state}, parent {parent}: {command}")
     }
 }
@@ -39,8 +45,16 @@ impl Process {
         // Fields 20 and 22 of the whole line.
         let threads = fields.nth(15)?.parse().ok()?;
         let started = fields.nth(1)?.parse().ok()?;
-        let command = String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/cmdline")).ok()?).replace('\0', " ");
-        Some(Self { pid, parent, state, threads, started, command })
+        let command = String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/cmdline")).ok()?)
+            .replace('\0', " ");
+        Some(Self {
+            pid,
+            parent,
+            state,
+            threads,
+            started,
+            command,
+        })
     }
 
     fn is_still(&self) -> bool {
@@ -57,7 +71,9 @@ impl Process {
     }
 
     pub(crate) fn is_keeper(&self) -> bool {
-        self.command.split(' ').any(|argument| argument == "--peer-keeper=1")
+        self.command
+            .split(' ')
+            .any(|argument| argument == "--peer-keeper=1")
     }
 
     /// Waits until the process has ended, or until the deadline.
@@ -87,9 +103,18 @@ impl Process {
 
 /// Returns the children of all threads of a process.
 fn children(pid: u32) -> Vec<u32> {
-    let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let tasks = fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
     let lists = tasks.filter_map(|task| fs::read_to_string(task.path().join("children")).ok());
-    lists.flat_map(|list| list.split_whitespace().flat_map(str::parse).collect::<Vec<u32>>()).collect()
+    lists
+        .flat_map(|list| {
+            list.split_whitespace()
+                .flat_map(str::parse)
+                .collect::<Vec<u32>>()
+        })
+        .collect()
 }
 
 /// Returns all live processes below `root`. Processes that start or end concurrently may be missing, but unrelated ones
@@ -108,5 +133,8 @@ pub(crate) fn below(root: u32) -> Vec<Process> {
             }
         }
     }
-    found.into_values().filter(|process| !process.has_ended()).collect()
+    found
+        .into_values()
+        .filter(|process| !process.has_ended())
+        .collect()
 }

@@ -14,7 +14,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{
-    Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, getpid, pidfd_open, pidfd_send_signal, set_child_subreaper, wait,
+    Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, getpid, pidfd_open, pidfd_send_signal,
+    set_child_subreaper, wait,
 };
 use support::{DEADLINE, without_harness};
 
@@ -50,19 +51,44 @@ impl Plan {
     fn parse(text: &str) -> Result<Self, String> {
         if let Some(looks) = text.strip_prefix("looks/") {
             let (way, ms) = looks.split_once('/').ok_or("no number")?;
-            let (after, expected) = (Some(ms.parse().map_err(|_| "not a number")?), vec![("origin", 1), ("peer", 1)]);
-            return Ok(Self { test: "origin::driven_looks", way: way.parse()?, expected, cell: None, after });
+            let (after, expected) = (
+                Some(ms.parse().map_err(|_| "not a number")?),
+                vec![("origin", 1), ("peer", 1)],
+            );
+            return Ok(Self {
+                test: "origin::driven_looks",
+                way: way.parse()?,
+                expected,
+                cell: None,
+                after,
+            });
         }
         if let Some(fifty) = text.strip_prefix("fifty/") {
             let (way, peers) = fifty.split_once('/').ok_or("no number")?;
             let peers = peers.parse().map_err(|_| "not a number")?;
             let expected = vec![("origin", 1), ("peer", peers), ("daemon", peers)];
-            return Ok(Self { test: "origin::driven_fifty", way: way.parse()?, expected, cell: None, after: None });
+            return Ok(Self {
+                test: "origin::driven_fifty",
+                way: way.parse()?,
+                expected,
+                cell: None,
+                after: None,
+            });
         }
         let cell: Cell = text.parse()?;
         let timetrap = cell.way == Way::Timetrap;
-        let test = if timetrap { "origin::driven_timetrap" } else { "origin::driven_origin" };
-        Ok(Self { test, way: cell.way, expected: cell.expected(), cell: Some(cell), after: cell.after })
+        let test = if timetrap {
+            "origin::driven_timetrap"
+        } else {
+            "origin::driven_origin"
+        };
+        Ok(Self {
+            test,
+            way: cell.way,
+            expected: cell.expected(),
+            cell: Some(cell),
+            after: cell.after,
+        })
     }
 
     /// Returns the command that runs the origin, or the cargo above it.
@@ -71,8 +97,19 @@ impl Plan {
         let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
         let test = self.test;
         // With a single name, every thread would belong to the test, and a console could not fill up.
-        let nocapture = ["--exact", "--ignored", test, "another_test", "--nocapture", "--test-threads=1"];
-        let mut command = Command::new(if self.way.has_cargo() { cargo.into() } else { exe });
+        let nocapture = [
+            "--exact",
+            "--ignored",
+            test,
+            "another_test",
+            "--nocapture",
+            "--test-threads=1",
+        ];
+        let mut command = Command::new(if self.way.has_cargo() {
+            cargo.into()
+        } else {
+            exe
+        });
         if !self.way.has_cargo() {
             // Cargo does not run this origin. With the inherited variable, each failing origin would start
             // `cargo metadata` for its report, which takes many seconds among the spinning peers of all cells.
@@ -81,7 +118,9 @@ impl Plan {
             command.current_dir(env!("CARGO_MANIFEST_DIR"));
             match self.way {
                 Way::KillCargo => command.args(["test", "--test", "survival"]).args(built()),
-                _ => command.args(["nextest", "run", "--test", "survival"]).args(built()),
+                _ => command
+                    .args(["nextest", "run", "--test", "survival"])
+                    .args(built()),
             };
             match self.way {
                 Way::KillCargo => command.arg("--").args(nocapture),
@@ -110,11 +149,17 @@ fn warden() {
     let (left, after) = warden.settle(limit);
     if came_to.is_ok() {
         for process in &left {
-            let what = warden.seen.get(&process.pid).map_or("unknown", String::as_str);
+            let what = warden
+                .seen
+                .get(&process.pid)
+                .map_or("unknown", String::as_str);
             warden.print("left", &format!("{what}, {process}"));
         }
         if left.is_empty() && !warden.empty {
-            warden.print("fault", "something that is not seen in /proc was left at the deadline");
+            warden.print(
+                "fault",
+                "something that is not seen in /proc was left at the deadline",
+            );
         }
         if warden.empty {
             warden.print("gone", &after.as_millis().to_string());
@@ -156,7 +201,11 @@ impl Warden {
     fn start(plan: Plan) -> Self {
         set_child_subreaper(Some(getpid())).unwrap();
         let (sender, events) = mpsc::channel();
-        let ledger = File::options().read(true).write(true).open(reported("SURVIVAL_LEDGER")).unwrap();
+        let ledger = File::options()
+            .read(true)
+            .write(true)
+            .open(reported("SURVIVAL_LEDGER"))
+            .unwrap();
         read_ledger(ledger, sender.clone());
         let alone = sender.clone();
         thread::spawn(move || {
@@ -166,9 +215,13 @@ impl Warden {
         let output = PathBuf::from(reported("SURVIVAL_LEDGER")).with_file_name("output");
         let log = File::create(&output).unwrap();
         let mut command = plan.command();
-        command.stdin(Stdio::piped()).stdout(log.try_clone().unwrap());
+        command
+            .stdin(Stdio::piped())
+            .stdout(log.try_clone().unwrap());
         // The console can fill up only if this pipe is not read for now.
-        let keeps = plan.cell.is_some_and(|cell| cell.state == State::ConsoleFull);
+        let keeps = plan
+            .cell
+            .is_some_and(|cell| cell.state == State::ConsoleFull);
         command.stderr(if keeps { Stdio::piped() } else { log.into() });
         let mut origin = command.spawn().unwrap();
         // Opened before `reap` can reap the origin.
@@ -210,13 +263,17 @@ impl Warden {
                 self.need("its processes", Self::has_begun)?;
                 self.say_a_word();
                 if self.plan.cell.is_some() {
-                    self.need("the state of its peer", |warden| warden.counts.contains_key(STATE))?;
+                    self.need("the state of its peer", |warden| {
+                        warden.counts.contains_key(STATE)
+                    })?;
                 }
             }
         }
         self.end_origin()?;
         if self.plan.way == Way::Exec {
-            self.need("the other program", |warden| warden.counts.contains_key(REPLACED))?;
+            self.need("the other program", |warden| {
+                warden.counts.contains_key(REPLACED)
+            })?;
         }
         if self.plan.way.goes_on() {
             self.over = Some(Instant::now());
@@ -224,7 +281,10 @@ impl Warden {
         }
         // After a failure, the origin first reads the stacks of its peers for its report. It competes for the
         // processors with the spinning peers of all other cells, which makes that many times slower.
-        let has_report = matches!(self.plan.way, Way::Timetrap | Way::Assertion | Way::PanicInTask);
+        let has_report = matches!(
+            self.plan.way,
+            Way::Timetrap | Way::Assertion | Way::PanicInTask
+        );
         let deadline = Instant::now() + if has_report { 4 * DEADLINE } else { DEADLINE };
         while self.ended.is_none() {
             if !self.next(deadline) {
@@ -235,24 +295,37 @@ impl Warden {
     }
 
     fn has_begun(&self) -> bool {
-        self.plan.expected.iter().all(|(what, count)| self.counts.get(*what).is_some_and(|found| found >= count))
+        self.plan
+            .expected
+            .iter()
+            .all(|(what, count)| self.counts.get(*what).is_some_and(|found| found >= count))
     }
 
     /// Waits until `is_there` holds. Fails if it does not hold in time.
     fn need(&mut self, what: &str, is_there: fn(&Self) -> bool) -> Result<(), String> {
         // Cargo may first wait for the locks of another cargo.
-        let limit = if self.plan.way.has_cargo() { 4 * DEADLINE } else { DEADLINE };
+        let limit = if self.plan.way.has_cargo() {
+            4 * DEADLINE
+        } else {
+            DEADLINE
+        };
         if self.until(Instant::now() + limit, is_there)? {
             return Ok(());
         }
-        Err(format!("waited for {what}; there is {:?} of {:?}", self.counts, self.plan.expected))
+        Err(format!(
+            "waited for {what}; there is {:?} of {:?}",
+            self.counts, self.plan.expected
+        ))
     }
 
     /// Waits until `is_there` holds. Returns `false` at the deadline, and an error if the origin ends early.
     fn until(&mut self, deadline: Instant, is_there: fn(&Self) -> bool) -> Result<bool, String> {
         while !is_there(self) {
             if let Some(status) = self.ended {
-                return Err(format!("the origin ended early, {status:?}: {:?}", self.counts));
+                return Err(format!(
+                    "the origin ended early, {status:?}: {:?}",
+                    self.counts
+                ));
             }
             if !self.next(deadline) {
                 return Ok(false);
@@ -263,7 +336,10 @@ impl Warden {
 
     /// Handles the next event. Returns `false` if there was none until the deadline.
     fn next(&mut self, deadline: Instant) -> bool {
-        match self.events.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+        match self
+            .events
+            .recv_timeout(deadline.saturating_duration_since(Instant::now()))
+        {
             Ok(Event::Line(pid, what)) => {
                 *self.counts.entry(what.clone()).or_default() += 1;
                 if ![STATE, REPLACED].contains(&&*what) {
@@ -326,7 +402,9 @@ impl Warden {
 
     fn keeper(&self) -> Result<Process, String> {
         let origin = self.origin.id();
-        let mut keepers = below(origin).into_iter().filter(|process| process.is_keeper() && process.parent == origin);
+        let mut keepers = below(origin)
+            .into_iter()
+            .filter(|process| process.is_keeper() && process.parent == origin);
         match (keepers.next(), keepers.next()) {
             (Some(keeper), None) => Ok(keeper),
             _ => Err("the origin has no keeper, or several".to_owned()),
@@ -339,7 +417,9 @@ impl Warden {
     }
 
     fn check_end(&self) -> Result<(), String> {
-        let Some(status) = self.ended else { return Ok(()) };
+        let Some(status) = self.ended else {
+            return Ok(());
+        };
         let (code, signal) = match self.plan.way {
             Way::Pass => (Some(0), None),
             Way::Assertion | Way::PanicInTask | Way::Timetrap => (Some(101), None),
@@ -350,13 +430,18 @@ impl Warden {
             Way::Int => (None, Some(Signal::INT)),
             Way::Hup => (None, Some(Signal::HUP)),
             Way::Exec | Way::KillKeeper => return Ok(()),
-            Way::Kill | Way::KillCargo | Way::KillNextest | Way::KillBoth => (None, Some(Signal::KILL)),
+            Way::Kill | Way::KillCargo | Way::KillNextest | Way::KillBoth => {
+                (None, Some(Signal::KILL))
+            }
         };
         let is = (status.exit_status(), status.terminating_signal());
         if is == (code, signal.map(Signal::as_raw)) {
             return Ok(());
         }
-        Err(format!("the origin ended with status and signal {is:?}, not {:?}", (code, signal)))
+        Err(format!(
+            "the origin ended with status and signal {is:?}, not {:?}",
+            (code, signal)
+        ))
     }
 
     /// Waits until no child is left, or until the limit. Returns the processes that are left, and how long it waited.
@@ -377,11 +462,20 @@ impl Warden {
         while !self.empty {
             if !self.next(deadline) {
                 // One search may miss a process that forks all the time.
-                let left = (0..LOOKS).map(|_| self.left()).find(|left| !left.is_empty());
+                let left = (0..LOOKS)
+                    .map(|_| self.left())
+                    .find(|left| !left.is_empty());
                 return (left.unwrap_or_default(), after);
             }
         }
-        (Vec::new(), if self.plan.way.goes_on() { after } else { over.elapsed() })
+        (
+            Vec::new(),
+            if self.plan.way.goes_on() {
+                after
+            } else {
+                over.elapsed()
+            },
+        )
     }
 
     /// Returns the processes below this one that must have ended.
@@ -416,7 +510,9 @@ impl Warden {
 fn read_ledger(ledger: File, events: Sender<Event>) {
     thread::spawn(move || {
         for line in BufReader::new(ledger).lines().map_while(Result::ok) {
-            let Some((pid, what)) = line.split_once(' ') else { continue };
+            let Some((pid, what)) = line.split_once(' ') else {
+                continue;
+            };
             let event = Event::Line(pid.parse().unwrap_or_default(), what.to_owned());
             if events.send(event).is_err() {
                 return;
@@ -430,7 +526,10 @@ fn reap(events: Sender<Event>) {
     thread::spawn(move || {
         while let Ok(ended) = wait(WaitOptions::empty()) {
             let Some((pid, status)) = ended else { continue };
-            let _ = events.send(Event::Ended(pid.as_raw_nonzero().get().unsigned_abs(), status));
+            let _ = events.send(Event::Ended(
+                pid.as_raw_nonzero().get().unsigned_abs(),
+                status,
+            ));
         }
         events.send(Event::Empty)
     });

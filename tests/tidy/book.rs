@@ -15,20 +15,38 @@ pub(crate) fn broken_links() -> Violations {
             let target = match path {
                 _ if path.contains(':') => continue,
                 // The documentation of a macro links to items, which rustdoc checks.
-                _ if page.path.starts_with("peer-macros/src/") && path.starts_with("macro@") => continue,
+                _ if page.path.starts_with("peer-macros/src/") && path.starts_with("macro@") => {
+                    continue;
+                }
                 "" => page.path.clone(),
                 _ => beside(&page.path, path),
             };
             if !root().join(&target).exists() {
-                violations.add(&page.path, line, format_args!("`{target}` does not exist"), "mend the link");
+                violations.add(
+                    &page.path,
+                    line,
+                    format_args!("`{target}` does not exist"),
+                    "mend the link",
+                );
             } else if !heading.is_empty()
-                && !Source::read(&target).is_some_and(|target| anchors(&target.text).any(|anchor| anchor == heading))
+                && !Source::read(&target)
+                    .is_some_and(|target| anchors(&target.text).any(|anchor| anchor == heading))
             {
-                violations.add(&page.path, line, format_args!("`{target}` has no heading #{heading}"), "mend the link");
+                violations.add(
+                    &page.path,
+                    line,
+                    format_args!("`{target}` has no heading #{heading}"),
+                    "mend the link",
+                );
             }
             if page.path.starts_with(PAGES) && !target.starts_with(PAGES) {
                 let remedy = "name the file without a link";
-                violations.add(&page.path, line, format_args!("`{target}` is not in the book"), remedy);
+                violations.add(
+                    &page.path,
+                    line,
+                    format_args!("`{target}` is not in the book"),
+                    remedy,
+                );
             }
         }
     }
@@ -39,13 +57,21 @@ pub(crate) fn broken_links() -> Violations {
 pub(crate) fn forgotten_pages() -> Violations {
     let mut violations = Violations::default();
     let summary = Source::read(&format!("{PAGES}SUMMARY.md")).expect("the book has a summary");
-    let named: Vec<&str> = links(&summary.text).into_iter().map(|(_, link)| link).collect();
+    let named: Vec<&str> = links(&summary.text)
+        .into_iter()
+        .map(|(_, link)| link)
+        .collect();
     for page in files("md") {
         if let Some(name) = page.path.strip_prefix(PAGES)
             && name != "SUMMARY.md"
             && !named.contains(&name)
         {
-            violations.add(&page.path, 1, "the page is not in the book", format_args!("add it to {}", summary.path));
+            violations.add(
+                &page.path,
+                1,
+                "the page is not in the book",
+                format_args!("add it to {}", summary.path),
+            );
         }
     }
     violations
@@ -55,8 +81,12 @@ pub(crate) fn forgotten_pages() -> Violations {
 /// `ignore` must be in an example, and that of the README in a page. Hidden lines are refused: GitHub shows them.
 pub(crate) fn code_without_a_test() -> Violations {
     let mut violations = Violations::default();
-    let doc_tests = Source::read("src/book.rs").expect("the book has doc tests").text;
-    let examples = files("rs").into_iter().filter(|file| file.path.starts_with("examples/"));
+    let doc_tests = Source::read("src/book.rs")
+        .expect("the book has doc tests")
+        .text;
+    let examples = files("rs")
+        .into_iter()
+        .filter(|file| file.path.starts_with("examples/"));
     let examples: String = examples.map(|file| trimmed(&file.text)).collect();
     let mut pages = files("md");
     pages.retain(|page| page.path.starts_with(PAGES));
@@ -67,20 +97,35 @@ pub(crate) fn code_without_a_test() -> Violations {
             if !language.starts_with("rust") {
                 continue;
             }
-            if code.lines().any(|line| line == "#" || line.starts_with("# ")) {
-                add("a hidden line, which GitHub shows", "show only code that compiles, or code of an example");
+            if code
+                .lines()
+                .any(|line| line == "#" || line.starts_with("# "))
+            {
+                add(
+                    "a hidden line, which GitHub shows",
+                    "show only code that compiles, or code of an example",
+                );
             }
             if page.path == "README.md" && !book.contains(code) {
-                add("no page of the book has this code", "take it from one, as it is there");
+                add(
+                    "no page of the book has this code",
+                    "take it from one, as it is there",
+                );
             }
             if language.contains("ignore") && !examples.contains(&trimmed(code)) {
-                add("no example has this code", "take it from one, as it is there");
+                add(
+                    "no example has this code",
+                    "take it from one, as it is there",
+                );
             }
             if let Some(name) = page.path.strip_prefix(PAGES)
                 && !language.contains("ignore")
                 && !doc_tests.contains(&format!("\"{name}\""))
             {
-                add("no doc test compiles this code", "add the page to src/book.rs");
+                add(
+                    "no doc test compiles this code",
+                    "add the page to src/book.rs",
+                );
             }
         }
     }
@@ -128,17 +173,23 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
 
 /// Returns the targets of all links, with their line numbers.
 fn links(text: &str) -> Vec<(usize, &str)> {
-    let ends = prose(text).flat_map(|(number, line)| line.split("](").skip(1).map(move |end| (number, end)));
-    ends.filter_map(|(number, end)| Some((number, end.split_once(')')?.0))).collect()
+    let ends = prose(text)
+        .flat_map(|(number, line)| line.split("](").skip(1).map(move |end| (number, end)));
+    ends.filter_map(|(number, end)| Some((number, end.split_once(')')?.0)))
+        .collect()
 }
 
 /// Returns the anchors of all headings, as GitHub and mdBook generate them.
 fn anchors(text: &str) -> impl Iterator<Item = String> {
-    prose(text).filter(|(_, line)| line.starts_with('#')).map(|(_, line)| {
-        let heading = line.trim_start_matches('#').trim().to_lowercase();
-        let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
-        kept.map(|c| if c == ' ' { '-' } else { c }).collect()
-    })
+    prose(text)
+        .filter(|(_, line)| line.starts_with('#'))
+        .map(|(_, line)| {
+            let heading = line.trim_start_matches('#').trim().to_lowercase();
+            let kept = heading
+                .chars()
+                .filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+            kept.map(|c| if c == ' ' { '-' } else { c }).collect()
+        })
 }
 
 #[test]

@@ -9,11 +9,23 @@ use crate::source::{Violations, libraries, rust_in};
 type Order = &'static [&'static [&'static str]];
 
 /// The crates whose modules are ordered. In the others, only cycles are refused.
-const ORDERED: [(&str, Order); 3] =
-    [("crates/peer-base/src/", LAYERS), ("peer-node/src/", LAYERS), ("peer-runtime/src/", SUBJECTS)];
+const ORDERED: [(&str, Order); 3] = [
+    ("crates/peer-base/src/", LAYERS),
+    ("peer-node/src/", LAYERS),
+    ("peer-runtime/src/", SUBJECTS),
+];
 
-const LAYERS: Order =
-    &[&["util"], &["os"], &["term"], &["diag"], &["distribution"], &["api"], &["protocol"], &["node"], &["private"]];
+const LAYERS: Order = &[
+    &["util"],
+    &["os"],
+    &["term"],
+    &["diag"],
+    &["distribution"],
+    &["api"],
+    &["protocol"],
+    &["node"],
+    &["private"],
+];
 
 const SUBJECTS: Order = &[
     &["util"],
@@ -41,15 +53,35 @@ struct Import {
 
 pub(crate) fn upward() -> Violations {
     let mut violations = Violations::default();
-    let all = ORDERED.into_iter().flat_map(|(folder, order)| imports(folder).into_iter().map(move |it| (it, order)));
-    for (Import { from, to, file, line }, order) in all {
+    let all = ORDERED
+        .into_iter()
+        .flat_map(|(folder, order)| imports(folder).into_iter().map(move |it| (it, order)));
+    for (
+        Import {
+            from,
+            to,
+            file,
+            line,
+        },
+        order,
+    ) in all
+    {
         let [from, to] = [&from, &to].map(|module| module.split("::").next().unwrap_or_default());
-        let remedy = match [from, to].map(|module| order.iter().position(|row| row.contains(&module))) {
+        let remedy = match [from, to]
+            .map(|module| order.iter().position(|row| row.contains(&module)))
+        {
             [Some(upper), Some(lower)] if lower < upper || from == to => continue,
             [Some(_), Some(_)] => "move what it needs into an earlier module",
-            _ => "name the module that defines the item, and give each module a row in tests/tidy/imports.rs",
+            _ => {
+                "name the module that defines the item, and give each module a row in tests/tidy/imports.rs"
+            }
         };
-        violations.add(&file, line, format_args!("`{from}` imports `crate::{to}`"), remedy);
+        violations.add(
+            &file,
+            line,
+            format_args!("`{from}` imports `crate::{to}`"),
+            remedy,
+        );
     }
     violations
 }
@@ -65,11 +97,20 @@ pub(crate) fn cycles() -> Violations {
 /// The files that each file names through `crate`, `super` or `self`: in `use`, expressions, types and macro arguments.
 fn imports(folder: &str) -> Vec<Import> {
     let files = rust_in(folder);
-    let modules: Vec<_> = files.iter().map(|file| module_of(folder, &file.path)).collect();
+    let modules: Vec<_> = files
+        .iter()
+        .map(|file| module_of(folder, &file.path))
+        .collect();
     let mut imports = Vec::new();
-    for (file, module) in files.iter().zip(&modules).filter(|(file, it)| !it.is_empty() && !file.is_unit_tests()) {
+    for (file, module) in files
+        .iter()
+        .zip(&modules)
+        .filter(|(file, it)| !it.is_empty() && !file.is_unit_tests())
+    {
         for path in paths(file, module.clone()) {
-            let Some(mut to) = absolute(&path) else { continue };
+            let Some(mut to) = absolute(&path) else {
+                continue;
+            };
             while !modules.contains(&to) && to.pop().is_some() {}
             if to != *module {
                 imports.push(Import {
@@ -121,13 +162,21 @@ fn add_cycles(imports: &[Import], violations: &mut Violations) {
 type Edges<'a, 'i> = BTreeMap<(&'a str, &'a str), &'i Import>;
 
 /// Extends `way` from its last module to `goal`. Returns `false` if there is no way.
-fn find_way<'a>(edges: &Edges<'a, '_>, way: &mut Vec<&'a str>, seen: &mut BTreeSet<&'a str>, goal: &str) -> bool {
+fn find_way<'a>(
+    edges: &Edges<'a, '_>,
+    way: &mut Vec<&'a str>,
+    seen: &mut BTreeSet<&'a str>,
+    goal: &str,
+) -> bool {
     let last = way[way.len() - 1];
     if last == goal {
         return true;
     }
     seen.insert(last);
-    for (&(_, to), _) in edges.range((last, "")..).take_while(|((from, _), _)| *from == last) {
+    for (&(_, to), _) in edges
+        .range((last, "")..)
+        .take_while(|((from, _), _)| *from == last)
+    {
         if !seen.contains(to) {
             way.push(to);
             if find_way(edges, way, seen, goal) {
@@ -148,19 +197,46 @@ fn paths_are_resolved() {
         pub(crate) fn f(x: &self::Inner) -> crate::error::Error { select! { super::super::origin::go() => crate::note!() } }
         mod inner { use super::super::scope::Scope; use super::super::super::name; use super::*; }
     ";
-    let file = crate::source::Source { path: "src/node/serve.rs".to_owned(), text: source.to_owned() };
+    let file = crate::source::Source {
+        path: "src/node/serve.rs".to_owned(),
+        text: source.to_owned(),
+    };
     let written = paths(&file, module_of("src/", &file.path));
-    let outside: Vec<_> =
-        written.iter().filter_map(absolute).filter(|to| to[0] != "node").map(|to| to.join("::")).collect();
-    assert_eq!(outside, ["wire", "wire::frame", "registry", "error::Error", "origin::go", "name"]);
+    let outside: Vec<_> = written
+        .iter()
+        .filter_map(absolute)
+        .filter(|to| to[0] != "node")
+        .map(|to| to.join("::"))
+        .collect();
+    assert_eq!(
+        outside,
+        [
+            "wire",
+            "wire::frame",
+            "registry",
+            "error::Error",
+            "origin::go",
+            "name"
+        ]
+    );
 }
 
 #[test]
 fn cycles_are_found() {
-    let import = |from: &str, to: &str| Import { from: from.into(), to: to.into(), file: "x.rs".into(), line: 1 };
+    let import = |from: &str, to: &str| Import {
+        from: from.into(),
+        to: to.into(),
+        file: "x.rs".into(),
+        line: 1,
+    };
     let mut violations = Violations::default();
     add_cycles(
-        &[import("name", "state"), import("state", "error"), import("error", "name"), import("error", "panic")],
+        &[
+            import("name", "state"),
+            import("state", "error"),
+            import("error", "name"),
+            import("error", "panic"),
+        ],
         &mut violations,
     );
     assert_eq!(violations.count(), 3);

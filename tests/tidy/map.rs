@@ -13,8 +13,16 @@ pub(crate) fn missing() -> Violations {
     // The folders that its paths are relative to.
     let roots = [libraries(), vec![String::new()]].concat();
     for (number, path) in paths(&map) {
-        if !roots.iter().any(|root| repository.join(root).join(path).exists()) {
-            violations.add(MAP, number, format!("`{path}` is no file or folder"), "name what it has become");
+        if !roots
+            .iter()
+            .any(|root| repository.join(root).join(path).exists())
+        {
+            violations.add(
+                MAP,
+                number,
+                format!("`{path}` is no file or folder"),
+                "name what it has become",
+            );
         }
     }
     violations
@@ -23,12 +31,19 @@ pub(crate) fn missing() -> Violations {
 /// Returns the paths in backticks, with their line numbers. A path ends with a slash or `.rs`.
 fn paths(text: &str) -> Vec<(usize, &str)> {
     let is_path = |word: &&str| {
-        let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c));
+        let is_plain = word
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c));
         is_plain && word.len() > 1 && (word.ends_with(".rs") || word.ends_with('/'))
     };
     text.lines()
         .enumerate()
-        .flat_map(|(at, line)| line.split('`').skip(1).step_by(2).map(move |word| (at + 1, word)))
+        .flat_map(|(at, line)| {
+            line.split('`')
+                .skip(1)
+                .step_by(2)
+                .map(move |word| (at + 1, word))
+        })
         .filter(|(_, word)| is_path(word))
         .collect()
 }

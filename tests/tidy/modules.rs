@@ -2,7 +2,9 @@
 
 use proc_macro2::{Delimiter, TokenTree};
 
-use crate::source::{Source, attribute, end_of_item, is_cfg_test, is_ident, is_punct, is_separator, line};
+use crate::source::{
+    Source, attribute, end_of_item, is_cfg_test, is_ident, is_punct, is_separator, line,
+};
 
 /// A path in the source, outside of `#[cfg(test)]`.
 pub(crate) struct Written {
@@ -14,8 +16,14 @@ pub(crate) struct Written {
 
 /// Returns the module of a file: `["node", "serve"]` for `node/serve.rs`, and the root for `lib.rs`.
 pub(crate) fn module_of(folder: &str, path: &str) -> Vec<String> {
-    let path = path.trim_start_matches(folder).trim_end_matches(".rs").trim_end_matches("/mod");
-    path.split('/').filter(|part| *part != "lib").map(str::to_owned).collect()
+    let path = path
+        .trim_start_matches(folder)
+        .trim_end_matches(".rs")
+        .trim_end_matches("/mod");
+    path.split('/')
+        .filter(|part| *part != "lib")
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Returns every path in the file. Only its first segments can name modules.
@@ -42,13 +50,21 @@ fn collect(tokens: &[TokenTree], module: &[String], found: &mut Vec<Written>) {
             let mut leaves = Vec::new();
             follow_tree(&tokens[at + 1..end], &[], &mut leaves);
             for segments in leaves {
-                found.push(Written { module: module.to_vec(), segments, line: line(&tokens[at]) });
+                found.push(Written {
+                    module: module.to_vec(),
+                    segments,
+                    line: line(&tokens[at]),
+                });
             }
             at = end;
             continue;
         }
         match &tokens[at] {
-            TokenTree::Group(group) => collect(&group.stream().into_iter().collect::<Vec<_>>(), module, found),
+            TokenTree::Group(group) => collect(
+                &group.stream().into_iter().collect::<Vec<_>>(),
+                module,
+                found,
+            ),
             TokenTree::Ident(_) if is_path_start(tokens, at) => {
                 let mut segments = vec![tokens[at].to_string()];
                 let line = line(&tokens[at]);
@@ -59,9 +75,15 @@ fn collect(tokens: &[TokenTree], module: &[String], found: &mut Vec<Written>) {
                     at += 3;
                 }
                 // A macro of the crate has no module, wherever it is defined.
-                let is_macro = segments[0] == "crate" && segments.len() == 2 && is_punct(tokens.get(at + 1), '!');
+                let is_macro = segments[0] == "crate"
+                    && segments.len() == 2
+                    && is_punct(tokens.get(at + 1), '!');
                 if segments.len() > 1 && !is_macro {
-                    found.push(Written { module: module.to_vec(), segments, line });
+                    found.push(Written {
+                        module: module.to_vec(),
+                        segments,
+                        line,
+                    });
                 }
             }
             _ => {}
@@ -72,7 +94,9 @@ fn collect(tokens: &[TokenTree], module: &[String], found: &mut Vec<Written>) {
 
 fn inline_module(tokens: &[TokenTree], at: usize) -> Option<(String, Vec<TokenTree>)> {
     match (tokens.get(at), tokens.get(at + 1), tokens.get(at + 2)) {
-        (keyword, Some(TokenTree::Ident(name)), Some(TokenTree::Group(body))) if is_ident(keyword, "mod") => {
+        (keyword, Some(TokenTree::Ident(name)), Some(TokenTree::Group(body)))
+            if is_ident(keyword, "mod") =>
+        {
             Some((name.to_string(), body.stream().into_iter().collect()))
         }
         _ => None,
@@ -80,12 +104,19 @@ fn inline_module(tokens: &[TokenTree], at: usize) -> Option<(String, Vec<TokenTr
 }
 
 fn is_path_start(tokens: &[TokenTree], at: usize) -> bool {
-    let dots = tokens[..at].iter().rev().take_while(|token| is_punct(Some(token), '.')).count();
+    let dots = tokens[..at]
+        .iter()
+        .rev()
+        .take_while(|token| is_punct(Some(token), '.'))
+        .count();
     dots != 1 && (at < 2 || !is_separator(tokens, at - 2))
 }
 
 fn end_of_use(tokens: &[TokenTree], at: usize) -> usize {
-    tokens[at..].iter().position(|token| is_punct(Some(token), ';')).map_or(tokens.len(), |end| at + end)
+    tokens[at..]
+        .iter()
+        .position(|token| is_punct(Some(token), ';'))
+        .map_or(tokens.len(), |end| at + end)
 }
 
 /// Collects the leaves of a `use` tree.
@@ -99,7 +130,10 @@ fn follow_tree(tokens: &[TokenTree], base: &[String], found: &mut Vec<Vec<String
             TokenTree::Punct(star) if star.as_char() == '*' => path.push("*".to_owned()),
             TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
                 let branches: Vec<_> = group.stream().into_iter().collect();
-                for branch in branches.split(|token| is_punct(Some(token), ',')).filter(|branch| !branch.is_empty()) {
+                for branch in branches
+                    .split(|token| is_punct(Some(token), ','))
+                    .filter(|branch| !branch.is_empty())
+                {
                     follow_tree(branch, &path, found);
                 }
                 return;

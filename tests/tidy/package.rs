@@ -19,11 +19,20 @@ pub(crate) fn cargo(arguments: &[&str]) -> Result<String, String> {
     if output.status.success() {
         return Ok(out);
     }
-    Err(format!("cargo {}: {}\n{out}{}", arguments.join(" "), output.status, String::from_utf8_lossy(&output.stderr)))
+    Err(format!(
+        "cargo {}: {}\n{out}{}",
+        arguments.join(" "),
+        output.status,
+        String::from_utf8_lossy(&output.stderr)
+    ))
 }
 
 fn metadata(arguments: &[&str]) -> Vec<Value> {
-    let all = [&["metadata", "--format-version", "1", "--locked"], arguments].concat();
+    let all = [
+        &["metadata", "--format-version", "1", "--locked"],
+        arguments,
+    ]
+    .concat();
     let text = cargo(&all).unwrap_or_else(|error| panic!("{error}"));
     let mut value: Value = serde_json::from_str(&text).expect("cargo metadata prints JSON");
     match value["packages"].take() {
@@ -35,7 +44,10 @@ fn metadata(arguments: &[&str]) -> Vec<Value> {
 /// Returns the packages that a build for this machine contains.
 fn built() -> Vec<Value> {
     let about = cargo(&["-vV"]).unwrap_or_else(|error| panic!("{error}"));
-    let host = about.lines().find_map(|line| line.strip_prefix("host: ")).expect("cargo -vV names the host");
+    let host = about
+        .lines()
+        .find_map(|line| line.strip_prefix("host: "))
+        .expect("cargo -vV names the host");
     metadata(&["--filter-platform", host])
 }
 
@@ -43,17 +55,35 @@ fn built() -> Vec<Value> {
 pub(crate) fn versions() -> Violations {
     let mut violations = Violations::default();
     let packages = metadata(&["--no-deps"]);
-    let names: Vec<&str> = packages.iter().map(|package| text(&package["name"])).collect();
-    let face = packages.iter().find(|package| package["name"] == "peer").expect("the package `peer`");
+    let names: Vec<&str> = packages
+        .iter()
+        .map(|package| text(&package["name"]))
+        .collect();
+    let face = packages
+        .iter()
+        .find(|package| package["name"] == "peer")
+        .expect("the package `peer`");
     let version = text(&face["version"]);
     for package in &packages {
         let path = manifest_of(package);
         let manifest = Source::read(path).unwrap_or_else(|| panic!("{path}: cannot be read"));
-        for (key, what) in [("version", "version"), ("rust_version", "rust-version"), ("license", "license")] {
+        for (key, what) in [
+            ("version", "version"),
+            ("rust_version", "rust-version"),
+            ("license", "license"),
+        ] {
             if package[key] != face[key] {
                 let line = line_of(&manifest, what);
-                let found = format!("{what} is {}, that of `peer` is {}", package[key], face[key]);
-                violations.add(path, line, found, format_args!("write {what}.workspace = true"));
+                let found = format!(
+                    "{what} is {}, that of `peer` is {}",
+                    package[key], face[key]
+                );
+                violations.add(
+                    path,
+                    line,
+                    found,
+                    format_args!("write {what}.workspace = true"),
+                );
             }
         }
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
@@ -62,7 +92,12 @@ pub(crate) fn versions() -> Violations {
             let is_dev = dependency["kind"] == "dev" && dependency["req"] == "*";
             if names.contains(&name) && !is_dev && dependency["req"] != format!("={version}") {
                 let found = format!("`{name}` is required as {}", dependency["req"]);
-                violations.add(path, line_of(&manifest, name), found, format_args!("pin it to \"={version}\""));
+                violations.add(
+                    path,
+                    line_of(&manifest, name),
+                    found,
+                    format_args!("pin it to \"={version}\""),
+                );
             }
         }
     }
@@ -70,7 +105,11 @@ pub(crate) fn versions() -> Violations {
         None => violations.add("CHANGELOG.md", 1, "does not exist", "begin it"),
         Some(log) => {
             let words = |line: &str| line.split([' ', '[', ']']).any(|word| word == version);
-            if !log.text.lines().any(|line| line.starts_with("## ") && words(line)) {
+            if !log
+                .text
+                .lines()
+                .any(|line| line.starts_with("## ") && words(line))
+            {
                 violations.add(
                     "CHANGELOG.md",
                     1,
@@ -87,28 +126,63 @@ pub(crate) fn versions() -> Violations {
 pub(crate) fn missing_metadata() -> Violations {
     let mut violations = Violations::default();
     let packages = metadata(&["--no-deps"]);
-    let face = packages.iter().find(|package| package["name"] == "peer").expect("the package `peer`");
-    for package in packages.iter().filter(|package| package["publish"].is_null()) {
+    let face = packages
+        .iter()
+        .find(|package| package["name"] == "peer")
+        .expect("the package `peer`");
+    for package in packages
+        .iter()
+        .filter(|package| package["publish"].is_null())
+    {
         let path = manifest_of(package);
         let folder = path.trim_end_matches("Cargo.toml");
-        for key in ["description", "license", "rust_version", "readme", "keywords", "categories"] {
+        for key in [
+            "description",
+            "license",
+            "rust_version",
+            "readme",
+            "keywords",
+            "categories",
+        ] {
             if package[key].is_null() || package[key].as_array().is_some_and(Vec::is_empty) {
-                violations.add(path, 1, format_args!("no {key}"), "set it, or write publish = false");
+                violations.add(
+                    path,
+                    1,
+                    format_args!("no {key}"),
+                    "set it, or write publish = false",
+                );
             }
         }
         if package["repository"] != face["repository"] {
-            violations.add(path, 1, "the repository is not that of `peer`", "write repository.workspace = true");
+            violations.add(
+                path,
+                1,
+                "the repository is not that of `peer`",
+                "write repository.workspace = true",
+            );
         }
-        let has_features = package["features"].as_object().is_some_and(|features| !features.is_empty());
+        let has_features = package["features"]
+            .as_object()
+            .is_some_and(|features| !features.is_empty());
         if has_features && package["metadata"]["docs"]["rs"]["all-features"] != true {
             let remedy = "write all-features = true in [package.metadata.docs.rs]";
-            violations.add(path, 1, "docs.rs would build only the default features", remedy);
+            violations.add(
+                path,
+                1,
+                "docs.rs would build only the default features",
+                remedy,
+            );
         }
         for license in ["LICENSE-APACHE", "LICENSE-MIT"] {
             let read = |path: &str| Source::read(path).map(|file| file.text);
             let copy = format!("{folder}{license}");
             if read(&copy) != read(license) {
-                violations.add(&copy, 1, "is missing or differs", format_args!("copy {license}"));
+                violations.add(
+                    &copy,
+                    1,
+                    "is missing or differs",
+                    format_args!("copy {license}"),
+                );
             }
         }
     }
@@ -119,17 +193,34 @@ pub(crate) fn missing_metadata() -> Violations {
 pub(crate) fn rust_versions() -> Violations {
     let mut violations = Violations::default();
     let all = built();
-    let face = all.iter().find(|package| package["name"] == "peer").expect("the package `peer`");
+    let face = all
+        .iter()
+        .find(|package| package["name"] == "peer")
+        .expect("the package `peer`");
     let limit = number(text(&face["rust_version"]));
     // The packages that users build, with all features and without dev-dependencies.
-    let listed = cargo(&["tree", "--all-features", "-e", "normal,build", "--prefix", "none", "-f", "{p}"]);
+    let listed = cargo(&[
+        "tree",
+        "--all-features",
+        "-e",
+        "normal,build",
+        "--prefix",
+        "none",
+        "-f",
+        "{p}",
+    ]);
     let listed = listed.unwrap_or_else(|error| panic!("{error}"));
     for package in &all {
         let name = format!("{} v{}", text(&package["name"]), text(&package["version"]));
         let wanted = text(&package["rust_version"]);
         if number(wanted) > limit && listed.lines().any(|line| line.starts_with(&name)) {
             let remedy = "take an older version into Cargo.lock, or do without it";
-            violations.add("Cargo.lock", 1, format_args!("{name} needs Rust {wanted}"), remedy);
+            violations.add(
+                "Cargo.lock",
+                1,
+                format_args!("{name} needs Rust {wanted}"),
+                remedy,
+            );
         }
     }
     violations
@@ -140,12 +231,32 @@ pub(crate) fn rust_versions() -> Violations {
 pub(crate) fn rebuilt_for_features() -> Violations {
     let mut violations = Violations::default();
     let tree = |arguments: &[&str]| {
-        let all =
-            [&["tree", "--locked", "-e", "normal,build", "--prefix", "none", "-f", "{p}|{f}"], arguments].concat();
-        cargo(&all).unwrap_or_else(|error| panic!("{error}")).replace(" (*)", "")
+        let all = [
+            &[
+                "tree",
+                "--locked",
+                "-e",
+                "normal,build",
+                "--prefix",
+                "none",
+                "-f",
+                "{p}|{f}",
+            ],
+            arguments,
+        ]
+        .concat();
+        cargo(&all)
+            .unwrap_or_else(|error| panic!("{error}"))
+            .replace(" (*)", "")
     };
-    let (runtime, default) = (tree(&["-p", "peer-runtime", "--features", "stacks"]), tree(&["-p", "peer"]));
-    for line in tree(&["-p", "peer", "--features", "faults,junit,servers"]).lines().collect::<BTreeSet<_>>() {
+    let (runtime, default) = (
+        tree(&["-p", "peer-runtime", "--features", "stacks"]),
+        tree(&["-p", "peer"]),
+    );
+    for line in tree(&["-p", "peer", "--features", "faults,junit,servers"])
+        .lines()
+        .collect::<BTreeSet<_>>()
+    {
         let (package, features) = line.split_once('|').expect("the line has the format");
         if runtime.contains(&format!("{package}|")) && !default.lines().any(|known| known == line) {
             violations.add(
@@ -161,12 +272,18 @@ pub(crate) fn rebuilt_for_features() -> Violations {
 
 /// Parses `1.88` into numbers that can be compared.
 fn number(version: &str) -> Vec<u32> {
-    version.split('.').filter_map(|part| part.parse().ok()).take(2).collect()
+    version
+        .split('.')
+        .filter_map(|part| part.parse().ok())
+        .take(2)
+        .collect()
 }
 
 /// Returns the path of a package's manifest, relative to the workspace.
 fn manifest_of(package: &Value) -> &str {
-    text(&package["manifest_path"]).trim_start_matches(&*root().to_string_lossy()).trim_start_matches('/')
+    text(&package["manifest_path"])
+        .trim_start_matches(&*root().to_string_lossy())
+        .trim_start_matches('/')
 }
 
 fn text(value: &Value) -> &str {
@@ -174,5 +291,8 @@ fn text(value: &Value) -> &str {
 }
 
 fn line_of(file: &Source, word: &str) -> usize {
-    file.text.lines().position(|line| line.starts_with(word)).map_or(1, |index| index + 1)
+    file.text
+        .lines()
+        .position(|line| line.starts_with(word))
+        .map_or(1, |index| index + 1)
 }

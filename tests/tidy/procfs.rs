@@ -8,13 +8,27 @@ const OWNER: &str = "crates/peer-base/src/os/procfs";
 
 pub(crate) fn paths_elsewhere() -> Violations {
     let (mut violations, libraries) = (Violations::default(), libraries());
-    let is_checked = |path: &str| libraries.iter().any(|folder| path.starts_with(folder)) && !path.starts_with(OWNER);
-    let suspects = files("rs").into_iter().filter(|file| file.text.contains("\"/proc"));
+    let is_checked = |path: &str| {
+        libraries.iter().any(|folder| path.starts_with(folder)) && !path.starts_with(OWNER)
+    };
+    let suspects = files("rs")
+        .into_iter()
+        .filter(|file| file.text.contains("\"/proc"));
     for file in suspects.filter(|file| is_checked(&file.path) && !file.is_unit_tests()) {
         for line in lines_with_paths(&file.tokens()) {
             // A comparison with a path opens nothing.
-            if !file.text.lines().nth(line - 1).is_some_and(|text| text.contains(".starts_with(")) {
-                violations.add(&file.path, line, "a path in `/proc`", "get the file from `peer_base::os::procfs`");
+            if !file
+                .text
+                .lines()
+                .nth(line - 1)
+                .is_some_and(|text| text.contains(".starts_with("))
+            {
+                violations.add(
+                    &file.path,
+                    line,
+                    "a path in `/proc`",
+                    "get the file from `peer_base::os::procfs`",
+                );
             }
         }
     }
@@ -30,11 +44,18 @@ fn lines_with_paths(tokens: &[TokenTree]) -> Vec<usize> {
             continue;
         }
         match token {
-            TokenTree::Group(group) => lines.extend(lines_with_paths(&Vec::from_iter(group.stream()))),
+            TokenTree::Group(group) => {
+                lines.extend(lines_with_paths(&Vec::from_iter(group.stream())))
+            }
             TokenTree::Literal(literal) => {
                 let text = literal.to_string();
-                let rest = text.split_once('"').and_then(|(_, content)| content.strip_prefix("/proc"));
-                lines.extend(rest.filter(|rest| rest.starts_with(['/', '"'])).map(|_| line(token)));
+                let rest = text
+                    .split_once('"')
+                    .and_then(|(_, content)| content.strip_prefix("/proc"));
+                lines.extend(
+                    rest.filter(|rest| rest.starts_with(['/', '"']))
+                        .map(|_| line(token)),
+                );
             }
             _ => {}
         }
@@ -50,6 +71,9 @@ fn paths_are_found_only_in_product_code() {
         const ALL: &CStr = c"/proc";
         const OTHERS: [&str; 2] = ["/process", "mount `/proc`"];
         #[cfg(test)] mod tests { const OWN: &str = "/proc/self"; }"#;
-    let file = crate::source::Source { path: "x.rs".to_owned(), text: text.to_owned() };
+    let file = crate::source::Source {
+        path: "x.rs".to_owned(),
+        text: text.to_owned(),
+    };
     assert_eq!(lines_with_paths(&file.tokens()), [2, 3]);
 }

@@ -13,8 +13,12 @@ pub(crate) fn root() -> &'static Path {
 /// Returns the source folders of `peer-node`, `peer-runtime` and the crates in `crates/`.
 pub(crate) fn libraries() -> Vec<String> {
     let private = std::fs::read_dir(root().join("crates")).expect("`crates` can be listed");
-    let private = private.flatten().map(|entry| format!("crates/{}/src/", entry.file_name().display()));
-    private.chain(["peer-node/src/", "peer-runtime/src/"].map(String::from)).collect()
+    let private = private
+        .flatten()
+        .map(|entry| format!("crates/{}/src/", entry.file_name().display()));
+    private
+        .chain(["peer-node/src/", "peer-runtime/src/"].map(String::from))
+        .collect()
 }
 
 /// A text file of the workspace.
@@ -27,7 +31,10 @@ pub(crate) struct Source {
 impl Source {
     pub(crate) fn read(path: &str) -> Option<Source> {
         let text = std::fs::read_to_string(root().join(path)).ok()?;
-        Some(Source { path: path.to_owned(), text })
+        Some(Source {
+            path: path.to_owned(),
+            text,
+        })
     }
 
     /// Whether the file has only unit tests: its module, or one around it, is declared with `#[cfg(test)]`.
@@ -36,8 +43,15 @@ impl Source {
         let Some((folder, module)) = path.rsplit_once('/') else {
             return false;
         };
-        let parents = [format!("{folder}.rs"), format!("{folder}/mod.rs"), format!("{folder}/lib.rs")];
-        let parent = parents.iter().filter(|parent| **parent != self.path).find_map(|parent| Source::read(parent));
+        let parents = [
+            format!("{folder}.rs"),
+            format!("{folder}/mod.rs"),
+            format!("{folder}/lib.rs"),
+        ];
+        let parent = parents
+            .iter()
+            .filter(|parent| **parent != self.path)
+            .find_map(|parent| Source::read(parent));
         parent.is_some_and(|parent| parent.declares_for_tests(module) || parent.is_unit_tests())
     }
 
@@ -68,13 +82,19 @@ pub(crate) fn files(extension: &str) -> Vec<Source> {
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder).expect("a folder of the workspace can be listed") {
             let path = entry.expect("an entry of a folder can be read").path();
-            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            let name = path
+                .file_name()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned();
             if path.is_dir() {
                 if !name.starts_with('.') && name != "target" {
                     folders.push(path);
                 }
             } else if path.extension().is_some_and(|is| is == extension) {
-                let relative = path.strip_prefix(root()).expect("found below the workspace");
+                let relative = path
+                    .strip_prefix(root())
+                    .expect("found below the workspace");
                 found.extend(Source::read(&relative.to_string_lossy().replace('\\', "/")));
             }
         }
@@ -87,7 +107,10 @@ pub(crate) fn files(extension: &str) -> Vec<Source> {
 pub(crate) fn rust_in(folder: &str) -> Vec<Source> {
     let mut files = files("rs");
     files.retain(|file| file.path.starts_with(folder));
-    assert!(!files.is_empty(), "no Rust file below {folder}: has the folder moved? name the new one in tests/tidy");
+    assert!(
+        !files.is_empty(),
+        "no Rust file below {folder}: has the folder moved? name the new one in tests/tidy"
+    );
     files
 }
 
@@ -97,7 +120,13 @@ pub(crate) struct Violations(Vec<String>);
 
 impl Violations {
     /// Adds one line: `file:line: what; what to do`.
-    pub(crate) fn add(&mut self, file: &str, line: usize, what: impl Display, remedy: impl Display) {
+    pub(crate) fn add(
+        &mut self,
+        file: &str,
+        line: usize,
+        what: impl Display,
+        remedy: impl Display,
+    ) {
         self.0.push(format!("{file}:{line}: {what}; {remedy}"));
     }
 
@@ -108,7 +137,12 @@ impl Violations {
     /// Fails the test if there are violations.
     #[track_caller]
     pub(crate) fn none(self) {
-        assert!(self.0.is_empty(), "{} violation(s)\n{}\n", self.0.len(), self.0.join("\n"));
+        assert!(
+            self.0.is_empty(),
+            "{} violation(s)\n{}\n",
+            self.0.len(),
+            self.0.join("\n")
+        );
     }
 }
 
@@ -131,7 +165,10 @@ pub(crate) fn is_cfg_test(attribute: &[TokenTree]) -> bool {
     let is_negated = is_ident(condition.stream().into_iter().next().as_ref(), "not");
     is_ident(attribute.first(), "cfg")
         && !is_negated
-        && condition.stream().into_iter().any(|token| is_ident(Some(&token), "test"))
+        && condition
+            .stream()
+            .into_iter()
+            .any(|token| is_ident(Some(&token), "test"))
 }
 
 /// Returns the index after the item that starts here, which ends with its braces or its semicolon.
@@ -141,7 +178,10 @@ pub(crate) fn end_of_item(tokens: &[TokenTree], from: usize) -> usize {
         TokenTree::Punct(punct) => punct.as_char() == ';',
         _ => false,
     };
-    tokens[from..].iter().position(ends).map_or(tokens.len(), |end| from + end + 1)
+    tokens[from..]
+        .iter()
+        .position(ends)
+        .map_or(tokens.len(), |end| from + end + 1)
 }
 
 pub(crate) fn is_ident(token: Option<&TokenTree>, name: &str) -> bool {

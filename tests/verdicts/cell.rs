@@ -43,12 +43,27 @@ pub(crate) const TOLD: &str = "the operation showed the end";
 
 pub(crate) fn cells(kinds: &[Kind]) -> Vec<Cell> {
     let mut cells = Vec::new();
-    for (&kind, death) in kinds.iter().flat_map(|kind| DEATHS.map(|death| (kind, death))) {
-        for (methods, timing) in
-            OPERATIONS.iter().flat_map(|it| [Timing::Before, Timing::During, Timing::After].map(|at| (*it, at)))
+    for (&kind, death) in kinds
+        .iter()
+        .flat_map(|kind| DEATHS.map(|death| (kind, death)))
+    {
+        for (methods, timing) in OPERATIONS
+            .iter()
+            .flat_map(|it| [Timing::Before, Timing::During, Timing::After].map(|at| (*it, at)))
         {
-            let contexts = [Context::Body, Context::History, Context::Nemesis, Context::HistoryBesideNemesis];
-            cells.extend(contexts.map(|context| Cell { kind, death, methods, timing, context }));
+            let contexts = [
+                Context::Body,
+                Context::History,
+                Context::Nemesis,
+                Context::HistoryBesideNemesis,
+            ];
+            cells.extend(contexts.map(|context| Cell {
+                kind,
+                death,
+                methods,
+                timing,
+                context,
+            }));
         }
     }
     cells
@@ -58,7 +73,8 @@ impl Cell {
     /// Whether the test ends the peer before it can die. A peer on another host has no disk, and so no power.
     pub(crate) fn prevents_death(&self) -> bool {
         let is_power_loss = self.methods == ["power_off"] && self.kind != Kind::Remote;
-        self.timing == Timing::Before && (is_power_loss || matches!(self.methods, ["stop" | "kill" | "signal"]))
+        self.timing == Timing::Before
+            && (is_power_loss || matches!(self.methods, ["stop" | "kill" | "signal"]))
     }
 
     pub(crate) async fn run(&self) -> peer::Result {
@@ -68,7 +84,11 @@ impl Cell {
         }
         let spare = ct_peer!({ program: ("sleep", ["1000"]) }).await?;
         let nodes = [spare.clone(), subject.peer.clone()];
-        let nodes = if self.context == Context::Nemesis { &nodes[..] } else { &nodes[..1] };
+        let nodes = if self.context == Context::Nemesis {
+            &nodes[..]
+        } else {
+            &nodes[..1]
+        };
         let has_begun = Notify::new();
         let workload = async {
             has_begun.notified().await;
@@ -91,7 +111,11 @@ impl Cell {
             Timing::Before if self.prevents_death() => self.operate(subject).await,
             Timing::Before if waits(self.methods[0]) => {
                 // The first future is polled first.
-                tokio::join!(self.operate(subject), subject.begin_to_die(&mut trigger, self.death)).1?;
+                tokio::join!(
+                    self.operate(subject),
+                    subject.begin_to_die(&mut trigger, self.death)
+                )
+                .1?;
             }
             Timing::Before => {
                 self.operate(subject).await;
@@ -126,7 +150,10 @@ impl Cell {
             return;
         }
         let history = History::<Registers<u64>>::new().timeout(2 * DEADLINE);
-        history.client(0).call("x", RegisterInput::Write(1), operation).await;
+        history
+            .client(0)
+            .call("x", RegisterInput::Write(1), operation)
+            .await;
         let _ = history.verdict();
     }
 }

@@ -30,7 +30,11 @@ fn ran(test: &str) -> Ran {
 fn has_crashed(test: &str, reason: &Reason, count: usize) -> Value {
     let result = failed_result(&mut driven!(test));
     assert_eq!(result["verdict"], "crashed", "{result}");
-    assert_eq!(lines_like(result["cause"].as_str().unwrap(), reason), count, "{result}");
+    assert_eq!(
+        lines_like(result["cause"].as_str().unwrap(), reason),
+        count,
+        "{result}"
+    );
     result
 }
 
@@ -41,9 +45,14 @@ impl Drop for KillsAndWaits {
     fn drop(&mut self) {
         let peer = self.0.clone();
         let end = async move { (peer.kill().await.ok(), peer.gone().await) };
-        std::thread::spawn(|| tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(end))
-            .join()
-            .unwrap();
+        std::thread::spawn(|| {
+            tokio::runtime::Builder::new_current_thread()
+                .build()
+                .unwrap()
+                .block_on(end)
+        })
+        .join()
+        .unwrap();
     }
 }
 
@@ -66,11 +75,24 @@ async fn what_a_drop_learns_after_a_failure_leaves_the_crash_at_the_head_of_the_
 #[ignore = "other tests run it"]
 async fn records_errors_indirectly() -> peer::Result {
     let history = History::<Registers<u64>>::new().timeout(DEADLINE);
-    let (client, nodes) = (history.client(0), [crashed_node().await?, crashed_node().await?, crashed_node().await?]);
+    let (client, nodes) = (
+        history.client(0),
+        [
+            crashed_node().await?,
+            crashed_node().await?,
+            crashed_node().await?,
+        ],
+    );
     let by_hand = client.invoke("x", RegisterInput::Write(1));
     by_hand.unknown(nodes[0].call(hang, ()).await.unwrap_err().to_string());
     let node = nodes[1].clone();
-    client.write("x", 2, async { tokio::spawn(async move { node.call(hang, ()).await }).await.unwrap() }).await;
+    client
+        .write("x", 2, async {
+            tokio::spawn(async move { node.call(hang, ()).await })
+                .await
+                .unwrap()
+        })
+        .await;
     let has_called = tokio::sync::Notify::new();
     let round = async |_| {
         assert!(nodes[2].call(hang, ()).await.is_err());
@@ -91,7 +113,10 @@ async fn no_error_in_a_history_excuses_a_crash() {
 #[peer_test]
 #[ignore = "other tests run it"]
 async fn calls_beside_a_history() -> peer::Result {
-    let (history, node) = (History::<Registers<u64>>::new().timeout(DEADLINE), crashed_node().await?);
+    let (history, node) = (
+        History::<Registers<u64>>::new().timeout(DEADLINE),
+        crashed_node().await?,
+    );
     let client = history.client(0);
     tokio::select! {
         biased;
@@ -104,7 +129,14 @@ async fn calls_beside_a_history() -> peer::Result {
 #[peer_test]
 async fn a_failed_call_of_the_body_excuses_a_crash_while_a_history_records() {
     let excused = "the test learned of this exit only through a failed call or wait";
-    assert_eq!(ran("calls_beside_a_history").passed().text().matches(excused).count(), 1);
+    assert_eq!(
+        ran("calls_beside_a_history")
+            .passed()
+            .text()
+            .matches(excused)
+            .count(),
+        1
+    );
 }
 
 #[peer_test]
@@ -144,7 +176,8 @@ async fn an_error_that_stays_in_a_node_excuses_no_crash() {
 
 /// A program that exits with status 3 in its second boot, once the test has released `fifo`.
 async fn unable_to_recover(fifo: &Path) -> peer::Result<Peer> {
-    let script = r#"test -e log && { read -r line < "$0"; exit 3; }; touch log; echo up; exec sleep 1000"#;
+    let script =
+        r#"test -e log && { read -r line < "$0"; exit 3; }; touch log; echo up; exec sleep 1000"#;
     Ok(ct_peer!({ program: ("sh", ["-c", script]), args: [fifo], own_dir: true, ready: Ready::Line("up") }).await?)
 }
 
@@ -155,7 +188,10 @@ async fn drops_a_restart() -> peer::Result {
     let server = unable_to_recover(&fifo.0).await?;
     drop(support::sent(Box::pin(server.restart())));
     fifo.open().await;
-    support::until("the crash", async || format!("{server:?}").contains("Down(Exited(3))")).await;
+    support::until("the crash", async || {
+        format!("{server:?}").contains("Down(Exited(3))")
+    })
+    .await;
     Ok(())
 }
 
@@ -173,7 +209,14 @@ async fn awaits_a_restart() -> peer::Result {
 async fn a_crash_during_a_restart_needs_an_observation() {
     has_crashed("drops_a_restart", &EXITED, 1);
     let text = ran("awaits_a_restart").passed().text();
-    assert_eq!(lines_like(&text, format!("[peer] `consumed::awaits_a_restart`{ANY}{EXITED}")), 1, "{text}");
+    assert_eq!(
+        lines_like(
+            &text,
+            format!("[peer] `consumed::awaits_a_restart`{ANY}{EXITED}")
+        ),
+        1,
+        "{text}"
+    );
 }
 
 #[peer_group]
@@ -212,13 +255,18 @@ mod shared {
     #[peer_test]
     #[ignore = "other tests run it"]
     async fn ends_during_a_crash(subject: &Subject) -> peer::Result {
-        subject.begin_to_die(&mut subject.arm().await?, Death::SlowHandler).await
+        subject
+            .begin_to_die(&mut subject.arm().await?, Death::SlowHandler)
+            .await
     }
 }
 
 #[peer_test]
 async fn the_end_of_a_group_waits_for_a_crash_handler() {
-    says(&has_crashed("shared::ends_during_a_crash", &Reason::Killed(11), 1)["name"], &["init_per_group"]);
+    says(
+        &has_crashed("shared::ends_during_a_crash", &Reason::Killed(11), 1)["name"],
+        &["init_per_group"],
+    );
 }
 
 #[peer_group]
@@ -243,7 +291,10 @@ mod shared_history {
 #[peer_test]
 async fn the_history_of_a_group_consumes_errors_and_must_be_checked() {
     has_crashed("shared_history::records_by_hand", &EXITED, 1);
-    ran("shared_history::records_by_hand").says(&[&Doubt::UncheckedHistory { was_checked_before: false }.to_string()]);
+    ran("shared_history::records_by_hand").says(&[&Doubt::UncheckedHistory {
+        was_checked_before: false,
+    }
+    .to_string()]);
 }
 
 #[remote]
@@ -268,7 +319,10 @@ async fn a_workload_may_end_and_restart_the_nodes_of_a_nemesis(nodes: Nodes) -> 
         .schedule("peer schedule 1\npause last for 1ms\nkill all for 1ms\npause all for 1ms\nend")
         .run(Duration::ZERO, workload)
         .await?;
-    assert_eq!((nodes[1].state(), nodes[2].os_pid()), (PeerState::Down(Reason::Stopped), left));
+    assert_eq!(
+        (nodes[1].state(), nodes[2].os_pid()),
+        (PeerState::Down(Reason::Stopped), left)
+    );
     assert_ne!(nodes[3].os_pid(), before);
     assert_eq!(nodes[0].call(sum, (vec![1, 2],)).await?, 3);
     Ok(())
@@ -279,10 +333,15 @@ async fn a_workload_may_end_and_restart_the_nodes_of_a_nemesis(nodes: Nodes) -> 
 async fn loses_power_during_a_crash() -> peer::Result {
     let subject = Subject::start(Kind::Exec, true).await?;
     let crash = async || {
-        subject.begin_to_die(&mut subject.arm().await?, Death::SlowHandler).await?;
+        subject
+            .begin_to_die(&mut subject.arm().await?, Death::SlowHandler)
+            .await?;
         Ok::<_, peer::Failure>(&subject.peer)
     };
-    let schedule = format!("peer schedule 1\n{} dying for 1ms\nend", support::variable("PEER_TEST_FAULT"));
+    let schedule = format!(
+        "peer schedule 1\n{} dying for 1ms\nend",
+        support::variable("PEER_TEST_FAULT")
+    );
     Nemesis::new(std::slice::from_ref(&subject.peer))
         .role("dying", crash)
         .schedule(schedule)
@@ -296,7 +355,8 @@ async fn no_fault_of_the_nemesis_hides_a_crash() {
         skip("the kernel refuses simulated disks");
     }
     for fault in ["kill", "power_off", "pause"] {
-        let result = failed_result(driven!("loses_power_during_a_crash").env("PEER_TEST_FAULT", fault));
+        let result =
+            failed_result(driven!("loses_power_during_a_crash").env("PEER_TEST_FAULT", fault));
         // The verdict would be `crashed` if the nemesis had returned `Ok`.
         assert_eq!(result["verdict"], "failed", "{result}");
         says(&result["cause"], &[&Reason::Killed(11).to_string()]);

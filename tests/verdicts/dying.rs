@@ -12,7 +12,8 @@ static TEST: AtomicI32 = AtomicI32::new(-1);
 #[expect(clippy::disallowed_methods, reason = "it is one way to die")]
 pub(crate) fn await_death(port: u16) {
     let mut test = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
-    test.write_all(format!("{}\n", std::process::id()).as_bytes()).unwrap();
+    test.write_all(format!("{}\n", std::process::id()).as_bytes())
+        .unwrap();
     TEST.store(test.as_raw_fd(), Ordering::Relaxed);
     let mut way = [0];
     match test.read_exact(&mut way).map(|()| way[0]) {

@@ -20,7 +20,10 @@ use peer::prelude::*;
 /// Whether the kernel allows simulated disks. In CI it must.
 async fn has_disks() -> bool {
     let started = ct_peer!({ program: "true", disk: true }).await;
-    assert!(started.is_ok() || std::env::var_os("CI").is_none(), "{started:?}");
+    assert!(
+        started.is_ok() || std::env::var_os("CI").is_none(),
+        "{started:?}"
+    );
     started.is_ok()
 }
 

@@ -25,7 +25,10 @@ fn all_cells() -> Vec<Cell> {
 #[ignore = "other tests run it"]
 async fn batch() -> peer::Result {
     static ROUND: AtomicUsize = AtomicUsize::new(0);
-    match variable("PEER_TEST_CELLS").split(',').nth(ROUND.fetch_add(1, Ordering::Relaxed)) {
+    match variable("PEER_TEST_CELLS")
+        .split(',')
+        .nth(ROUND.fetch_add(1, Ordering::Relaxed))
+    {
         Some(number) => all_cells()[number.parse::<usize>()?].run().await,
         None => Ok(()),
     }
@@ -35,7 +38,9 @@ fn expected(cell: &Cell, was_told: bool, table: &[Row]) -> OperationVerdict {
     if cell.prevents_death() {
         return OperationVerdict::Passes;
     }
-    let own = table.iter().find(|row| was_told && row.methods.iter().any(|method| method == cell.methods[0]));
+    let own = table
+        .iter()
+        .find(|row| was_told && row.methods.iter().any(|method| method == cell.methods[0]));
     let column = match cell.context {
         Context::Body => 0,
         Context::History | Context::HistoryBesideNemesis => 1,
@@ -46,11 +51,21 @@ fn expected(cell: &Cell, was_told: bool, table: &[Row]) -> OperationVerdict {
 
 /// Returns what is wrong with the JSON result of a cell.
 fn mistake(cell: &Cell, result: &Value, table: &[Row]) -> Option<String> {
-    let comments: Vec<_> = result["comments"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
-    let (reason, cause) = (cell.death.reason(cell.kind).to_string(), result["cause"].as_str().unwrap_or_default());
+    let comments: Vec<_> = result["comments"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter_map(Value::as_str)
+        .collect();
+    let (reason, cause) = (
+        cell.death.reason(cell.kind).to_string(),
+        result["cause"].as_str().unwrap_or_default(),
+    );
     let names_crash = |text: &str| text.contains(wording::WENT_DOWN) && text.contains(&reason);
     let verdict = match result["event"].as_str() {
-        Some("ok") if comments.iter().any(|line| names_crash(line)) => Some(OperationVerdict::PassesWithLine),
+        Some("ok") if comments.iter().any(|line| names_crash(line)) => {
+            Some(OperationVerdict::PassesWithLine)
+        }
         Some("ok") => Some(OperationVerdict::Passes),
         _ => names_crash(cause).then_some(OperationVerdict::Fails),
     };
@@ -63,40 +78,70 @@ fn mistake(cell: &Cell, result: &Value, table: &[Row]) -> Option<String> {
 async fn check(kinds: &[Kind], sample: usize) {
     let has_disks = crate::has_disks().await;
     let setting = |name| std::env::var(name).ok();
-    let is_wanted = |(_, cell): &(usize, Cell)| kinds.contains(&cell.kind) && (has_disks || !cell.needs_disk());
-    let mut chosen: Vec<_> = all_cells().into_iter().enumerate().filter(is_wanted).collect();
-    let seed = setting("VERDICT_SEED").map_or(1, |seed| seed.parse().expect("VERDICT_SEED is a number"));
+    let is_wanted =
+        |(_, cell): &(usize, Cell)| kinds.contains(&cell.kind) && (has_disks || !cell.needs_disk());
+    let mut chosen: Vec<_> = all_cells()
+        .into_iter()
+        .enumerate()
+        .filter(is_wanted)
+        .collect();
+    let seed =
+        setting("VERDICT_SEED").map_or(1, |seed| seed.parse().expect("VERDICT_SEED is a number"));
     chosen.shuffle(&mut Xoshiro256PlusPlus::seed_from_u64(seed));
     match setting("VERDICT_CELLS").as_deref() {
         None => chosen.truncate(sample),
         Some("all") => {}
-        Some(words) => chosen.retain(|(_, cell)| words.split(' ').all(|word| format!("{cell:?}").contains(word))),
+        Some(words) => chosen.retain(|(_, cell)| {
+            words
+                .split(' ')
+                .all(|word| format!("{cell:?}").contains(word))
+        }),
     }
     let (table, next) = (book::table(), AtomicUsize::new(0));
     let run_batches = || {
         let mut mistakes = Vec::new();
-        while let Some(batch) = chosen.chunks(BATCH).nth(next.fetch_add(1, Ordering::Relaxed)) {
+        while let Some(batch) = chosen
+            .chunks(BATCH)
+            .nth(next.fetch_add(1, Ordering::Relaxed))
+        {
             let numbers: Vec<_> = batch.iter().map(|(number, _)| number.to_string()).collect();
             let mut command = driven!("batch");
             let ran = run(command
                 .args(["--format", "json"])
                 .env("PEER_TEST_CELLS", numbers.join(","))
                 .env("PEER_DUMP_DIR", "off"));
-            let events = ran.stdout.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+            let events = ran
+                .stdout
+                .lines()
+                .filter_map(|line| serde_json::from_str::<Value>(line).ok());
             let results: Vec<_> = events.filter(|event| event["round"].is_number()).collect();
             assert_eq!(results.len(), BATCH, "{}", ran.text());
             for ((_, cell), result) in batch.iter().zip(&results) {
                 mistakes.extend(mistake(cell, result, &table));
-                result["directory"].as_str().map(std::fs::remove_dir_all).transpose().unwrap();
+                result["directory"]
+                    .as_str()
+                    .map(std::fs::remove_dir_all)
+                    .transpose()
+                    .unwrap();
             }
         }
         mistakes
     };
     let mistakes: Vec<String> = std::thread::scope(|threads| {
-        [(); 4].map(|()| threads.spawn(run_batches)).into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+        [(); 4]
+            .map(|()| threads.spawn(run_batches))
+            .into_iter()
+            .flat_map(|thread| thread.join().unwrap())
+            .collect()
     });
     peer::comment(format!("{} cells", chosen.len()));
-    assert!(mistakes.is_empty(), "{} of {} cells are wrong:\n{}", mistakes.len(), chosen.len(), mistakes.join("\n"));
+    assert!(
+        mistakes.is_empty(),
+        "{} of {} cells are wrong:\n{}",
+        mistakes.len(),
+        chosen.len(),
+        mistakes.join("\n")
+    );
 }
 
 #[peer_test(weight = 4, timetrap = "1h")]

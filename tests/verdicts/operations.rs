@@ -8,7 +8,19 @@ use crate::subject::{Kind, Subject, hang};
 
 /// The methods of each operation. Those that only read a field, and those that send without waiting, share one.
 pub(crate) const OPERATIONS: [&[&str]; 20] = [
-    &["name", "node", "ip", "addr", "port", "priv_dir", "options", "command_line", "os_pid", "output", "all_output"],
+    &[
+        "name",
+        "node",
+        "ip",
+        "addr",
+        "port",
+        "priv_dir",
+        "options",
+        "command_line",
+        "os_pid",
+        "output",
+        "all_output",
+    ],
     &["cast", "apply_cast", "send"],
     &["input", "end_input"],
     &["call"],
@@ -32,7 +44,16 @@ pub(crate) const OPERATIONS: [&[&str]; 20] = [
 
 /// Whether the method waits for something that only the end of the peer brings.
 pub(crate) fn waits(method: &str) -> bool {
-    ["call", "apply", "eval", "next_line", "wait_for_line", "barrier", "gone"].contains(&method)
+    [
+        "call",
+        "apply",
+        "eval",
+        "next_line",
+        "wait_for_line",
+        "barrier",
+        "gone",
+    ]
+    .contains(&method)
 }
 
 /// Calls a method. Returns whether its result tells the caller that the peer is down.
@@ -61,10 +82,26 @@ pub(crate) async fn perform(method: &str, Subject { peer, kind, .. }: &Subject) 
         ("input", _) => tells(peer.input("quit\n")),
         ("end_input", _) => tells(peer.end_input()),
         ("call", _) => tells(peer.call(hang, ()).timeout(DEADLINE).await),
-        ("apply", Kind::Erlang) => tells(peer.apply::<Term, _>("timer", "sleep", (1 << 30,)).timeout(DEADLINE).await),
-        ("apply", Kind::Exec) => tells(peer.apply::<(), _>("victim", "hang", ()).timeout(DEADLINE).await),
-        ("apply", _) => tells(peer.apply::<(), _>("verdicts::subject", "hang", ()).timeout(DEADLINE).await),
-        ("eval", _) => tells(peer.eval::<Term>("timer:sleep(infinity)").timeout(DEADLINE).await),
+        ("apply", Kind::Erlang) => tells(
+            peer.apply::<Term, _>("timer", "sleep", (1 << 30,))
+                .timeout(DEADLINE)
+                .await,
+        ),
+        ("apply", Kind::Exec) => tells(
+            peer.apply::<(), _>("victim", "hang", ())
+                .timeout(DEADLINE)
+                .await,
+        ),
+        ("apply", _) => tells(
+            peer.apply::<(), _>("verdicts::subject", "hang", ())
+                .timeout(DEADLINE)
+                .await,
+        ),
+        ("eval", _) => tells(
+            peer.eval::<Term>("timer:sleep(infinity)")
+                .timeout(DEADLINE)
+                .await,
+        ),
         ("next_line", _) => loop {
             if let Err(error) = peer.next_line().timeout(DEADLINE).await {
                 break error.down_reason().is_some();
@@ -79,7 +116,10 @@ pub(crate) async fn perform(method: &str, Subject { peer, kind, .. }: &Subject) 
         ("stop", _) => tells(peer.stop().await),
         ("kill", _) => tells(peer.kill().await),
         ("restart", _) => tells(peer.restart().await),
-        ("restart_with", _) => tells(peer.restart_with(peer.options().clone().env_var("RESTARTED", "1")).await),
+        ("restart_with", _) => tells(
+            peer.restart_with(peer.options().clone().env_var("RESTARTED", "1"))
+                .await,
+        ),
         ("power_off", _) => tells(peer.power_off().await),
         ("signal", _) => tells(peer.signal(Signal::Kill)),
         ("pause", _) => tells(peer.pause().await),

@@ -11,9 +11,13 @@ const REQUESTS: [&str; 4] = ["kill", "stop", "restart", "nothing"];
 #[peer_test]
 #[ignore = "other tests run it"]
 async fn request_while_unwinding() -> peer::Result {
-    let kind = [Kind::Node, Kind::Exec, Kind::Program].into_iter().find(|kind| format!("{kind:?}") == variable("KIND"));
+    let kind = [Kind::Node, Kind::Exec, Kind::Program]
+        .into_iter()
+        .find(|kind| format!("{kind:?}") == variable("KIND"));
     let subject = Subject::start(kind.unwrap(), false).await?;
-    subject.begin_to_die(&mut subject.arm().await?, Death::Panic).await?;
+    subject
+        .begin_to_die(&mut subject.arm().await?, Death::Panic)
+        .await?;
     let _ = match &*variable("REQUEST") {
         "kill" => subject.peer.kill().await,
         "stop" => subject.peer.stop().await,
@@ -24,7 +28,10 @@ async fn request_while_unwinding() -> peer::Result {
 }
 
 fn ran(kind: &str, request: &str) -> Ran {
-    run(driven!("request_while_unwinding").env("KIND", kind).env("REQUEST", request).env("PEER_DUMP_DIR", "off"))
+    run(driven!("request_while_unwinding")
+        .env("KIND", kind)
+        .env("REQUEST", request)
+        .env("PEER_DUMP_DIR", "off"))
 }
 
 #[peer_test]
@@ -35,7 +42,11 @@ async fn a_panic_of_the_main_thread_is_a_crash_while_it_unwinds() {
             ran.says(&[&Reason::Exited(101).to_string(), "no quorum"]);
             // A kill is announced before it is known to have no effect.
             let text = ran.text();
-            assert_eq!(text.contains("killed by `kill`"), text.contains("`kill` came too late"), "{text}");
+            assert_eq!(
+                text.contains("killed by `kill`"),
+                text.contains("`kill` came too late"),
+                "{text}"
+            );
         }
     }
 }
@@ -45,7 +56,10 @@ async fn a_panic_of_another_thread_keeps_its_line() {
     for request in REQUESTS {
         let text = ran("Node", request).passed().text();
         assert_eq!(
-            lines_like(&text, format!("[peer] `panics::{ANY}tests/verdicts/dying.rs{ANY}no quorum")),
+            lines_like(
+                &text,
+                format!("[peer] `panics::{ANY}tests/verdicts/dying.rs{ANY}no quorum")
+            ),
             1,
             "{text}"
         );

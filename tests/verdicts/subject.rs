@@ -30,8 +30,13 @@ pub(crate) enum Death {
 }
 
 pub(crate) const RUST_KINDS: [Kind; 4] = [Kind::Node, Kind::Exec, Kind::Program, Kind::Remote];
-pub(crate) const DEATHS: [Death; 5] =
-    [Death::Exit, Death::Abort, Death::Segfault, Death::SlowHandler, Death::OutsideKill];
+pub(crate) const DEATHS: [Death; 5] = [
+    Death::Exit,
+    Death::Abort,
+    Death::Segfault,
+    Death::SlowHandler,
+    Death::OutsideKill,
+];
 
 impl Death {
     /// What a report says about this death.
@@ -84,17 +89,31 @@ impl Subject {
     pub(crate) async fn start(kind: Kind, has_disk: bool) -> peer::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let port = listener.local_addr()?.port();
-        let options = StartOptions::new().input(Input::Fed).ports([("test", port)]).wait_boot(WaitBoot::For(DEADLINE));
-        let options = if has_disk && kind != Kind::Remote { options.disk(true) } else { options };
+        let options = StartOptions::new()
+            .input(Input::Fed)
+            .ports([("test", port)])
+            .wait_boot(WaitBoot::For(DEADLINE));
+        let options = if has_disk && kind != Kind::Remote {
+            options.disk(true)
+        } else {
+            options
+        };
         let cache = format!("XDG_CACHE_HOME={}", scratch().join("verdicts").display());
         let options = match kind {
             Kind::Node => options,
             Kind::Exec => options.exec(example("victim")).args([port.to_string()]),
-            Kind::Program => options.program(example("victim")).args([port.to_string()]).ready(Ready::Line("ready")),
+            Kind::Program => options
+                .program(example("victim"))
+                .args([port.to_string()])
+                .ready(Ready::Line("ready")),
             Kind::Remote => options.on(Host::command(("env", [cache]))),
             Kind::Erlang => options.erlang(Erlang::new()),
         };
-        Ok(Self { peer: ct_peer!(options).await?, kind, listener })
+        Ok(Self {
+            peer: ct_peer!(options).await?,
+            kind,
+            listener,
+        })
     }
 
     /// Makes the current process wait for its death.
@@ -103,23 +122,42 @@ impl Subject {
         match self.kind {
             Kind::Node | Kind::Remote => self.peer.call(arm, (port,)).timeout(DEADLINE).await?,
             Kind::Erlang => {
-                self.peer.eval::<Term>(ARM_ERLANG.replace("PORT", &port.to_string())).timeout(DEADLINE).await?;
+                self.peer
+                    .eval::<Term>(ARM_ERLANG.replace("PORT", &port.to_string()))
+                    .timeout(DEADLINE)
+                    .await?;
             }
             Kind::Exec | Kind::Program => {}
         }
-        let (mut connection, mut pid) = (BufReader::new(self.listener.accept().await?.0), String::new());
+        let (mut connection, mut pid) = (
+            BufReader::new(self.listener.accept().await?.0),
+            String::new(),
+        );
         connection.read_line(&mut pid).await?;
-        Ok(Trigger { connection, pid: pid.trim().parse()? })
+        Ok(Trigger {
+            connection,
+            pid: pid.trim().parse()?,
+        })
     }
 
     /// Returns as soon as the death has certainly begun. It does not use the peer.
     pub(crate) async fn begin_to_die(&self, trigger: &mut Trigger, death: Death) -> peer::Result {
-        let (is_erlang, pid) =
-            (self.kind == Kind::Erlang, rustix::process::Pid::from_raw(trigger.pid).ok_or("no pid")?);
+        let (is_erlang, pid) = (
+            self.kind == Kind::Erlang,
+            rustix::process::Pid::from_raw(trigger.pid).ok_or("no pid")?,
+        );
         let way = match death {
-            Death::OutsideKill => return Ok(rustix::process::kill_process(pid, rustix::process::Signal::KILL)?),
+            Death::OutsideKill => {
+                return Ok(rustix::process::kill_process(
+                    pid,
+                    rustix::process::Signal::KILL,
+                )?);
+            }
             Death::Segfault if is_erlang => {
-                return Ok(rustix::process::kill_process(pid, rustix::process::Signal::SEGV)?);
+                return Ok(rustix::process::kill_process(
+                    pid,
+                    rustix::process::Signal::SEGV,
+                )?);
             }
             Death::Exit => b'x',
             Death::Abort => b'a',
@@ -130,8 +168,15 @@ impl Subject {
         trigger.connection.write_all(&[way]).await?;
         if is_erlang && death == Death::SlowHandler {
             let directory = self.peer.priv_dir()?;
-            let is_dump = |entry: std::fs::DirEntry| entry.file_name().to_string_lossy().ends_with(".dump");
-            until("a crash dump", async || std::fs::read_dir(&directory).unwrap().flatten().any(is_dump)).await;
+            let is_dump =
+                |entry: std::fs::DirEntry| entry.file_name().to_string_lossy().ends_with(".dump");
+            until("a crash dump", async || {
+                std::fs::read_dir(&directory)
+                    .unwrap()
+                    .flatten()
+                    .any(is_dump)
+            })
+            .await;
             return Ok(());
         }
         // The byte of the handler, the end of the connection, or its reset.
@@ -141,7 +186,10 @@ impl Subject {
 
     /// Waits until the peer is down, in a way that is no observation.
     pub(crate) async fn is_down(&self) {
-        until("the end of the peer", async || format!("{:?}", self.peer).contains("Down(")).await;
+        until("the end of the peer", async || {
+            format!("{:?}", self.peer).contains("Down(")
+        })
+        .await;
     }
 
     /// Lets it crash, and waits until it is down.

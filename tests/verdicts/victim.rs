@@ -1,5 +1,10 @@
 //! The server of the verdict matrix, as a node or as a program. Its argument is the port of its test.
-#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "tests"
+)]
 
 mod dying;
 

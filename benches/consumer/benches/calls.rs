@@ -59,15 +59,44 @@ async fn main() -> peer::Result {
     procspawn::init();
     println!("| what | peer | procspawn | ratio |\n|---|---|---|---|");
     lifetime().await?;
-    let both = Both { peer: peer::start(()).await?, pool: Pool::new(1)? };
+    let both = Both {
+        peer: peer::start(()).await?,
+        pool: Pool::new(1)?,
+    };
     both.echo("call, 32 bytes", 500, bytes, vec![7; 32]).await?;
-    both.echo("1 MiB echoed as `Vec<u8>`", 1, bytes, vec![7; 1 << 20]).await?;
-    both.echo("1 MiB as `Vec<Vec<u8>>`, 1,024 rows", 1, rows, vec![vec![7; 1024]; 1024]).await?;
-    let log = (0..1024).map(|index| Entry { index, data: vec![7; 1024] }).collect();
-    both.echo("1 MiB in a field of 1,024 structs", 1, entries, log).await?;
-    let member = |id| Member { id, name: format!("node-{id}"), term: 7, leader: Some(2), is_voter: true };
-    both.echo("1,024 structs of five small fields", 5, members, (0..1024).map(member).collect()).await?;
-    both.echo("1 MiB as `Vec<u64>`", 1, numbers, (0..1 << 17).collect()).await?;
+    both.echo("1 MiB echoed as `Vec<u8>`", 1, bytes, vec![7; 1 << 20])
+        .await?;
+    both.echo(
+        "1 MiB as `Vec<Vec<u8>>`, 1,024 rows",
+        1,
+        rows,
+        vec![vec![7; 1024]; 1024],
+    )
+    .await?;
+    let log = (0..1024)
+        .map(|index| Entry {
+            index,
+            data: vec![7; 1024],
+        })
+        .collect();
+    both.echo("1 MiB in a field of 1,024 structs", 1, entries, log)
+        .await?;
+    let member = |id| Member {
+        id,
+        name: format!("node-{id}"),
+        term: 7,
+        leader: Some(2),
+        is_voter: true,
+    };
+    both.echo(
+        "1,024 structs of five small fields",
+        5,
+        members,
+        (0..1024).map(member).collect(),
+    )
+    .await?;
+    both.echo("1 MiB as `Vec<u64>`", 1, numbers, (0..1 << 17).collect())
+        .await?;
     both.pool.shutdown();
     both.peer.stop().await?;
     Ok(())
@@ -124,7 +153,12 @@ impl Both {
 
 fn row(what: &str, ours: Vec<Duration>, theirs: Vec<Duration>) {
     let (ours, theirs) = (median(ours), median(theirs));
-    println!("| {what} | {} | {} | {:.2} |", shown(ours), shown(theirs), ours.div_duration_f64(theirs));
+    println!(
+        "| {what} | {} | {} | {:.2} |",
+        shown(ours),
+        shown(theirs),
+        ours.div_duration_f64(theirs)
+    );
 }
 
 fn median<T: Ord + Copy>(mut values: Vec<T>) -> T {

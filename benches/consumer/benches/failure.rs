@@ -44,16 +44,25 @@ fn row(what: &str, test: &str, backtrace: &str, expected: &str) -> peer::Result 
     let (mut times, mut peaks) = (Vec::new(), Vec::new());
     for _ in 0..RUNS {
         let begun = Instant::now();
-        let output =
-            Command::new(env::current_exe()?).args(["--exact", test]).env("RUST_BACKTRACE", backtrace).output()?;
+        let output = Command::new(env::current_exe()?)
+            .args(["--exact", test])
+            .env("RUST_BACKTRACE", backtrace)
+            .output()?;
         times.push(begun.elapsed().as_millis());
         let text = String::from_utf8(output.stdout)?;
         assert!(text.contains(expected), "{text}");
-        let peak = text.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1);
+        let peak = text
+            .split_whitespace()
+            .skip_while(|word| *word != "VmHWM:")
+            .nth(1);
         peaks.push(peak.unwrap_or_default().parse::<u64>()? * 1024 / 1_000_000);
     }
     times.sort();
     peaks.sort();
-    println!("| {what} | {} ms | {} MB |", times[RUNS / 2], peaks[RUNS / 2]);
+    println!(
+        "| {what} | {} ms | {} MB |",
+        times[RUNS / 2],
+        peaks[RUNS / 2]
+    );
     Ok(())
 }

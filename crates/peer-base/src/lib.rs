@@ -10,15 +10,24 @@
 compile_error!("among Unix systems, `peer` supports only Linux and macOS");
 
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 pub mod util;
 
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 pub mod os;
 
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 pub mod diag;
 
 pub use diag::reason::Reason;

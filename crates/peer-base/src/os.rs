@@ -5,7 +5,10 @@
 //!
 //! Linux can run the whole portable back end, except the files named `macos.rs`, here and in `peer-runtime`. Those call
 //! libSystem directly, so that they link without Apple's SDK. They are based on the source code of XNU and dyld.
-#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+#![allow(
+    unsafe_code,
+    reason = "this is the one place for it; each block says why it is sound"
+)]
 
 mod image;
 pub mod processes;

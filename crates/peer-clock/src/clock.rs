@@ -22,7 +22,10 @@ impl Clock {
     /// Creates a clock that shows the true time. `observer` must not call its methods.
     pub fn new(observer: Observer) -> io::Result<Self> {
         if Filter::is_interruptible() {
-            return Err(io::Error::new(io::ErrorKind::Unsupported, "it needs Linux 5.19 or later"));
+            return Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "it needs Linux 5.19 or later",
+            ));
         }
         let clock = Self(Shared::new(observer)?);
         clock.keep_only(&[]);
@@ -37,7 +40,10 @@ impl Clock {
     /// Adds a fault of the wall clock to those in effect. Returns an error with the reason if the clock cannot have it.
     pub fn inject(&self, fault: ClockFault) -> Result<(Injected, Witness), Refusal> {
         let (_turn, before) = (self.0.turn(), self.formula());
-        let begin = || Injected { fault, at: Duration::from_nanos((time::monotonic() + before.skipped) as u64) };
+        let begin = || Injected {
+            fault,
+            at: Duration::from_nanos((time::monotonic() + before.skipped) as u64),
+        };
         fault.check().map_err(Refusal::Invalid)?;
         let mut injected = begin();
         before.with(injected).check(time::monotonic())?;
@@ -54,19 +60,45 @@ impl Clock {
     /// Sets the clock to what it would be if it had had only its skips and these faults.
     pub fn keep_only(&self, faults: &[Injected]) {
         let (_turn, before) = (self.0.turn(), self.formula());
-        let healed = Formula { skipped: before.skipped, ..Formula::true_clock(time::base()) };
+        let healed = Formula {
+            skipped: before.skipped,
+            ..Formula::true_clock(time::base())
+        };
         let formula = faults.iter().copied().fold(healed, Formula::with);
-        self.change(!before.is_true() || !formula.is_true(), |_| formula, |fault| faults.contains(fault));
+        self.change(
+            !before.is_true() || !formula.is_true(),
+            |_| formula,
+            |fault| faults.contains(fault),
+        );
     }
 
-    fn change(&self, is_jump: bool, make: impl FnOnce(Formula) -> Formula, stays: impl Fn(&Injected) -> bool) {
-        let Shared { errands, readers, state, .. } = &*self.0;
+    fn change(
+        &self,
+        is_jump: bool,
+        make: impl FnOnce(Formula) -> Formula,
+        stays: impl Fn(&Injected) -> bool,
+    ) {
+        let Shared {
+            errands,
+            readers,
+            state,
+            ..
+        } = &*self.0;
         let cancels = is_jump && state.lock().has_cancellable;
-        let processes = if cancels { state.lock().members.processes() } else { BTreeMap::new() };
-        if let Some(pid) = open_timers::cancel(&processes, errands, || self.0.change(&mut state.lock(), make, stays)) {
+        let processes = if cancels {
+            state.lock().members.processes()
+        } else {
+            BTreeMap::new()
+        };
+        if let Some(pid) = open_timers::cancel(&processes, errands, || {
+            self.0.change(&mut state.lock(), make, stays)
+        }) {
             readers.pages.mark_read(true);
             if self.formula().strobe != 0 {
-                errands.unfollowed(pid, escapes::call("`TFD_TIMER_CANCEL_ON_SET` during a strobe", true));
+                errands.unfollowed(
+                    pid,
+                    escapes::call("`TFD_TIMER_CANCEL_ON_SET` during a strobe", true),
+                );
             }
         }
         errands.wait();
@@ -74,8 +106,15 @@ impl Clock {
 
     /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. With `goes_on`, the time
     /// passes in steps, for as long as that returns true.
-    pub fn skip(clocks: &[&Self], by: Duration, goes_on: Option<&dyn Fn() -> bool>) -> Result<Vec<Witness>, Refusal> {
-        let sorted: BTreeMap<_, _> = clocks.iter().map(|clock| (Arc::as_ptr(&clock.0), &*clock.0)).collect();
+    pub fn skip(
+        clocks: &[&Self],
+        by: Duration,
+        goes_on: Option<&dyn Fn() -> bool>,
+    ) -> Result<Vec<Witness>, Refusal> {
+        let sorted: BTreeMap<_, _> = clocks
+            .iter()
+            .map(|clock| (Arc::as_ptr(&clock.0), &*clock.0))
+            .collect();
         skip::skip(&Vec::from_iter(sorted.into_values()), by, goes_on)
     }
 
@@ -94,7 +133,8 @@ impl Clock {
     }
 
     pub fn now(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_nanos(self.formula().at(time::monotonic()).unsigned_abs())
+        SystemTime::UNIX_EPOCH
+            + Duration::from_nanos(self.formula().at(time::monotonic()).unsigned_abs())
     }
 
     /// Returns the nanoseconds by which its faults have put the wall clock ahead, or `None` if it has none.

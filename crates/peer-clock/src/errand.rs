@@ -26,13 +26,23 @@ pub(crate) struct Errands {
 
 impl Errands {
     pub(crate) fn new(observer: Observer) -> Arc<Self> {
-        Arc::new(Self { observer, reported: Mutex::default(), open: Mutex::default(), finished: Condvar::new() })
+        Arc::new(Self {
+            observer,
+            reported: Mutex::default(),
+            open: Mutex::default(),
+            finished: Condvar::new(),
+        })
     }
 
     pub(crate) fn begin(self: &Arc<Self>, tid: u32, caller: Option<&Caller>) -> Errand {
         let number = NEXT.fetch_add(1, Ordering::SeqCst);
         self.open.lock().insert(number);
-        Errand { all: Arc::clone(self), number, tid, caller: caller.cloned() }
+        Errand {
+            all: Arc::clone(self),
+            number,
+            tid,
+            caller: caller.cloned(),
+        }
     }
 
     pub(crate) fn are_done(&self) -> bool {
@@ -42,23 +52,35 @@ impl Errands {
     /// Waits for the errands that have begun so far.
     pub(crate) fn wait(&self) {
         let next = NEXT.load(Ordering::SeqCst);
-        self.finished.wait_while_for(self.open.lock(), KEEPER_ANSWER, |open| open.range(..next).count() > 0);
+        self.finished
+            .wait_while_for(self.open.lock(), KEEPER_ANSWER, |open| {
+                open.range(..next).count() > 0
+            });
     }
 
     pub(crate) fn missed(&self, pid: u32, why: String) {
-        (self.observer)(Event::Missed { process: format!("the process `{}` (pid {pid})", processes::name(pid)), why });
+        (self.observer)(Event::Missed {
+            process: format!("the process `{}` (pid {pid})", processes::name(pid)),
+            why,
+        });
     }
 
     /// Reports that the kernel has refused an access to a thread, unless the end of that thread explains it.
     pub(crate) fn refused(&self, tid: u32, escape: Escape) {
-        if Proc::Task(tid, tid).stat().is_ok_and(|stat| !processes::is_thread_exiting(&stat)) {
+        if Proc::Task(tid, tid)
+            .stat()
+            .is_ok_and(|stat| !processes::is_thread_exiting(&stat))
+        {
             self.unfollowed(tid, escape);
         }
     }
 
     pub(crate) fn unfollowed(&self, tid: u32, escape: Escape) {
         if self.reported.lock().insert(escape) {
-            (self.observer)(Event::Unfollowed { program: processes::name(processes::of_thread(tid)), escape });
+            (self.observer)(Event::Unfollowed {
+                program: processes::name(processes::of_thread(tid)),
+                escape,
+            });
         }
     }
 }

@@ -14,7 +14,11 @@
 //! which excludes debuggers and LeakSanitizer.
 //!
 //! Use this crate only through `peer`: its own interface changes without notice.
-#![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+#![allow(
+    missing_docs,
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 
 #[cfg_attr(not(clocks), path = "none.rs")]
 mod clock;

@@ -14,7 +14,10 @@ pub struct Clock(Infallible);
 
 impl Clock {
     pub fn new(_: Observer) -> io::Result<Self> {
-        Err(io::Error::new(io::ErrorKind::Unsupported, "it needs Linux with the GNU C library on x86-64"))
+        Err(io::Error::new(
+            io::ErrorKind::Unsupported,
+            "it needs Linux with the GNU C library on x86-64",
+        ))
     }
 
     pub fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
@@ -25,7 +28,11 @@ impl Clock {
         match self.0 {}
     }
 
-    pub fn skip(_: &[&Self], _: Duration, _: Option<&dyn Fn() -> bool>) -> Result<Vec<Witness>, Refusal> {
+    pub fn skip(
+        _: &[&Self],
+        _: Duration,
+        _: Option<&dyn Fn() -> bool>,
+    ) -> Result<Vec<Witness>, Refusal> {
         Ok(Vec::new())
     }
 

@@ -22,20 +22,33 @@ pub(crate) struct Pace {
 
 impl Pace {
     pub(crate) fn new(time: i64) -> Self {
-        Self { grain: time / PARTS + 1, recent: (0, 0) }
+        Self {
+            grain: time / PARTS + 1,
+            recent: (0, 0),
+        }
     }
 
     /// Returns the next step, given the remaining time and the whole length of each timer.
     pub(crate) fn step(&self, timers: &[(i64, i64)]) -> i64 {
         let is_exact = |length| length >= self.grain || self.recent.0 < EXACT_STEPS;
-        let steps = timers.iter().map(|&(left, length)| if is_exact(length) { left.max(1) } else { self.grain });
+        let steps = timers.iter().map(|&(left, length)| {
+            if is_exact(length) {
+                left.max(1)
+            } else {
+                self.grain
+            }
+        });
         steps.fold(i64::MAX, i64::min)
     }
 
     pub(crate) fn record(&mut self, step: i64) {
         let (count, sum) = (self.recent.0 + 1, self.recent.1 + step);
         let is_fast = if count <= EXACT_STEPS { sum } else { step } >= GRAINS * self.grain;
-        self.recent = if is_fast || count == RETRY { (0, 0) } else { (count, sum) };
+        self.recent = if is_fast || count == RETRY {
+            (0, 0)
+        } else {
+            (count, sum)
+        };
     }
 
     /// Returns for how much real time this step may wait for a reply.
@@ -50,13 +63,18 @@ mod tests {
 
     /// Runs timers with these periods for an hour of milliseconds, and counts their ticks.
     fn ticks(periods: [i64; 2]) -> [i64; 2] {
-        let (mut pace, mut timers, mut ticks, mut now) = (Pace::new(3_600_000), periods.map(|it| (it, it)), [0; 2], 0);
+        let (mut pace, mut timers, mut ticks, mut now) =
+            (Pace::new(3_600_000), periods.map(|it| (it, it)), [0; 2], 0);
         while now < 3_600_000 {
             let step = pace.step(&timers);
             pace.record(step);
             now += step;
             for ((left, length), ticks) in timers.iter_mut().zip(&mut ticks) {
-                (*left, *ticks) = if *left > step { (*left - step, *ticks) } else { (*length, *ticks + 1) };
+                (*left, *ticks) = if *left > step {
+                    (*left - step, *ticks)
+                } else {
+                    (*length, *ticks + 1)
+                };
             }
         }
         ticks
@@ -64,7 +82,11 @@ mod tests {
 
     #[test]
     fn a_fast_timer_limits_the_steps_and_costs_a_slow_one_no_tick() {
-        assert!(matches!(ticks([1000, 3]), [3600, PARTS..8000]), "{:?}", ticks([1000, 3]));
+        assert!(
+            matches!(ticks([1000, 3]), [3600, PARTS..8000]),
+            "{:?}",
+            ticks([1000, 3])
+        );
         assert_eq!(ticks([800, 750]), [4500, 4800]);
     }
 }

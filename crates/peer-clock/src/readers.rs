@@ -17,11 +17,18 @@ pub(crate) struct Readers {
 
 impl Readers {
     pub(crate) fn new(pages: Pages) -> Arc<Self> {
-        Arc::new(Self { pages, unread: Mutex::default() })
+        Arc::new(Self {
+            pages,
+            unread: Mutex::default(),
+        })
     }
 
     /// Publishes a formula, which contains all skips, and the earlier faults for which `stays` is true.
-    pub(crate) fn publish(&self, make: impl FnOnce() -> Formula, stays: impl Fn(&Injected) -> bool) -> Formula {
+    pub(crate) fn publish(
+        &self,
+        make: impl FnOnce() -> Formula,
+        stays: impl Fn(&Injected) -> bool,
+    ) -> Formula {
         let mut unread = self.unread.lock();
         self.collect(&mut unread);
         let formula = self.pages.publish(make);
@@ -34,7 +41,9 @@ impl Readers {
         let (readers, is_read) = (Arc::downgrade(self), Arc::<AtomicBool>::default());
         self.unread.lock().push((fault, Arc::clone(&is_read)));
         Box::new(move || {
-            readers.upgrade().inspect(|readers| readers.collect(&mut readers.unread.lock()));
+            readers
+                .upgrade()
+                .inspect(|readers| readers.collect(&mut readers.unread.lock()));
             is_read.load(Ordering::Acquire)
         })
     }

@@ -27,16 +27,32 @@ pub(crate) fn freeze_at_rest<'a>(clocks: &[&'a Shared], patience: &mut i64) -> V
     let mut nodes: Vec<_> = clocks.iter().map(|clock| Node::list(clock)).collect();
     loop {
         // This look keeps threads from spinning on a frozen clock.
-        let restless = nodes.iter_mut().map(Node::rests).filter(|rests| !rests).count();
-        let (used, waited) = (nodes.iter().map(|node| node.used).sum::<i64>(), time::monotonic() - begun);
-        let is_overdue = used - *used_before.get_or_insert(used) > *patience || waited > SLOWDOWN * *patience;
+        let restless = nodes
+            .iter_mut()
+            .map(Node::rests)
+            .filter(|rests| !rests)
+            .count();
+        let (used, waited) = (
+            nodes.iter().map(|node| node.used).sum::<i64>(),
+            time::monotonic() - begun,
+        );
+        let is_overdue =
+            used - *used_before.get_or_insert(used) > *patience || waited > SLOWDOWN * *patience;
         if restless == 0 || is_overdue {
             clocks.iter().for_each(|clock| clock.readers.pages.freeze());
-            let restless = nodes.iter_mut().map(Node::rests).filter(|rests| !rests).count();
+            let restless = nodes
+                .iter_mut()
+                .map(Node::rests)
+                .filter(|rests| !rests)
+                .count();
             // The rest is certain only if no thread has run during the look, which a fast timer may never allow.
             let is_certain = nodes.iter().map(|node| node.used).sum::<i64>() == used;
             if restless == 0 && (is_certain || replace(&mut was_unsure, true)) || is_overdue {
-                *patience = if restless == 0 { PATIENCE } else { (*patience / 2).max(PATIENCE / 100) };
+                *patience = if restless == 0 {
+                    PATIENCE
+                } else {
+                    (*patience / 2).max(PATIENCE / 100)
+                };
                 nodes.iter().for_each(|node| node.catch_up(*patience));
                 return nodes;
             }
@@ -59,17 +75,27 @@ pub(crate) struct Node<'a> {
 
 impl<'a> Node<'a> {
     fn list(clock: &'a Shared) -> Self {
-        Self { clock, processes: clock.state.lock().members.processes(), used: 0, awake: Vec::new() }
+        Self {
+            clock,
+            processes: clock.state.lock().members.processes(),
+            used: 0,
+            awake: Vec::new(),
+        }
     }
 
     /// Looks at each thread, and returns whether all wait.
     fn rests(&mut self) -> bool {
         let was_served = self.is_served() && self.clock.errands.are_done();
-        let threads = self.processes.iter().flat_map(|(pid, tids)| tids.iter().map(move |tid| (*pid, *tid)));
+        let threads = self
+            .processes
+            .iter()
+            .flat_map(|(pid, tids)| tids.iter().map(move |tid| (*pid, *tid)));
         let look = |(pid, tid)| {
             let is_paused = match Proc::Task(pid, tid).stat().ok()?.state()? {
                 // The parent of a traced process learns of its end only after the tracer.
-                RunState::Ended if self.processes[&pid].len() == 1 && processes::is_traced(pid) => false,
+                RunState::Ended if self.processes[&pid].len() == 1 && processes::is_traced(pid) => {
+                    false
+                }
                 RunState::Sleeping | RunState::Ended => return None,
                 RunState::Traced => peer_inspect::is_stopped(pid),
                 state => state == RunState::Stopped,
@@ -77,10 +103,18 @@ impl<'a> Node<'a> {
             (!is_paused || blocked_call(tid).is_none()).then_some((tid, is_paused))
         };
         self.awake = threads.filter_map(look).collect();
-        let used = self.processes.keys().copied().map(time::processor_time).sum();
+        let used = self
+            .processes
+            .keys()
+            .copied()
+            .map(time::processor_time)
+            .sum();
         let has_others = replace(&mut self.used, used) != used
             && replace(&mut self.processes, Self::list(self.clock).processes) != self.processes;
-        was_served && !has_others && self.is_served() && self.awake.iter().all(|(_, is_paused)| *is_paused)
+        was_served
+            && !has_others
+            && self.is_served()
+            && self.awake.iter().all(|(_, is_paused)| *is_paused)
     }
 
     pub(crate) fn has_rested_since_last_look(&self) -> bool {
@@ -90,7 +124,12 @@ impl<'a> Node<'a> {
 
     /// A thread whose call is suspended seems to be asleep, although it waits only for its clock or its disk.
     fn is_served(&self) -> bool {
-        self.clock.state.lock().listener.upgrade().is_none_or(|listener| listener.is_idle())
+        self.clock
+            .state
+            .lock()
+            .listener
+            .upgrade()
+            .is_none_or(|listener| listener.is_idle())
     }
 
     fn catch_up(&self, patience: i64) {

@@ -29,10 +29,17 @@ pub(crate) fn skip(
     goes_on: Option<&dyn Fn() -> bool>,
 ) -> Result<Vec<Witness>, Refusal> {
     let (total, begun, mut patience) = (nanos(total), time::monotonic(), PATIENCE);
-    let (mut pace, mut skipped, mut last_step, mut witnesses) = (Pace::new(total), 0, begun, Vec::new());
+    let (mut pace, mut skipped, mut last_step, mut witnesses) =
+        (Pace::new(total), 0, begun, Vec::new());
     loop {
         let _turns: Vec<_> = clocks.iter().map(|clock| clock.turn()).collect();
-        clocks.iter().try_for_each(|it| it.state.lock().formula.after(total - skipped).check(time::monotonic()))?;
+        clocks.iter().try_for_each(|it| {
+            it.state
+                .lock()
+                .formula
+                .after(total - skipped)
+                .check(time::monotonic())
+        })?;
         let (nodes, now) = (freeze_at_rest(clocks, &mut patience), time::monotonic());
         let thaw = || clocks.iter().for_each(|clock| clock.readers.pages.thaw());
         // The real time of a run is a part of it.
@@ -42,7 +49,11 @@ pub(crate) fn skip(
             return Ok(witnesses);
         }
         let files: Vec<_> = nodes.iter().map(Node::files).collect();
-        let mut timers: Vec<_> = nodes.iter().zip(&files).flat_map(|(node, files)| node.timers(files)).collect();
+        let mut timers: Vec<_> = nodes
+            .iter()
+            .zip(&files)
+            .flat_map(|(node, files)| node.timers(files))
+            .collect();
         let has_timers = !timers.is_empty();
         if goes_on.is_some() {
             // The next timer of a thread that runs is not known.
@@ -63,7 +74,10 @@ pub(crate) fn skip(
                 unskipped::report_waits(&node.processes, &node.clock.errands);
             }
             node.skip(by, files, has_timers);
-            let fault = Injected { fault: ClockFault::Skip(Duration::ZERO), at: Duration::ZERO };
+            let fault = Injected {
+                fault: ClockFault::Skip(Duration::ZERO),
+                at: Duration::ZERO,
+            };
             witnesses.extend((skipped == 0).then(|| node.clock.readers.watch(fault)));
         }
         pace.record(by);
@@ -79,23 +93,43 @@ impl Node<'_> {
     /// Returns the remaining time and the whole length of each wait and timerfd.
     fn timers(&self, files: &[OpenTimer]) -> Vec<(i64, i64)> {
         let (state, now) = (&mut *self.clock.state.lock(), time::monotonic());
-        let waits = state.members.waits(|_| true).map(|(_, wait)| match wait.due - now {
-            ..=0 => IMMINENT,
-            left => (left, wait.length),
-        });
-        let others = files.iter().map(|it| time::timer_left(&it.file)).chain(state.timers.dues().map(|due| due - now));
-        waits.chain(others.filter(|left| *left > 0).map(|left| (left, left))).collect()
+        let waits = state
+            .members
+            .waits(|_| true)
+            .map(|(_, wait)| match wait.due - now {
+                ..=0 => IMMINENT,
+                left => (left, wait.length),
+            });
+        let others = files
+            .iter()
+            .map(|it| time::timer_left(&it.file))
+            .chain(state.timers.dues().map(|due| due - now));
+        waits
+            .chain(others.filter(|left| *left > 0).map(|left| (left, left)))
+            .collect()
     }
 
     /// A reply takes real time if it crosses a test network, or comes from a process with another clock.
     fn may_await_reply(&self) -> bool {
-        let sockets = |pid| Proc::Id(pid).sockets().into_iter().flat_map(move |(fd, _)| copy_descriptor(pid, fd));
-        self.processes.keys().copied().flat_map(sockets).filter_map(time::unanswered_for).any(|time| time < REPLY)
+        let sockets = |pid| {
+            Proc::Id(pid)
+                .sockets()
+                .into_iter()
+                .flat_map(move |(fd, _)| copy_descriptor(pid, fd))
+        };
+        self.processes
+            .keys()
+            .copied()
+            .flat_map(sockets)
+            .filter_map(time::unanswered_for)
+            .any(|time| time < REPLY)
     }
 
     fn skip(&self, by: i64, files: &[OpenTimer], has_timers: bool) {
         let (clock, state) = (self.clock, &mut *self.clock.state.lock());
-        self.awake.iter().for_each(|(tid, _)| state.members.note(*tid).is_outdated = true);
+        self.awake
+            .iter()
+            .for_each(|(tid, _)| state.members.note(*tid).is_outdated = true);
         state.alarms.report(&self.processes, &clock.errands);
         open_timers::shorten(files, by);
         clock.change(state, |old| old.after(by), |_| true);

@@ -50,12 +50,23 @@ impl Shared {
     pub(crate) fn new(observer: Observer) -> io::Result<Arc<Self>> {
         let ((bell, rings), readers) = (mpsc::sync_channel(1), Readers::new(Pages::new()?));
         let (errands, (turn, queue, state)) = (Errands::new(observer), Default::default());
-        let shared = Arc::new(Self { readers, errands, turn, queue, state, bell });
+        let shared = Arc::new(Self {
+            readers,
+            errands,
+            turn,
+            queue,
+            state,
+            bell,
+        });
         let (clock, mut pause) = (Arc::downgrade(&shared), Duration::MAX);
         threads::spawn("peer-clock", move || {
             while rings.recv_timeout(pause) != Err(RecvTimeoutError::Disconnected) {
-                let next = clock.upgrade().and_then(|clock| clock.attend(&mut clock.state.lock(), false));
-                pause = next.map_or(Duration::MAX, |at| Duration::from_nanos((at - time::monotonic()).max(0) as u64));
+                let next = clock
+                    .upgrade()
+                    .and_then(|clock| clock.attend(&mut clock.state.lock(), false));
+                pause = next.map_or(Duration::MAX, |at| {
+                    Duration::from_nanos((at - time::monotonic()).max(0) as u64)
+                });
             }
         })?;
         Ok(shared)
@@ -75,15 +86,25 @@ impl Shared {
         make: impl FnOnce(Formula) -> Formula,
         stays: impl Fn(&Injected) -> bool,
     ) {
-        let State { formula, members, timers, .. } = state;
+        let State {
+            formula,
+            members,
+            timers,
+            ..
+        } = state;
         let before = std::mem::replace(formula, self.readers.publish(|| make(*formula), stays));
         let (now, is_skip) = (time::monotonic(), formula.skipped != before.skipped);
-        if timers.follow(formula, now, |pid| self.errands.unfollowed(pid, escapes::closed_timer(true)))
-            || members.waits(|wait| wait.timed.is_wall()).next().is_some()
+        if timers.follow(formula, now, |pid| {
+            self.errands.unfollowed(pid, escapes::closed_timer(true))
+        }) || members.waits(|wait| wait.timed.is_wall()).next().is_some()
         {
             self.readers.pages.mark_read(!formula.is_true());
         }
-        members.threads.values_mut().flat_map(|it| &mut it.wait).for_each(|wait| wait.follow(formula, now));
+        members
+            .threads
+            .values_mut()
+            .flat_map(|it| &mut it.wait)
+            .for_each(|wait| wait.follow(formula, now));
         self.attend(state, is_skip);
         let _ = self.bell.try_send(()); // It may have been rung already.
     }
@@ -106,10 +127,21 @@ impl Shared {
         };
         for (tid, wait) in state.members.waits(is_urgent) {
             let errand = self.errands.begin(tid, None);
-            if wait.need(now) == Need::Prolong { wait.prolong(errand) } else { wait.shorten(errand, now) }
+            if wait.need(now) == Need::Prolong {
+                wait.prolong(errand)
+            } else {
+                wait.shorten(errand, now)
+            }
         }
-        let waits = state.members.threads.values().flat_map(|thread| &thread.wait);
-        state.planned = waits.filter(|wait| matches!(wait.need(now), Need::EndAt(_))).map(|wait| wait.due).min();
+        let waits = state
+            .members
+            .threads
+            .values()
+            .flat_map(|thread| &thread.wait);
+        state.planned = waits
+            .filter(|wait| matches!(wait.need(now), Need::EndAt(_)))
+            .map(|wait| wait.due)
+            .min();
         state.planned
     }
 }

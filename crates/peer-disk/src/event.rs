@@ -21,7 +21,10 @@ pub enum Moment {
 }
 
 /// Keeps the syncs of a disk waiting until it is dropped, but for no more than a few seconds.
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use it")]
+#[allow(
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use it"
+)]
 pub struct SyncHold(pub(crate) Wake);
 
 /// Wakes the thread of the disk.

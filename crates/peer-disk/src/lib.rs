@@ -4,7 +4,11 @@
 //! A `Device` is the handle to one disk, and reports what happens to it as `Event`s. The module `crash` has the states
 //! that a power loss can leave, as plain data. Disks need Linux with glibc; elsewhere a `Device` cannot be created. Use
 //! this crate only through `peer`: its own interface changes without notice.
-#![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+#![allow(
+    missing_docs,
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 #![cfg_attr(not(linux_backend), allow(unused, reason = "no disk exists there"))]
 
 pub mod crash;

@@ -1,6 +1,9 @@
 //! Kernel support for simulated disks: intercepts a peer's file system calls, and resolves the inodes that they refer
 //! to. This is the only unsafe code of this crate.
-#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+#![allow(
+    unsafe_code,
+    reason = "this is the one place for it; each block says why it is sound"
+)]
 
 mod cache;
 mod caller;
@@ -13,7 +16,9 @@ mod tripwire;
 mod watcher;
 
 pub(crate) use cache::{PageCache, cache_purges};
-pub(crate) use calls::{Effect, effects, is_plain_sync, is_plain_write, rules, sync_name, synced_length};
+pub(crate) use calls::{
+    Effect, effects, is_plain_sync, is_plain_write, rules, sync_name, synced_length,
+};
 pub(crate) use creation::{Created, Creation};
 pub(crate) use files::{is_mount_point, next_data, timestamp_barrier};
 pub(crate) use inode::{Birth, Inode, InodeId};

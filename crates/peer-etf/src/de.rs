@@ -7,7 +7,9 @@ use std::borrow::Cow;
 
 use peer_base::os::byte_vec;
 use serde::de::value::BorrowedBytesDeserializer;
-use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAccess, VariantAccess, Visitor};
+use serde::de::{
+    DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
 
 use super::display::shown;
 use super::error::InvalidTerm;
@@ -30,7 +32,11 @@ pub(crate) struct Deserializer<'de> {
 
 impl<'de> Deserializer<'de> {
     pub(crate) fn new(reader: Reader<'de>) -> Self {
-        Self { last: reader.clone(), reader, is_result: false }
+        Self {
+            last: reader.clone(),
+            reader,
+            is_result: false,
+        }
     }
 
     fn next(&mut self) -> Result<Token<'de>> {
@@ -45,17 +51,26 @@ impl<'de> Deserializer<'de> {
 
     /// Returns a type mismatch error for the term that starts at the most recent token.
     fn wrong<T>(&self, wanted: &str) -> Result<T> {
-        Err(InvalidTerm::new(format_args!("expected {wanted}, got {}", shown(self.last.rest()))))
+        Err(InvalidTerm::new(format_args!(
+            "expected {wanted}, got {}",
+            shown(self.last.rest())
+        )))
     }
 
     fn integer<V: Visitor<'de>>(&self, token: &Token<'_>, visitor: V) -> Result<V::Value> {
         let (is_negative, digits) = match token {
             Token::Integer(number) => return visitor.visit_i64(*number),
-            Token::Big { is_negative, digits } => (*is_negative, digits),
+            Token::Big {
+                is_negative,
+                digits,
+            } => (*is_negative, digits),
             _ => return self.wrong("an integer"),
         };
         let magnitude = magnitude(digits);
-        match (magnitude, magnitude.and_then(|magnitude| signed(is_negative, magnitude))) {
+        match (
+            magnitude,
+            magnitude.and_then(|magnitude| signed(is_negative, magnitude)),
+        ) {
             (_, Some(number)) => match u64::try_from(number) {
                 Ok(number) => visitor.visit_u64(number),
                 Err(_) => visitor.visit_i128(number),
@@ -66,9 +81,16 @@ impl<'de> Deserializer<'de> {
     }
 
     /// Visits the items of a list. If `length` is given, a tuple is also accepted, and the number of items must match.
-    fn items<V: Visitor<'de>>(&mut self, token: Token<'de>, length: Option<usize>, visitor: V) -> Result<V::Value> {
+    fn items<V: Visitor<'de>>(
+        &mut self,
+        token: Token<'de>,
+        length: Option<usize>,
+        visitor: V,
+    ) -> Result<V::Value> {
         let is_list = matches!(token, Token::List(_));
-        let Some(items) = Items::of(&token, length.is_some()) else { return self.wrong("a list") };
+        let Some(items) = Items::of(&token, length.is_some()) else {
+            return self.wrong("a list");
+        };
         if let Some(length) = length.filter(|length| *length != items.left()) {
             return self.wrong(&format!("{length} items"));
         }
@@ -80,10 +102,15 @@ impl<'de> Deserializer<'de> {
     }
 
     fn sequence<V: Visitor<'de>>(&mut self, mut items: Items<'de>, visitor: V) -> Result<V::Value> {
-        let value = visitor.visit_seq(Sequence { of: self, items: &mut items })?;
+        let value = visitor.visit_seq(Sequence {
+            of: self,
+            items: &mut items,
+        })?;
         match items.left() {
             0 => Ok(value),
-            left => Err(InvalidTerm::new(format_args!("the term has {left} more items than expected"))),
+            left => Err(InvalidTerm::new(format_args!(
+                "the term has {left} more items than expected"
+            ))),
         }
     }
 
@@ -100,10 +127,20 @@ impl<'de> Deserializer<'de> {
             Token::List(pairs) => (*pairs, false),
             _ => return self.wrong("a map"),
         };
-        let mut pairs = PairAccess { of: self, left, is_map, is_flag: false, field_names, key: &[] };
+        let mut pairs = PairAccess {
+            of: self,
+            left,
+            is_map,
+            is_flag: false,
+            field_names,
+            key: &[],
+        };
         let value = visitor.visit_map(&mut pairs)?;
         if pairs.left > 0 {
-            return Err(InvalidTerm::new(format_args!("the term has {} more pairs than expected", pairs.left)));
+            return Err(InvalidTerm::new(format_args!(
+                "the term has {} more pairs than expected",
+                pairs.left
+            )));
         }
         if !is_map && self.reader.next()? != Token::Nil {
             return Err(InvalidTerm::new("the list is improper"));
@@ -144,7 +181,9 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
             token @ (Token::Integer(_) | Token::Big { .. }) => self.integer(&token, visitor),
             token @ (Token::Map(_) | Token::Record { .. }) => self.pairs(&token, visitor),
             Token::Tuple(items) => self.sequence(Items::Terms(items), visitor),
-            token @ (Token::Text(_) | Token::Nil | Token::List(_)) => self.items(token, None, visitor),
+            token @ (Token::Text(_) | Token::Nil | Token::List(_)) => {
+                self.items(token, None, visitor)
+            }
             _ => self.wrong("plain data (use `peer::erlang::Term` to accept any term)"),
         }
     }
@@ -241,23 +280,35 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
 
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.next()? {
-            Token::Atom(atom) if atom == "ok" || is_none(&atom) || self.is_result => visitor.visit_unit(),
+            Token::Atom(atom) if atom == "ok" || is_none(&atom) || self.is_result => {
+                visitor.visit_unit()
+            }
             // `[]` (an empty argument list) and `{}` also count as `()`.
             Token::Nil | Token::Tuple(0) => visitor.visit_unit(),
             _ => self.wrong("`ok`"),
         }
     }
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value> {
         match self.next()? {
             Token::Atom(atom) if snake(name).eq(atom.chars()) => visitor.visit_unit(),
             _ => self.wrong(&format!("`{}`", snake(name).collect::<String>())),
         }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value> {
         match name {
-            TERM => visitor.visit_newtype_struct(BorrowedBytesDeserializer::new(self.reader.skip()?)),
+            TERM => {
+                visitor.visit_newtype_struct(BorrowedBytesDeserializer::new(self.reader.skip()?))
+            }
             ATOM => match self.next()? {
                 Token::Atom(atom) => visitor.visit_newtype_struct(atom.into_deserializer()),
                 _ => self.wrong("an atom"),
@@ -278,7 +329,12 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         self.items(token, Some(length), visitor)
     }
 
-    fn deserialize_tuple_struct<V: Visitor<'de>>(self, _: &'static str, length: usize, visitor: V) -> Result<V::Value> {
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        length: usize,
+        visitor: V,
+    ) -> Result<V::Value> {
         self.deserialize_tuple(length, visitor)
     }
 
@@ -295,7 +351,9 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         visitor: V,
     ) -> Result<V::Value> {
         let token = self.next()?;
-        if token == Token::Tuple(fields.len() + 1) && self.reader.atom().is_ok_and(|atom| is_name(name, &atom)) {
+        if token == Token::Tuple(fields.len() + 1)
+            && self.reader.atom().is_ok_and(|atom| is_name(name, &atom))
+        {
             return self.sequence(Items::Terms(fields.len()), visitor);
         }
         self.pairs(&token, visitor)
@@ -315,13 +373,24 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
             }
         };
         let all = self.last.clone();
-        let Some(atom) = self.reader.text()? else { return Deserializer::new(all).wrong("an atom or a tuple") };
+        let Some(atom) = self.reader.text()? else {
+            return Deserializer::new(all).wrong("an atom or a tuple");
+        };
         let is_result = name == "Result";
         let variant = match &*atom {
             "error" if is_result => Cow::Borrowed("Err"),
-            _ => variants.iter().find(|name| is_name(name, &atom)).map_or(atom, |name| Cow::Borrowed(*name)),
+            _ => variants
+                .iter()
+                .find(|name| is_name(name, &atom))
+                .map_or(atom, |name| Cow::Borrowed(*name)),
         };
-        visitor.visit_enum(Variant { of: self, all, items, variant, is_result })
+        visitor.visit_enum(Variant {
+            of: self,
+            all,
+            items,
+            variant,
+            is_result,
+        })
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -409,7 +478,9 @@ impl<'de> MapAccess<'de> for &mut PairAccess<'_, 'de> {
         self.left -= 1;
         if let Some(names) = &mut self.field_names {
             self.key = names.skip()?;
-            return seed.deserialize(&mut Deserializer::new(Reader::new(self.key))).map(Some);
+            return seed
+                .deserialize(&mut Deserializer::new(Reader::new(self.key)))
+                .map(Some);
         }
         self.is_flag = false;
         if !self.is_map {
@@ -464,7 +535,11 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     type Error = InvalidTerm;
 
     fn unit_variant(self) -> Result<()> {
-        if self.items == 0 { Ok(()) } else { Deserializer::new(self.all).wrong("an atom") }
+        if self.items == 0 {
+            Ok(())
+        } else {
+            Deserializer::new(self.all).wrong("an atom")
+        }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {
@@ -486,7 +561,11 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
         self.of.sequence(Items::Terms(length), visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, _: &'static [&'static str], visitor: V) -> Result<V::Value> {
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value> {
         if self.items != 1 {
             return Deserializer::new(self.all).wrong("an atom and a map");
         }

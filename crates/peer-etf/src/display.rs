@@ -12,8 +12,9 @@ const SHOWN: usize = 200;
 
 /// Erlang's reserved words. An atom with one of these names must be quoted.
 const RESERVED: [&str; 29] = [
-    "after", "and", "andalso", "band", "begin", "bnot", "bor", "bsl", "bsr", "bxor", "case", "catch", "cond", "div",
-    "else", "end", "fun", "if", "let", "maybe", "not", "of", "or", "orelse", "receive", "rem", "try", "when", "xor",
+    "after", "and", "andalso", "band", "begin", "bnot", "bor", "bsl", "bsr", "bxor", "case",
+    "catch", "cond", "div", "else", "end", "fun", "if", "let", "maybe", "not", "of", "or",
+    "orelse", "receive", "rem", "try", "when", "xor",
 ];
 
 /// Formats the first term in `bytes` for an error message, and truncates long output.
@@ -24,7 +25,11 @@ pub(super) fn shown(bytes: &[u8]) -> String {
         fn write_str(&mut self, text: &str) -> fmt::Result {
             let start = truncate::start(text, SHOWN - self.0.len());
             self.0.push_str(start);
-            if start.len() < text.len() { Err(fmt::Error) } else { Ok(()) }
+            if start.len() < text.len() {
+                Err(fmt::Error)
+            } else {
+                Ok(())
+            }
         }
     }
     let term = match Reader::new(bytes).skip().and_then(Term::decode) {
@@ -42,9 +47,15 @@ impl Display for Atom {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let name = self.as_str();
         let is_plain = name.starts_with(|char: char| char.is_ascii_lowercase())
-            && name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '@'))
+            && name
+                .chars()
+                .all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '@'))
             && !RESERVED.contains(&name);
-        if is_plain { f.write_str(name) } else { quoted(f, name.chars(), '\'') }
+        if is_plain {
+            f.write_str(name)
+        } else {
+            quoted(f, name.chars(), '\'')
+        }
     }
 }
 
@@ -65,7 +76,11 @@ fn quoted(f: &mut Formatter<'_>, text: impl Iterator<Item = char>, quote: char) 
 }
 
 fn is_printable(char: char) -> bool {
-    !char.is_control() || matches!(char, '\n' | '\t' | '\r' | '\u{1b}' | '\u{8}' | '\u{b}' | '\u{c}')
+    !char.is_control()
+        || matches!(
+            char,
+            '\n' | '\t' | '\r' | '\u{1b}' | '\u{8}' | '\u{b}' | '\u{c}'
+        )
 }
 
 fn list<T: Display>(f: &mut Formatter<'_>, items: impl IntoIterator<Item = T>) -> fmt::Result {
@@ -81,10 +96,17 @@ fn list<T: Display>(f: &mut Formatter<'_>, items: impl IntoIterator<Item = T>) -
 /// Returns the list as a string if it is not empty and all its items are printable Latin-1 characters.
 fn text(items: &[Term]) -> Option<String> {
     let char = |item: &Term| match item {
-        Term::Integer(char) => u8::try_from(*char).ok().map(char::from).filter(|char| is_printable(*char)),
+        Term::Integer(char) => u8::try_from(*char)
+            .ok()
+            .map(char::from)
+            .filter(|char| is_printable(*char)),
         _ => None,
     };
-    if items.is_empty() { None } else { items.iter().map(char).collect() }
+    if items.is_empty() {
+        None
+    } else {
+        items.iter().map(char).collect()
+    }
 }
 
 impl Display for Term {
@@ -92,10 +114,15 @@ impl Display for Term {
         match self {
             Self::Atom(atom) => atom.fmt(f),
             Self::Integer(number) => number.fmt(f),
-            Self::BigInteger { is_negative, digits } => big(f, *is_negative, digits),
+            Self::BigInteger {
+                is_negative,
+                digits,
+            } => big(f, *is_negative, digits),
             Self::Float(number) => match format!("{number:?}").split_once('e') {
                 // Erlang requires a decimal point before an exponent.
-                Some((digits, exponent)) if !digits.contains('.') => write!(f, "{digits}.0e{exponent}"),
+                Some((digits, exponent)) if !digits.contains('.') => {
+                    write!(f, "{digits}.0e{exponent}")
+                }
                 _ => write!(f, "{number:?}"),
             },
             Self::Binary(bytes) => {
@@ -147,7 +174,11 @@ impl Display for Term {
             Self::Port(node, id, _) => write!(f, "#Port<{}.{id}>", node.as_str()),
             Self::Reference(reference) => {
                 write!(f, "#Ref<{}", reference.node.as_str())?;
-                reference.numbers.iter().rev().try_for_each(|number| write!(f, ".{number}"))?;
+                reference
+                    .numbers
+                    .iter()
+                    .rev()
+                    .try_for_each(|number| write!(f, ".{number}"))?;
                 f.write_char('>')
             }
             Self::Record { name, fields, .. } => {
@@ -190,7 +221,9 @@ fn big(f: &mut Formatter<'_>, is_negative: bool, digits: &[u8]) -> fmt::Result {
             f.write_str(if is_negative { "-16#" } else { "16#" })?;
             let (last, rest) = digits.split_last().unwrap_or((&0, &[]));
             write!(f, "{last:X}")?;
-            rest.iter().rev().try_for_each(|digit| write!(f, "{digit:02X}"))
+            rest.iter()
+                .rev()
+                .try_for_each(|digit| write!(f, "{digit:02X}"))
         }
     }
 }

@@ -26,12 +26,19 @@ struct Why {
 
 impl InvalidTerm {
     pub(super) fn new(what: impl fmt::Display) -> Self {
-        Self(Box::new(Why { fields: Vec::new(), what: what.to_string() }))
+        Self(Box::new(Why {
+            fields: Vec::new(),
+            what: what.to_string(),
+        }))
     }
 
     /// Records that the error occurred inside the field with this encoded key.
     pub(super) fn within(mut self, key: &[u8]) -> Self {
-        self.0.fields.push(Reader::new(key).atom().map_or_else(|_| shown(key), |name| name.into_owned()));
+        self.0.fields.push(
+            Reader::new(key)
+                .atom()
+                .map_or_else(|_| shown(key), |name| name.into_owned()),
+        );
         self
     }
 }

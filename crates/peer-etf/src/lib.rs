@@ -129,24 +129,35 @@ fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
             let (length, rest) = rest.split_first_chunk().ok_or(Problem::Short)?;
             let length = u32::from_be_bytes(*length) as usize;
             if length > LARGEST {
-                return Err(InvalidTerm::new(format_args!("the term has {length} bytes, more than {LARGEST}")));
+                return Err(InvalidTerm::new(format_args!(
+                    "the term has {length} bytes, more than {LARGEST}"
+                )));
             }
             let plain = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(rest, length);
-            plain.map(Cow::Owned).map_err(|error| InvalidTerm::new(format_args!("cannot decompress the term: {error}")))
+            plain.map(Cow::Owned).map_err(|error| {
+                InvalidTerm::new(format_args!("cannot decompress the term: {error}"))
+            })
         }
         [tag::VERSION, rest @ ..] => Ok(Cow::Borrowed(rest)),
-        _ => Err(InvalidTerm::new("the bytes do not begin with 131, the version byte of Erlang terms")),
+        _ => Err(InvalidTerm::new(
+            "the bytes do not begin with 131, the version byte of Erlang terms",
+        )),
     }
 }
 
 /// Appends a serde value as a term without the version byte. On error, `out` is unchanged.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), InvalidTerm> {
     let before = out.len();
-    ser::Serializer::new(out).add_checked(value).inspect_err(|_| out.truncate(before))
+    ser::Serializer::new(out)
+        .add_checked(value)
+        .inspect_err(|_| out.truncate(before))
 }
 
 /// Like [`append`], but also encodes an empty `Vec<u8>` as a binary instead of an empty list.
-pub fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Result<(), InvalidTerm> {
+pub fn append_owned<T: Serialize + 'static>(
+    value: &T,
+    out: &mut Vec<u8>,
+) -> Result<(), InvalidTerm> {
     match (value as &dyn Any).downcast_ref::<Vec<u8>>() {
         Some(bytes) => {
             writer::binary(out, bytes);
@@ -157,7 +168,10 @@ pub fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Res
 }
 
 /// Appends the arguments of a function as an Erlang list. `arguments` must be a tuple, a list, or `()`.
-pub fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut Vec<u8>) -> Result<(), InvalidTerm> {
+pub fn append_arguments<T: Serialize + ?Sized>(
+    arguments: &T,
+    out: &mut Vec<u8>,
+) -> Result<(), InvalidTerm> {
     let mut term = Vec::new();
     append(arguments, &mut term)?;
     let mut reader = Reader::new(&term);
@@ -169,7 +183,11 @@ pub fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut Vec<u8>)
         }
         Ok(Token::List(_) | Token::Nil) => out.extend_from_slice(&term),
         Ok(Token::Atom(atom)) if atom == "ok" => writer::nil(out),
-        _ => return Err(InvalidTerm::new("the arguments are not a tuple: write a single argument as `(value,)`")),
+        _ => {
+            return Err(InvalidTerm::new(
+                "the arguments are not a tuple: write a single argument as `(value,)`",
+            ));
+        }
     }
     buffers::recycle(term);
     Ok(())
@@ -178,18 +196,28 @@ pub fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut Vec<u8>)
 /// Returns an error message if `name` is too long for an atom.
 pub fn too_long(name: &str) -> Option<String> {
     let length = name.chars().count();
-    (length > LONGEST_ATOM).then(|| format!("a name has {length} characters, and Erlang allows {LONGEST_ATOM}"))
+    (length > LONGEST_ATOM)
+        .then(|| format!("a name has {length} characters, and Erlang allows {LONGEST_ATOM}"))
 }
 
 /// Returns the atom name of a module. An Elixir module name gets the prefix `Elixir.`, which Elixir users do not write.
 pub fn module(name: &str) -> Cow<'_, str> {
     let is_alias = name.starts_with(char::is_uppercase)
         && !name.starts_with("Elixir.")
-        && name.chars().all(|char| char.is_alphanumeric() || matches!(char, '.' | '_'));
-    if is_alias { Cow::Owned(format!("Elixir.{name}")) } else { Cow::Borrowed(name) }
+        && name
+            .chars()
+            .all(|char| char.is_alphanumeric() || matches!(char, '.' | '_'));
+    if is_alias {
+        Cow::Owned(format!("Elixir.{name}"))
+    } else {
+        Cow::Borrowed(name)
+    }
 }
 
 /// Decodes a serde value from a term without the version byte.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, InvalidTerm> {
-    T::deserialize(&mut de::Deserializer::new(Reader::whole(bytes, DEPTH_OF_VALUES)?))
+    T::deserialize(&mut de::Deserializer::new(Reader::whole(
+        bytes,
+        DEPTH_OF_VALUES,
+    )?))
 }

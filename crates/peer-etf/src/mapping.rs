@@ -13,10 +13,15 @@ pub(super) const TERM: &str = "peer::erlang::Term";
 /// `CamelCase` names are converted, so `GET` and `Elixir.Shape` stay unchanged.
 pub(super) fn snake(name: &str) -> impl Iterator<Item = char> {
     let capitals = name.chars().filter(|char| char.is_uppercase()).count();
-    let is_camel = name.chars().all(char::is_alphanumeric) && (capitals == 1 || name.contains(char::is_lowercase));
+    let is_camel = name.chars().all(char::is_alphanumeric)
+        && (capitals == 1 || name.contains(char::is_lowercase));
     name.char_indices().flat_map(move |(at, char)| {
         let is_word = is_camel && char.is_uppercase();
-        let char = if is_word { char.to_ascii_lowercase() } else { char };
+        let char = if is_word {
+            char.to_ascii_lowercase()
+        } else {
+            char
+        };
         (is_word && at > 0).then_some('_').into_iter().chain([char])
     })
 }

@@ -33,8 +33,15 @@ impl<'a> Printed<'a> {
         match count {
             2 | 3 => Some(Self::Text(parts.rest())),
             4 | 5 => {
-                let (module, function) = (parts.atom().ok()?.into_owned(), parts.atom().ok()?.into_owned());
-                Some(Self::Result { module, function, arguments: parts.rest() })
+                let (module, function) = (
+                    parts.atom().ok()?.into_owned(),
+                    parts.atom().ok()?.into_owned(),
+                );
+                Some(Self::Result {
+                    module,
+                    function,
+                    arguments: parts.rest(),
+                })
             }
             _ => None,
         }

@@ -30,7 +30,9 @@ pub enum Problem {
     #[error("the term is nested more than {0} levels deep")]
     Deep(usize),
     /// An atom is too long, or is not valid UTF-8.
-    #[error("the term contains an atom that is not UTF-8, or has more than {LONGEST_ATOM} characters")]
+    #[error(
+        "the term contains an atom that is not UTF-8, or has more than {LONGEST_ATOM} characters"
+    )]
     Atom,
     /// A float is malformed or not finite.
     #[error("the term contains a float that is not a number")]
@@ -154,7 +156,11 @@ impl<'a> Reader<'a> {
 
     /// Fails if bytes are left.
     pub fn end(&self) -> Result<(), Problem> {
-        if self.0.is_empty() { Ok(()) } else { Err(Problem::Rest(self.0.len())) }
+        if self.0.is_empty() {
+            Ok(())
+        } else {
+            Err(Problem::Rest(self.0.len()))
+        }
     }
 
     fn take(&mut self, length: usize) -> Result<&'a [u8], Problem> {
@@ -187,7 +193,11 @@ impl<'a> Reader<'a> {
 
     /// Checks that the remaining input is long enough for `parts` elements of at least `each` bytes. Returns `parts`.
     fn count(&self, parts: usize, each: usize) -> Result<usize, Problem> {
-        if parts.saturating_mul(each) <= self.0.len() { Ok(parts) } else { Err(Problem::Short) }
+        if parts.saturating_mul(each) <= self.0.len() {
+            Ok(parts)
+        } else {
+            Err(Problem::Short)
+        }
     }
 
     /// Reads an atom, and returns its name. Fails for any other term.
@@ -201,15 +211,24 @@ impl<'a> Reader<'a> {
         let name = self.take(length)?;
         let name = match tag {
             // In Latin-1, each byte is the code point of its character.
-            tag::SMALL_ATOM | tag::ATOM if !name.is_ascii() => name.iter().map(|byte| char::from(*byte)).collect(),
+            tag::SMALL_ATOM | tag::ATOM if !name.is_ascii() => {
+                name.iter().map(|byte| char::from(*byte)).collect()
+            }
             _ => Cow::Borrowed(std::str::from_utf8(name).map_err(|_| Problem::Atom)?),
         };
         let is_long = name.len() > LONGEST_ATOM && name.chars().nth(LONGEST_ATOM).is_some();
-        if is_long { Err(Problem::Atom) } else { Ok(name) }
+        if is_long {
+            Err(Problem::Atom)
+        } else {
+            Ok(name)
+        }
     }
 
     /// Reads the next token.
-    #[expect(clippy::should_implement_trait, reason = "the end of the input is an error here, unlike in an iterator")]
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "the end of the input is an error here, unlike in an iterator"
+    )]
     pub fn next(&mut self) -> Result<Token<'a>, Problem> {
         let all = self.0;
         let tag = self.u8()?;
@@ -217,7 +236,11 @@ impl<'a> Reader<'a> {
             tag::SMALL_INTEGER => Token::Integer(self.u8()?.into()),
             tag::INTEGER => Token::Integer(i32::from_be_bytes(self.array()?).into()),
             tag::SMALL_BIG | tag::LARGE_BIG => {
-                let length = if tag == tag::SMALL_BIG { self.u8()?.into() } else { self.length()? };
+                let length = if tag == tag::SMALL_BIG {
+                    self.u8()?.into()
+                } else {
+                    self.length()?
+                };
                 let is_negative = self.u8()? != 0;
                 big(is_negative, self.take(length)?)
             }
@@ -225,7 +248,9 @@ impl<'a> Reader<'a> {
             tag::FLOAT => {
                 let text = self.take(31)?;
                 let text = text.split(|byte| *byte == 0).next().unwrap_or_default();
-                let float = std::str::from_utf8(text).ok().and_then(|text| text.trim().parse().ok());
+                let float = std::str::from_utf8(text)
+                    .ok()
+                    .and_then(|text| text.trim().parse().ok());
                 Token::Float(finite(float.ok_or(Problem::Float)?)?)
             }
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM => {
@@ -271,7 +296,11 @@ impl<'a> Reader<'a> {
                 for _ in 0..self.count(fields, 3)? + 2 {
                     self.atom()?;
                 }
-                Token::Record { fields, is_exported, names: &names[..names.len() - self.0.len()] }
+                Token::Record {
+                    fields,
+                    is_exported,
+                    names: &names[..names.len() - self.0.len()],
+                }
             }
             tag::PID | tag::NEW_PID => Token::Pid {
                 node: self.atom()?,
@@ -281,22 +310,40 @@ impl<'a> Reader<'a> {
             },
             tag::PORT | tag::NEW_PORT | tag::V4_PORT => {
                 let node = self.atom()?;
-                let id = if tag == tag::V4_PORT { u64::from_be_bytes(self.array()?) } else { u64::from(self.u32()?) };
-                Token::Port { node, id, creation: self.creation(tag != tag::PORT)? }
+                let id = if tag == tag::V4_PORT {
+                    u64::from_be_bytes(self.array()?)
+                } else {
+                    u64::from(self.u32()?)
+                };
+                Token::Port {
+                    node,
+                    id,
+                    creation: self.creation(tag != tag::PORT)?,
+                }
             }
             tag::REFERENCE => {
                 let (node, numbers) = (self.atom()?, self.take(4)?);
-                Token::Reference { node, creation: self.creation(false)?, numbers }
+                Token::Reference {
+                    node,
+                    creation: self.creation(false)?,
+                    numbers,
+                }
             }
             tag::NEW_REFERENCE | tag::NEWER_REFERENCE => {
                 let count = self.u16()?;
                 let node = self.atom()?;
                 let creation = self.creation(tag == tag::NEWER_REFERENCE)?;
-                Token::Reference { node, creation, numbers: self.take(count * 4)? }
+                Token::Reference {
+                    node,
+                    creation,
+                    numbers: self.take(count * 4)?,
+                }
             }
             tag::EXPORT => {
                 let (_module, _function) = (self.atom()?, self.atom()?);
-                let tag::SMALL_INTEGER = self.u8()? else { return Err(Problem::Other("a function")) };
+                let tag::SMALL_INTEGER = self.u8()? else {
+                    return Err(Problem::Other("a function"));
+                };
                 let _arity = self.u8()?;
                 Token::Function(&all[..all.len() - self.0.len()])
             }
@@ -336,7 +383,10 @@ impl<'a> Reader<'a> {
             Token::List(items) => {
                 let mut text = String::new();
                 for _ in 0..items {
-                    let char = self.small_integer().and_then(|char| u32::try_from(char).ok()).and_then(char::from_u32);
+                    let char = self
+                        .small_integer()
+                        .and_then(|char| u32::try_from(char).ok())
+                        .and_then(char::from_u32);
                     let Some(char) = char else { return Ok(None) };
                     text.push(char);
                 }
@@ -347,7 +397,11 @@ impl<'a> Reader<'a> {
     }
 
     fn creation(&mut self, is_long: bool) -> Result<u32, Problem> {
-        if is_long { self.u32() } else { self.u8().map(u32::from) }
+        if is_long {
+            self.u32()
+        } else {
+            self.u8().map(u32::from)
+        }
     }
 
     /// Skips one whole term of any depth, and returns its bytes.
@@ -419,7 +473,10 @@ impl<'a> Reader<'a> {
     pub fn unsigned(&mut self) -> Result<u64, Problem> {
         let number = match self.next()? {
             Token::Integer(number) => u64::try_from(number).ok(),
-            Token::Big { is_negative: false, digits } => magnitude(digits).and_then(|number| number.try_into().ok()),
+            Token::Big {
+                is_negative: false,
+                digits,
+            } => magnitude(digits).and_then(|number| number.try_into().ok()),
             _ => None,
         };
         number.ok_or(Problem::Other("a number of 64 bits"))
@@ -427,16 +484,29 @@ impl<'a> Reader<'a> {
 }
 
 fn finite(float: f64) -> Result<f64, Problem> {
-    if float.is_finite() { Ok(float) } else { Err(Problem::Float) }
+    if float.is_finite() {
+        Ok(float)
+    } else {
+        Err(Problem::Float)
+    }
 }
 
 /// Returns the token for a big integer: `Token::Integer` if the value fits in an `i64`, and `Token::Big` otherwise.
 fn big(is_negative: bool, digits: &[u8]) -> Token<'_> {
-    let used = digits.iter().rposition(|digit| *digit != 0).map_or(0, |last| last + 1);
+    let used = digits
+        .iter()
+        .rposition(|digit| *digit != 0)
+        .map_or(0, |last| last + 1);
     let digits = &digits[..used];
-    match magnitude(digits).and_then(|magnitude| signed(is_negative, magnitude)).map(i64::try_from) {
+    match magnitude(digits)
+        .and_then(|magnitude| signed(is_negative, magnitude))
+        .map(i64::try_from)
+    {
         Some(Ok(small)) => Token::Integer(small),
-        _ => Token::Big { is_negative, digits },
+        _ => Token::Big {
+            is_negative,
+            digits,
+        },
     }
 }
 
@@ -448,5 +518,9 @@ pub(super) fn magnitude(digits: &[u8]) -> Option<u128> {
 }
 
 pub(super) fn signed(is_negative: bool, magnitude: u128) -> Option<i128> {
-    if is_negative { 0_i128.checked_sub_unsigned(magnitude) } else { magnitude.try_into().ok() }
+    if is_negative {
+        0_i128.checked_sub_unsigned(magnitude)
+    } else {
+        magnitude.try_into().ok()
+    }
 }

@@ -63,7 +63,9 @@ impl<'a> Serializer<'a> {
 
     /// Writes a value. Arrays are recognised by their type name, because serde does not distinguish them from tuples.
     pub(crate) fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.is_array = std::any::type_name::<T>().trim_start_matches('&').starts_with('[');
+        self.is_array = std::any::type_name::<T>()
+            .trim_start_matches('&')
+            .starts_with('[');
         value.serialize(self)
     }
 
@@ -75,7 +77,10 @@ impl<'a> Serializer<'a> {
         if self.may_repeat_keys
             && let Some(key) = Reader::new(&self.out[start..]).repeated_key()?
         {
-            return Err(Error::custom(format_args!("a map has the key {} twice", shown(key))));
+            return Err(Error::custom(format_args!(
+                "a map has the key {} twice",
+                shown(key)
+            )));
         }
         Ok(())
     }
@@ -110,7 +115,15 @@ impl<'a> Serializer<'a> {
         self.style = Style::Binary;
         let start = self.out.len();
         self.out.extend([tag, 0, 0, 0, 0]);
-        Parts { of: self, start, count: 0, has_only_bytes: true, is_tuple: false, keys: Style::Binary, key: start }
+        Parts {
+            of: self,
+            start,
+            count: 0,
+            has_only_bytes: true,
+            is_tuple: false,
+            keys: Style::Binary,
+            key: start,
+        }
     }
 }
 
@@ -162,7 +175,9 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
 
     fn serialize_f64(self, number: f64) -> Result {
         if !number.is_finite() {
-            return Err(Error::custom(format_args!("{number} is not a valid Erlang float")));
+            return Err(Error::custom(format_args!(
+                "{number} is not a valid Erlang float"
+            )));
         }
         writer::float(self.out, number);
         Ok(())
@@ -186,7 +201,9 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     fn serialize_bytes(self, bytes: &[u8]) -> Result {
         match std::mem::take(&mut self.style) {
             // Validate the bytes, because a `Term` can hold an invalid value, such as a float that is not finite.
-            Style::Term => self.out.extend_from_slice(Reader::whole(bytes, DEPTH)?.rest()),
+            Style::Term => self
+                .out
+                .extend_from_slice(Reader::whole(bytes, DEPTH)?.rest()),
             _ => writer::binary(self.out, bytes),
         }
         Ok(())
@@ -199,7 +216,9 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
             return self.serialize_bytes(bytes);
         }
         let mut parts = self.serialize_seq(None)?;
-        items.into_iter().try_for_each(|item| ser::SerializeSeq::serialize_element(&mut parts, &item))?;
+        items
+            .into_iter()
+            .try_for_each(|item| ser::SerializeSeq::serialize_element(&mut parts, &item))?;
         ser::SerializeSeq::end(parts)
     }
 
@@ -213,7 +232,11 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         let start = self.out.len();
         self.inner(value)?;
         if needs_some(&self.out[start..]) {
-            let some = [&[tag::SMALL_TUPLE, 2, tag::SMALL_ATOM_UTF8, 4], &b"some"[..]].concat();
+            let some = [
+                &[tag::SMALL_TUPLE, 2, tag::SMALL_ATOM_UTF8, 4],
+                &b"some"[..],
+            ]
+            .concat();
             self.out.splice(start..start, some);
         }
         Ok(())
@@ -235,7 +258,11 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         Ok(())
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(
+        self,
+        name: &'static str,
+        value: &T,
+    ) -> Result {
         match name {
             ATOM => self.style = Style::Atom,
             CHARLIST => self.style = Style::Charlist,
@@ -280,7 +307,15 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         self.style = Style::Binary;
         let start = self.out.len();
         writer::tuple(self.out, items);
-        Ok(Parts { of: self, start, count: 0, has_only_bytes: false, is_tuple: true, keys: Style::Binary, key: start })
+        Ok(Parts {
+            of: self,
+            start,
+            count: 0,
+            has_only_bytes: false,
+            is_tuple: true,
+            keys: Style::Binary,
+            key: start,
+        })
     }
 
     fn serialize_tuple_struct(self, _: &'static str, items: usize) -> Result<TupleItems<'s, 'a>> {
@@ -303,8 +338,15 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     /// presents a struct with a `flatten` field as such a map.
     fn serialize_map(self, length: Option<usize>) -> Result<Parts<'s, 'a>> {
         self.may_repeat_keys = true;
-        let keys = if length.is_none() { Style::Key } else { Style::Binary };
-        Ok(Parts { keys, ..self.parts(tag::MAP) })
+        let keys = if length.is_none() {
+            Style::Key
+        } else {
+            Style::Binary
+        };
+        Ok(Parts {
+            keys,
+            ..self.parts(tag::MAP)
+        })
     }
 
     fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts<'s, 'a>> {
@@ -344,7 +386,9 @@ impl Parts<'_, '_> {
     fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         let behind = self.of.out.len();
         self.count += 1;
-        self.of.inner(value).map_err(|error| error.within(&self.of.out[self.key..behind]))
+        self.of
+            .inner(value)
+            .map_err(|error| error.within(&self.of.out[self.key..behind]))
     }
 
     fn finish(self) -> Result {
@@ -395,7 +439,11 @@ impl ser::SerializeTuple for Parts<'_, '_> {
     }
 
     fn end(self) -> Result {
-        if self.is_tuple { Ok(()) } else { ser::SerializeSeq::end(self) }
+        if self.is_tuple {
+            Ok(())
+        } else {
+            ser::SerializeSeq::end(self)
+        }
     }
 }
 

@@ -98,7 +98,11 @@ fn is<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T, text: &str)
 }
 
 fn user() -> User {
-    User { name: "Ann".to_owned(), age: 42, email: None }
+    User {
+        name: "Ann".to_owned(),
+        age: 42,
+        email: None,
+    }
 }
 
 #[test]
@@ -139,7 +143,10 @@ fn numbers_texts_and_units() {
     is(Meters(1.5), "1.5");
     is(IpAddr::V4(Ipv4Addr::LOCALHOST), r#"<<"127.0.0.1">>"#);
     is(SocketAddr::from(([0; 16], 80)), r#"<<"[::]:80">>"#);
-    is(Duration::from_millis(1500), "#{secs => 1,nanos => 500000000}");
+    is(
+        Duration::from_millis(1500),
+        "#{secs => 1,nanos => 500000000}",
+    );
 }
 
 #[test]
@@ -162,11 +169,20 @@ fn lists_tuples_and_maps() {
     is(vec![1_u8, 2], "<<1,2>>");
     is(vec![vec![1_u8], vec![]], "[<<1>>,[]]");
     is(Vec::<u8>::new(), "[]");
-    is(user(), r#"#{name => <<"Ann">>,age => 42,email => undefined}"#);
+    is(
+        user(),
+        r#"#{name => <<"Ann">>,age => 42,email => undefined}"#,
+    );
     is(BTreeMap::from([("a".to_owned(), 1)]), r#"#{<<"a">> => 1}"#);
-    is(HashMap::from([((1_u8, true), vec![1_u8])]), "#{{1,true} => <<1>>}");
+    is(
+        HashMap::from([((1_u8, true), vec![1_u8])]),
+        "#{{1,true} => <<1>>}",
+    );
     is(BTreeMap::from([(vec![2_u16], ())]), "#{[2] => ok}");
-    is(BTreeMap::from([(Shape::Line(1, 2), 'a')]), "#{{line,1,2} => 97}");
+    is(
+        BTreeMap::from([(Shape::Line(1, 2), 'a')]),
+        "#{{line,1,2} => 97}",
+    );
     is(HashMap::<bool, u8>::new(), "#{}");
 }
 
@@ -203,25 +219,56 @@ fn enums() {
     is(Shape::Elixir, "'Elixir.Shape'");
     is(Untagged::Number(5), "5");
     is(Untagged::Text("a".to_owned()), r#"<<"a">>"#);
-    is(Untagged::User(user()), r#"#{name => <<"Ann">>,age => 42,email => undefined}"#);
-    is(Untagged::List(vec![0, u64::MAX]), "[0,18446744073709551615]");
+    is(
+        Untagged::User(user()),
+        r#"#{name => <<"Ann">>,age => 42,email => undefined}"#,
+    );
+    is(
+        Untagged::List(vec![0, u64::MAX]),
+        "[0,18446744073709551615]",
+    );
     is(Tagged::Empty, r#"#{type => <<"empty">>}"#);
-    is(Tagged::User(user()), r#"#{type => <<"user">>,name => <<"Ann">>,age => 42,email => undefined}"#);
-    is(Tagged::Size { bytes: 7 }, r#"#{type => <<"size">>,bytes => 7}"#);
+    is(
+        Tagged::User(user()),
+        r#"#{type => <<"user">>,name => <<"Ann">>,age => 42,email => undefined}"#,
+    );
+    is(
+        Tagged::Size { bytes: 7 },
+        r#"#{type => <<"size">>,bytes => 7}"#,
+    );
     is(Adjacent::Empty, "#{type => empty}");
     is(Adjacent::Pair(1, true), "#{type => pair,value => {1,true}}");
-    let flat = Flat { id: 1, user: user(), rest: [("more".to_owned(), -1)].into() };
-    is(flat, r#"#{id => 1,name => <<"Ann">>,age => 42,email => undefined,more => -1}"#);
+    let flat = Flat {
+        id: 1,
+        user: user(),
+        rest: [("more".to_owned(), -1)].into(),
+    };
+    is(
+        flat,
+        r#"#{id => 1,name => <<"Ann">>,age => 42,email => undefined,more => -1}"#,
+    );
     let chain = (0..100).fold(Chain::End, |chain, _| Chain::Link(Box::new(chain)));
-    is(chain, &format!("{}end{}", "{link,".repeat(100), "}".repeat(100)).replace("end", "'end'"));
+    is(
+        chain,
+        &format!("{}end{}", "{link,".repeat(100), "}".repeat(100)).replace("end", "'end'"),
+    );
 }
 
 fn pid() -> Pid {
-    Pid { node: Atom::new("a@host"), id: 85, serial: 1, creation: 7 }
+    Pid {
+        node: Atom::new("a@host"),
+        id: 85,
+        serial: 1,
+        creation: 7,
+    }
 }
 
 fn reference() -> Reference {
-    Reference { node: Atom::new("a@host"), creation: 7, numbers: vec![1, 2, 3] }
+    Reference {
+        node: Atom::new("a@host"),
+        creation: 7,
+        numbers: vec![1, 2, 3],
+    }
 }
 
 /// Returns sample terms of the various kinds.
@@ -231,14 +278,20 @@ fn all_terms() -> Vec<Term> {
     vec![
         atom("Not plain"),
         Term::Integer(i64::MIN),
-        Term::BigInteger { is_negative: true, digits: vec![1; 300] },
+        Term::BigInteger {
+            is_negative: true,
+            digits: vec![1; 300],
+        },
         Term::Float(1.5),
         Term::Binary(vec![0, 255]),
         Term::Bits(vec![1, 0x80], 1),
         Term::Tuple(vec![one.clone(); 256]),
         Term::List(vec![one.clone(), Term::List(vec![])]),
         Term::ImproperList(vec![one.clone()], Box::new(atom("tail"))),
-        Term::Map(Pairs(vec![(one.clone(), one.clone()), (Term::Float(1.0), one)])),
+        Term::Map(Pairs(vec![
+            (one.clone(), one.clone()),
+            (Term::Float(1.0), one),
+        ])),
         Term::Pid(pid()),
         Term::Port(Atom::new("a@host"), u64::MAX, 7),
         Term::Reference(reference()),
@@ -258,12 +311,27 @@ fn the_types_of_this_module_survive_every_encoding() {
     }
     let all = || {
         let text = Charlist::new("é日");
-        All { atom: Atom::new("é"), text, pid: pid(), reference: reference(), terms: all_terms() }
+        All {
+            atom: Atom::new("é"),
+            text,
+            pid: pid(),
+            reference: reference(),
+            terms: all_terms(),
+        }
     };
     assert_eq!(term(&all()).get(), Ok(all()));
-    assert_eq!(postcard::from_bytes(&postcard::to_extend(&all(), Vec::new()).unwrap()), Ok(all()));
-    assert_eq!(rmp_serde::from_slice::<All>(&rmp_serde::to_vec(&all()).unwrap()).unwrap(), all());
-    assert_eq!(rmp_serde::from_slice::<All>(&rmp_serde::to_vec_named(&all()).unwrap()).unwrap(), all());
+    assert_eq!(
+        postcard::from_bytes(&postcard::to_extend(&all(), Vec::new()).unwrap()),
+        Ok(all())
+    );
+    assert_eq!(
+        rmp_serde::from_slice::<All>(&rmp_serde::to_vec(&all()).unwrap()).unwrap(),
+        all()
+    );
+    assert_eq!(
+        rmp_serde::from_slice::<All>(&rmp_serde::to_vec_named(&all()).unwrap()).unwrap(),
+        all()
+    );
 
     for one in all_terms() {
         assert_eq!(Term::from_binary(&one.to_binary()).as_ref(), Ok(&one));
@@ -273,8 +341,14 @@ fn the_types_of_this_module_survive_every_encoding() {
     is(Charlist::new("abc"), r#""abc""#);
     is(pid(), "<a@host.85.1>");
     is(reference(), "#Ref<a@host.3.2.1>");
-    assert_eq!(term(&5).get::<Pid>().unwrap_err().to_string(), "5 is not a Pid");
-    assert_eq!(term("ok").get::<Atom>().unwrap_err().to_string(), r#"expected an atom, got <<"ok">>"#);
+    assert_eq!(
+        term(&5).get::<Pid>().unwrap_err().to_string(),
+        "5 is not a Pid"
+    );
+    assert_eq!(
+        term("ok").get::<Atom>().unwrap_err().to_string(),
+        r#"expected an atom, got <<"ok">>"#
+    );
 }
 
 /// Returns the atom `name` as a term.
@@ -297,8 +371,15 @@ fn refuses<T: DeserializeOwned + Debug>(from: &impl Serialize, why: &str) {
 fn what_erlang_writes_is_accepted() {
     // `term_to_binary("abc")`.
     let string = Term::from_binary(b"\x83\x6b\x00\x03abc").unwrap();
-    let strings = [string, term(&Charlist::new("abc")), term("abc"), atom("abc")];
-    strings.iter().for_each(|text| reads(text, "abc".to_owned()));
+    let strings = [
+        string,
+        term(&Charlist::new("abc")),
+        term("abc"),
+        atom("abc"),
+    ];
+    strings
+        .iter()
+        .for_each(|text| reads(text, "abc".to_owned()));
     reads(&Charlist::new("é日"), "é日".to_owned());
     reads(&Charlist::new(""), String::new());
     reads(&Charlist::new("ab"), vec![97_u8, 98]);
@@ -330,19 +411,32 @@ fn what_erlang_writes_is_accepted() {
         binary: Option<bool>,
         packet: u8,
     }
-    reads(&vec![atom("binary"), term(&(atom("packet"), 4))], Options { binary: Some(true), packet: 4 });
+    reads(
+        &vec![atom("binary"), term(&(atom("packet"), 4))],
+        Options {
+            binary: Some(true),
+            packet: 4,
+        },
+    );
     reads(&vec![0; 0], Options::default());
     reads(&vec![(atom("a"), 1)], BTreeMap::from([("a".to_owned(), 1)]));
 
     reads(&atom("ok"), Ok::<(), String>(()));
     reads(&(atom("ok"), atom("ok")), Ok::<(), String>(()));
-    reads(&(atom("error"), atom("enoent")), Err::<(), _>("enoent".to_owned()));
+    reads(
+        &(atom("error"), atom("enoent")),
+        Err::<(), _>("enoent".to_owned()),
+    );
     reads(&atom("error"), Err::<u8, _>(()));
     reads(&atom("error"), Err::<u8, _>(Atom::new("error")));
     reads(&atom("GET"), Shape::Get);
     reads(&atom("Nothing"), Shape::Nothing);
     reads(&"nothing", Shape::Nothing);
-    assert!(all_terms().iter().all(|term| term.get::<IgnoredAny>().is_ok()));
+    assert!(
+        all_terms()
+            .iter()
+            .all(|term| term.get::<IgnoredAny>().is_ok())
+    );
 }
 
 #[test]
@@ -355,40 +449,80 @@ fn an_error_names_the_field_and_shows_the_term() {
     struct Inner {
         load: f32,
     }
-    let error = |load| Term::new(&Outer { limits: vec![Inner { load }] }).unwrap_err().to_string();
-    assert_eq!(error(f32::NAN), "field `limits.load`: NaN is not a valid Erlang float");
-    assert_eq!(error(f32::INFINITY), "field `limits.load`: inf is not a valid Erlang float");
-    let error = Term::new(&HashMap::from([("a", f64::NAN)])).unwrap_err().to_string();
+    let error = |load| {
+        Term::new(&Outer {
+            limits: vec![Inner { load }],
+        })
+        .unwrap_err()
+        .to_string()
+    };
+    assert_eq!(
+        error(f32::NAN),
+        "field `limits.load`: NaN is not a valid Erlang float"
+    );
+    assert_eq!(
+        error(f32::INFINITY),
+        "field `limits.load`: inf is not a valid Erlang float"
+    );
+    let error = Term::new(&HashMap::from([("a", f64::NAN)]))
+        .unwrap_err()
+        .to_string();
     assert_eq!(error, r#"field `<<"a">>`: NaN is not a valid Erlang float"#);
-    assert_eq!(Term::new(&Term::Float(f64::NAN)).unwrap_err().to_string(), Problem::Float.to_string());
+    assert_eq!(
+        Term::new(&Term::Float(f64::NAN)).unwrap_err().to_string(),
+        Problem::Float.to_string()
+    );
     let long = Atom::new("é".repeat(256));
-    assert_eq!(Term::new(&long).unwrap_err().to_string(), "an atom has at most 255 characters");
-    assert_eq!(Term::new(&Term::Atom(long)).unwrap_err().to_string(), Problem::Atom.to_string());
-    is(Atom::new("é".repeat(255)), &format!("'{}'", "é".repeat(255)));
+    assert_eq!(
+        Term::new(&long).unwrap_err().to_string(),
+        "an atom has at most 255 characters"
+    );
+    assert_eq!(
+        Term::new(&Term::Atom(long)).unwrap_err().to_string(),
+        Problem::Atom.to_string()
+    );
+    is(
+        Atom::new("é".repeat(255)),
+        &format!("'{}'", "é".repeat(255)),
+    );
     let mut out = vec![1];
     assert!(super::append(&(1, f64::NAN), &mut out).is_err() && out == [1]);
 
-    let outer = term(&BTreeMap::from([("limits", vec![BTreeMap::from([("load", "high")])])]));
+    let outer = term(&BTreeMap::from([(
+        "limits",
+        vec![BTreeMap::from([("load", "high")])],
+    )]));
     let why = r#"field `<<"limits">>.<<"load">>`: expected a float, got <<"high">>"#;
     refuses::<Outer>(&outer, why);
     // An atom or error tuple that a function returns on failure is not mistaken for a value.
     refuses::<String>(&false, "expected a text, got false");
     refuses::<String>(&None::<u8>, "expected a text, got undefined");
-    refuses::<Vec<String>>(&(atom("error"), atom("enoent")), "expected a list, got {error,enoent}");
+    refuses::<Vec<String>>(
+        &(atom("error"), atom("enoent")),
+        "expected a list, got {error,enoent}",
+    );
     refuses::<Meters>(&(atom("error"), 1), "expected a float, got {error,1}");
     refuses::<Inner>(&(atom("error"), 1), "expected a map, got {error,1}");
     refuses::<()>(&atom("error"), "expected `ok`, got error");
     refuses::<u8>(&300, "invalid value: integer `300`, expected u8");
-    refuses::<u8>(&vec!["a".repeat(1000)], &format!("expected an integer, got [<<\"{}...", "a".repeat(196)));
+    refuses::<u8>(
+        &vec!["a".repeat(1000)],
+        &format!("expected an integer, got [<<\"{}...", "a".repeat(196)),
+    );
     refuses::<(u8, u8)>(&vec![1_u16; 3], "expected 2 items, got [1,1,1]");
     refuses::<i128>(
         &all_terms()[2],
-        &format!("expected an integer of at most 128 bits, got -16#{}...", "10".repeat(98)),
+        &format!(
+            "expected an integer of at most 128 bits, got -16#{}...",
+            "10".repeat(98)
+        ),
     );
-    let why =
-        "unknown variant `square`, expected one of `Nothing`, `FewPoints`, `Line`, `Circle`, `GET`, `Elixir.Shape`";
+    let why = "unknown variant `square`, expected one of `Nothing`, `FewPoints`, `Line`, `Circle`, `GET`, `Elixir.Shape`";
     refuses::<Shape>(&atom("square"), why);
-    refuses::<Shape>(&(atom("circle"), 1, 2), "expected an atom and a map, got {circle,1,2}");
+    refuses::<Shape>(
+        &(atom("circle"), 1, 2),
+        "expected an atom and a map, got {circle,1,2}",
+    );
     // Serde drops newtype names when it reads an untagged enum. A `Term` is recognised by its newtype name, so such an
     // enum cannot contain one.
     #[derive(Debug, PartialEq, Deserialize)]

@@ -238,7 +238,8 @@ pub struct Pairs(pub Vec<(Term, Term)>);
 
 impl PartialEq for Pairs {
     fn eq(&self, other: &Self) -> bool {
-        self.0 == other.0 || self.0.len() == other.0.len() && self.0.iter().all(|pair| other.0.contains(pair))
+        self.0 == other.0
+            || self.0.len() == other.0.len() && self.0.iter().all(|pair| other.0.contains(pair))
     }
 }
 
@@ -260,14 +261,23 @@ impl Term {
         Ok(terms)
     }
 
-    fn read_record(reader: &mut Reader<'_>, count: usize, is_exported: bool, names: &[u8]) -> Result<Self, Problem> {
+    fn read_record(
+        reader: &mut Reader<'_>,
+        count: usize,
+        is_exported: bool,
+        names: &[u8],
+    ) -> Result<Self, Problem> {
         let mut names = Reader::new(names);
         let mut next_name = || names.atom().map(|name| Atom::new(name.into_owned()));
         let (name, mut fields) = (Box::new((next_name()?, next_name()?)), Vec::new());
         for _ in 0..count {
             fields.push((next_name()?, Self::read(reader)?));
         }
-        Ok(Self::Record { name, is_exported, fields })
+        Ok(Self::Record {
+            name,
+            is_exported,
+            fields,
+        })
     }
 
     /// Reads one term. The reader must come from [`Reader::whole`], which bounds the recursion depth and the memory
@@ -280,11 +290,22 @@ impl Term {
         Ok(match reader.next()? {
             Token::Atom(name) => Self::Atom(atom(name)),
             Token::Integer(number) => Self::Integer(number),
-            Token::Big { is_negative, digits } => Self::BigInteger { is_negative, digits: digits.to_vec() },
+            Token::Big {
+                is_negative,
+                digits,
+            } => Self::BigInteger {
+                is_negative,
+                digits: digits.to_vec(),
+            },
             Token::Float(number) => Self::Float(number),
             Token::Binary(bytes) => Self::Binary(bytes.to_vec()),
             Token::Bits(bytes, last) => Self::Bits(bytes.to_vec(), last),
-            Token::Text(bytes) => Self::List(bytes.iter().map(|byte| Self::Integer((*byte).into())).collect()),
+            Token::Text(bytes) => Self::List(
+                bytes
+                    .iter()
+                    .map(|byte| Self::Integer((*byte).into()))
+                    .collect(),
+            ),
             Token::Nil => Self::List(Vec::new()),
             Token::List(items) => {
                 let items = Self::read_all(reader, items)?;
@@ -301,13 +322,38 @@ impl Term {
                 }
                 Self::Map(Pairs(read))
             }
-            Token::Record { fields, is_exported, names } => Self::read_record(reader, fields, is_exported, names)?,
-            Token::Pid { node, id, serial, creation } => Self::Pid(Pid { node: atom(node), id, serial, creation }),
+            Token::Record {
+                fields,
+                is_exported,
+                names,
+            } => Self::read_record(reader, fields, is_exported, names)?,
+            Token::Pid {
+                node,
+                id,
+                serial,
+                creation,
+            } => Self::Pid(Pid {
+                node: atom(node),
+                id,
+                serial,
+                creation,
+            }),
             Token::Port { node, id, creation } => Self::Port(atom(node), id, creation),
-            Token::Reference { node, creation, numbers } => {
+            Token::Reference {
+                node,
+                creation,
+                numbers,
+            } => {
                 let (numbers, _) = numbers.as_chunks();
-                let numbers = numbers.iter().map(|number| u32::from_be_bytes(*number)).collect();
-                Self::Reference(Reference { node: atom(node), creation, numbers })
+                let numbers = numbers
+                    .iter()
+                    .map(|number| u32::from_be_bytes(*number))
+                    .collect();
+                Self::Reference(Reference {
+                    node: atom(node),
+                    creation,
+                    numbers,
+                })
             }
             Token::Function(bytes) => Self::Function(bytes.to_vec()),
         })
@@ -319,7 +365,10 @@ impl Term {
         match self {
             Self::Atom(atom) => writer::atom(out, &atom.0),
             Self::Integer(number) => writer::integer(out, (*number).into()),
-            Self::BigInteger { is_negative, digits } => writer::big(out, *is_negative, digits),
+            Self::BigInteger {
+                is_negative,
+                digits,
+            } => writer::big(out, *is_negative, digits),
             Self::Float(number) => writer::float(out, *number),
             Self::Binary(bytes) => writer::binary(out, bytes),
             Self::Bits(bytes, last) => writer::bits(out, bytes, *last),
@@ -346,9 +395,15 @@ impl Term {
                     value.append(out);
                 }
             }
-            Self::Record { name, is_exported, fields } => {
+            Self::Record {
+                name,
+                is_exported,
+                fields,
+            } => {
                 writer::record(out, fields.len(), *is_exported);
-                let names = [&name.0, &name.1].into_iter().chain(fields.iter().map(|(name, _)| name));
+                let names = [&name.0, &name.1]
+                    .into_iter()
+                    .chain(fields.iter().map(|(name, _)| name));
                 names.for_each(|name| writer::atom(out, &name.0));
                 fields.iter().for_each(|(_, value)| value.append(out));
             }
@@ -364,7 +419,11 @@ impl Pid {
     /// Appends the encoded pid without the version byte.
     #[doc(hidden)]
     pub fn append(&self, out: &mut Vec<u8>) {
-        writer::pid(out, self.node.as_str(), [self.id, self.serial, self.creation]);
+        writer::pid(
+            out,
+            self.node.as_str(),
+            [self.id, self.serial, self.creation],
+        );
     }
 }
 
@@ -400,7 +459,10 @@ impl<'de> Deserialize<'de> for Term {
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("an Erlang term (not supported inside types that use `flatten`, `tag` or `untagged`)")
             }
-            fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<Term, D::Error> {
+            fn visit_newtype_struct<D: Deserializer<'de>>(
+                self,
+                deserializer: D,
+            ) -> Result<Term, D::Error> {
                 deserializer.deserialize_bytes(self)
             }
             fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<Term, E> {

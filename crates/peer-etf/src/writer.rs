@@ -70,7 +70,8 @@ pub fn binary(out: &mut Vec<u8>, bytes: &[u8]) {
 pub(crate) fn text(out: &mut Vec<u8>, text: &str) {
     if !text.is_empty() {
         list(out, text.chars().count());
-        text.chars().for_each(|char| integer(out, u32::from(char).into()));
+        text.chars()
+            .for_each(|char| integer(out, u32::from(char).into()));
     }
     nil(out);
 }
@@ -89,7 +90,10 @@ pub fn integer(out: &mut Vec<u8>, number: i128) {
 
 /// Appends an integer that needs more than 32 bits. `digits` is its absolute value in little-endian order.
 pub(crate) fn big(out: &mut Vec<u8>, is_negative: bool, digits: &[u8]) {
-    let used = digits.iter().rposition(|digit| *digit != 0).map_or(0, |last| last + 1);
+    let used = digits
+        .iter()
+        .rposition(|digit| *digit != 0)
+        .map_or(0, |last| last + 1);
     match u8::try_from(used) {
         Ok(length) => out.extend([tag::SMALL_BIG, length]),
         Err(_) => long(out, tag::LARGE_BIG, used),
@@ -125,7 +129,9 @@ pub(crate) fn bits(out: &mut Vec<u8>, bytes: &[u8], last: u8) {
 pub fn pid(out: &mut Vec<u8>, node: &str, numbers: [u32; 3]) {
     out.push(tag::NEW_PID);
     atom(out, node);
-    numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
+    numbers
+        .iter()
+        .for_each(|number| out.extend(number.to_be_bytes()));
 }
 
 pub(crate) fn port(out: &mut Vec<u8>, node: &str, id: u64, creation: u32) {
@@ -138,8 +144,14 @@ pub(crate) fn port(out: &mut Vec<u8>, node: &str, id: u64, creation: u32) {
 pub(crate) fn reference(out: &mut Vec<u8>, node: &str, creation: u32, numbers: &[u32]) {
     out.push(tag::NEWER_REFERENCE);
     // The count fits in a `u16`, because Erlang references have at most five numbers.
-    out.extend(u16::try_from(numbers.len()).unwrap_or(u16::MAX).to_be_bytes());
+    out.extend(
+        u16::try_from(numbers.len())
+            .unwrap_or(u16::MAX)
+            .to_be_bytes(),
+    );
     atom(out, node);
     out.extend(creation.to_be_bytes());
-    numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
+    numbers
+        .iter()
+        .for_each(|number| out.extend(number.to_be_bytes()));
 }

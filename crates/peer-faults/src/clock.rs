@@ -41,18 +41,35 @@ pub(crate) struct ActiveFault {
 
 impl NodeClock {
     pub(crate) fn new(id: &NodeId, owner: Arc<dyn Owner>) -> Result<Self, Error> {
-        let escapes = Arc::new(Mutex::new(Escapes::new(id.name.to_string(), Arc::clone(&owner))));
+        let escapes = Arc::new(Mutex::new(Escapes::new(
+            id.name.to_string(),
+            Arc::clone(&owner),
+        )));
         let observed = Arc::clone(&escapes);
         let clock =
-            Clock::new(Box::new(move |event| observed.lock().record(event))).map_err(|error| match error.kind() {
-                io::ErrorKind::Unsupported => Error::option("clock", true, error),
-                _ => Error::new(ErrorKind::Io, Operation::Start, format!("cannot set up its `clock`: {error}")),
+            Clock::new(Box::new(move |event| observed.lock().record(event))).map_err(|error| {
+                match error.kind() {
+                    io::ErrorKind::Unsupported => Error::option("clock", true, error),
+                    _ => Error::new(
+                        ErrorKind::Io,
+                        Operation::Start,
+                        format!("cannot set up its `clock`: {error}"),
+                    ),
+                }
             })?;
-        Ok(Self { id: id.clone(), owner, clock, escapes, active: Mutex::default() })
+        Ok(Self {
+            id: id.clone(),
+            owner,
+            clock,
+            escapes,
+            active: Mutex::default(),
+        })
     }
 
     pub(crate) fn of(clock: &dyn ClockDevice) -> &Self {
-        (clock as &dyn Any).downcast_ref().expect("this module creates all clocks")
+        (clock as &dyn Any)
+            .downcast_ref()
+            .expect("this module creates all clocks")
     }
 
     pub(crate) fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
@@ -60,20 +77,31 @@ impl NodeClock {
         self.clock.before_spawn()
     }
 
-    pub(crate) fn begin(&self, operation: &str, fault: ClockFault) -> Result<Arc<ActiveFault>, Error> {
+    pub(crate) fn begin(
+        &self,
+        operation: &str,
+        fault: ClockFault,
+    ) -> Result<Arc<ActiveFault>, Error> {
         self.check_before_change(operation)?;
         let mut active = self.active.lock();
         let name = &self.id.name;
         // The band begins first, so that no consequence of the fault seems to precede it.
         let text = format!("{}: {fault}", self.id.shown());
         let band = band(&text, &[self]);
-        let (injected, witness) = self.clock.inject(fault).map_err(|why| refused(operation, why))?;
+        let (injected, witness) = self
+            .clock
+            .inject(fault)
+            .map_err(|why| refused(operation, why))?;
         let unread = Caveat::unless(Doubt::ClockNotRead(text), witness);
         self.escapes.lock().changed(Change::ClockDevice);
         self.owner.event(name, PeerEvent::Band(&band));
         self.note(&fault.to_string());
         self.owner.event(name, PeerEvent::Caveat(unread.clone()));
-        let begun = Arc::new(ActiveFault { injected, band, unread });
+        let begun = Arc::new(ActiveFault {
+            injected,
+            band,
+            unread,
+        });
         active.push(Arc::clone(&begun));
         Ok(begun)
     }
@@ -81,11 +109,21 @@ impl NodeClock {
     /// Undoes one fault, or else all.
     pub(crate) fn end(&self, only: Option<&Arc<ActiveFault>>) -> Result<(), Error> {
         let mut active = self.active.lock();
-        let ended: Vec<_> = active.extract_if(.., |fault| only.is_none_or(|only| Arc::ptr_eq(only, fault))).collect();
+        let ended: Vec<_> = active
+            .extract_if(.., |fault| only.is_none_or(|only| Arc::ptr_eq(only, fault)))
+            .collect();
         if !ended.is_empty() {
-            self.clock.keep_only(&active.iter().map(|fault| fault.injected).collect::<Vec<_>>());
+            self.clock.keep_only(
+                &active
+                    .iter()
+                    .map(|fault| fault.injected)
+                    .collect::<Vec<_>>(),
+            );
             ended.iter().for_each(|fault| fault.band.end());
-            self.note(&only.map_or_else(|| "healed".to_owned(), |only| format!("end of {}", only.injected.fault)));
+            self.note(&only.map_or_else(
+                || "healed".to_owned(),
+                |only| format!("end of {}", only.injected.fault),
+            ));
         }
         self.check("heal")
     }
@@ -96,25 +134,45 @@ impl NodeClock {
 
     /// The test also gets a warning, in case it ignores the error.
     fn check_before_change(&self, operation: &str) -> Result<(), Error> {
-        self.check(operation).inspect_err(|_| self.escapes.lock().changed(Change::ClockDevice))
+        self.check(operation)
+            .inspect_err(|_| self.escapes.lock().changed(Change::ClockDevice))
     }
 
     fn check(&self, operation: &str) -> Result<(), Error> {
-        self.escapes.lock().check().map_err(|what| Error::new(ErrorKind::Io, operation, what))
+        self.escapes
+            .lock()
+            .check()
+            .map_err(|what| Error::new(ErrorKind::Io, operation, what))
     }
 
     /// Adds a line to the node's console, where the times in its own lines now jump.
     fn note(&self, change: &str) {
-        let rounded = |error: i64| Duration::from_millis((error.unsigned_abs() + 500_000) / 1_000_000);
+        let rounded =
+            |error: i64| Duration::from_millis((error.unsigned_abs() + 500_000) / 1_000_000);
         let skipped = Some(self.clock.skipped().as_nanos() as i64).filter(|skipped| *skipped > 0);
-        let state = match self.clock.error().into_iter().chain(skipped).reduce(i64::saturating_add) {
+        let state = match self
+            .clock
+            .error()
+            .into_iter()
+            .chain(skipped)
+            .reduce(i64::saturating_add)
+        {
             None => "now shows the true time".to_owned(),
-            Some(error) if rounded(error).is_zero() && skipped.is_none() => "begins to leave the true time".to_owned(),
+            Some(error) if rounded(error).is_zero() && skipped.is_none() => {
+                "begins to leave the true time".to_owned()
+            }
             Some(error) => {
-                format!("is now {} {}", in_one_unit(rounded(error)), if error > 0 { "ahead" } else { "behind" })
+                format!(
+                    "is now {} {}",
+                    in_one_unit(rounded(error)),
+                    if error > 0 { "ahead" } else { "behind" }
+                )
             }
         };
-        self.owner.event(&self.id.name, PeerEvent::Note(&format!("{change}: the clock {state}")));
+        self.owner.event(
+            &self.id.name,
+            PeerEvent::Note(&format!("{change}: the clock {state}")),
+        );
     }
 }
 
@@ -123,13 +181,23 @@ fn refused(operation: &str, why: Refusal) -> Error {
 }
 
 fn band(text: &str, clocks: &[&NodeClock]) -> FaultBand {
-    let (nodes, lists) =
-        clocks.iter().map(|it| (it.id.name.to_string(), Arc::clone(&it.escapes.lock().raised))).unzip();
+    let (nodes, lists) = clocks
+        .iter()
+        .map(|it| {
+            (
+                it.id.name.to_string(),
+                Arc::clone(&it.escapes.lock().raised),
+            )
+        })
+        .unzip();
     FaultBand::of_clocks(text, nodes, lists)
 }
 
 /// Lets time pass on these clocks. Returns the band, and the warning that no process has noticed it.
-pub(crate) async fn skip(all: Vec<Arc<dyn ClockDevice>>, passage: Passage) -> Result<(FaultBand, Caveat), Error> {
+pub(crate) async fn skip(
+    all: Vec<Arc<dyn ClockDevice>>,
+    passage: Passage,
+) -> Result<(FaultBand, Caveat), Error> {
     let failed = |why: String| Error::new(ErrorKind::Io, passage.operation(), why);
     let (sender, result) = oneshot::channel();
     let run = move || {
@@ -147,30 +215,54 @@ fn skip_blocking(
     goes_on: &dyn Fn() -> bool,
 ) -> Result<(FaultBand, Caveat), Error> {
     let (operation, Passage { time, is_stepped }) = (passage.operation(), passage);
-    let what = if is_stepped { format!("run_for {}", in_one_unit(time)) } else { ClockFault::Skip(time).to_string() };
-    let text = format!("{}: {what}", Vec::from_iter(nodes.iter().map(|node| node.id.shown().to_string())).join(", "));
+    let what = if is_stepped {
+        format!("run_for {}", in_one_unit(time))
+    } else {
+        ClockFault::Skip(time).to_string()
+    };
+    let text = format!(
+        "{}: {what}",
+        Vec::from_iter(nodes.iter().map(|node| node.id.shown().to_string())).join(", ")
+    );
     // A node may crash during the skip, and the report must then have the band.
     let band = band(&text, nodes);
-    nodes.iter().for_each(|node| node.owner.event(&node.id.name, PeerEvent::Band(&band)));
-    nodes.iter().for_each(|node| node.escapes.lock().changed(Change::AllClocks));
-    let skipped =
-        Clock::skip(&Vec::from_iter(nodes.iter().map(|node| &node.clock)), time, is_stepped.then_some(goes_on));
+    nodes
+        .iter()
+        .for_each(|node| node.owner.event(&node.id.name, PeerEvent::Band(&band)));
+    nodes
+        .iter()
+        .for_each(|node| node.escapes.lock().changed(Change::AllClocks));
+    let skipped = Clock::skip(
+        &Vec::from_iter(nodes.iter().map(|node| &node.clock)),
+        time,
+        is_stepped.then_some(goes_on),
+    );
     band.end();
     let witnesses = skipped.map_err(|why| refused(operation, why))?;
     nodes.iter().for_each(|node| node.note(&what));
-    let unread =
-        Caveat::unless(Doubt::SkipNotRead(text), move || witnesses.is_empty() || witnesses.iter().any(|it| it()));
-    nodes.iter().for_each(|node| node.owner.event(&node.id.name, PeerEvent::Caveat(unread.clone())));
+    let unread = Caveat::unless(Doubt::SkipNotRead(text), move || {
+        witnesses.is_empty() || witnesses.iter().any(|it| it())
+    });
+    nodes.iter().for_each(|node| {
+        node.owner
+            .event(&node.id.name, PeerEvent::Caveat(unread.clone()))
+    });
     Ok((band, unread))
 }
 
 impl ClockDevice for NodeClock {
     fn check_skip(&self, passage: Passage) -> Result<(), Error> {
         self.check_before_change(passage.operation())?;
-        self.clock.check_skip(passage.time).map_err(|why| refused(passage.operation(), why))
+        self.clock
+            .check_skip(passage.time)
+            .map_err(|why| refused(passage.operation(), why))
     }
 
-    fn skip(&self, all: Vec<Arc<dyn ClockDevice>>, passage: Passage) -> Answer<'static, Result<(), Error>> {
+    fn skip(
+        &self,
+        all: Vec<Arc<dyn ClockDevice>>,
+        passage: Passage,
+    ) -> Answer<'static, Result<(), Error>> {
         Box::pin(async move { skip(all, passage).await.map(drop) })
     }
 

@@ -20,13 +20,26 @@ use self::reporter::Reporter;
 
 struct Simulated(peer_disk::Device);
 
-pub(crate) fn create(peer: &NodeId, options: &DiskOptions, owner: Arc<dyn Owner>) -> Result<Arc<dyn Device>, Error> {
+pub(crate) fn create(
+    peer: &NodeId,
+    options: &DiskOptions,
+    owner: Arc<dyn Owner>,
+) -> Result<Arc<dyn Device>, Error> {
     if !peer_base::os::IS_LINUX_BACKEND {
-        return Err(Error::option("disk", true, "it needs Linux with the GNU C library"));
+        return Err(Error::option(
+            "disk",
+            true,
+            "it needs Linux with the GNU C library",
+        ));
     }
     let (directory, mut reporter) = (options.directory.clone(), Reporter::new(peer, owner));
     let observer = Box::new(move |event| reporter.report(event));
-    let device = peer_disk::Device::new(&directory, options.fillable, options.incremental_syncs, observer);
+    let device = peer_disk::Device::new(
+        &directory,
+        options.fillable,
+        options.incremental_syncs,
+        observer,
+    );
     Ok(Arc::new(Simulated(device.map_err(not_started)?)))
 }
 
@@ -42,7 +55,10 @@ pub(crate) async fn before_spawn(disk: &dyn Device) -> Result<Arc<dyn Service>, 
 }
 
 fn simulated(disk: &dyn Any) -> &peer_disk::Device {
-    &disk.downcast_ref::<Simulated>().expect("this module creates all disks").0
+    &disk
+        .downcast_ref::<Simulated>()
+        .expect("this module creates all disks")
+        .0
 }
 
 impl Device for Simulated {
@@ -70,7 +86,11 @@ impl Device for Simulated {
     }
 
     fn held(&self, completes: bool) -> Answer<'_, Option<PathBuf>> {
-        if completes { Box::pin(self.0.step()) } else { Box::pin(self.0.held()) }
+        if completes {
+            Box::pin(self.0.step())
+        } else {
+            Box::pin(self.0.held())
+        }
     }
 
     fn cut_power(&self) {
@@ -83,5 +103,9 @@ impl Device for Simulated {
 }
 
 fn not_started(error: io::Error) -> Error {
-    Error::new(ErrorKind::Io, Operation::Start, format!("cannot set up its `disk`: {error}"))
+    Error::new(
+        ErrorKind::Io,
+        Operation::Start,
+        format!("cannot set up its `disk`: {error}"),
+    )
 }

@@ -32,7 +32,13 @@ mod seeds {
             "crash_states" => vec![crate::exploration::saved::pinned()],
             "schedules" => {
                 use crate::nemesis::file::{PINNED, PINNED_3, PINNED_4, PINNED_5, PINNED_6};
-                vec![PINNED.into(), PINNED_3.into(), PINNED_4.into(), PINNED_5.into(), PINNED_6.into()]
+                vec![
+                    PINNED.into(),
+                    PINNED_3.into(),
+                    PINNED_4.into(),
+                    PINNED_5.into(),
+                    PINNED_6.into(),
+                ]
             }
             "packets" => super::packets::seeds(),
             "vdso" => vec![super::vdso::seed()],

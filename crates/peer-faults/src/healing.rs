@@ -17,7 +17,9 @@ pub(crate) async fn heal_all() -> Result<(), Error> {
     }
     // Heal the peers concurrently, because a node may not become ready without the others.
     let peers = scope.handles().into_iter();
-    let mut pending: Pending<Result<(), Error>> = peers.map(|peer| Box::pin(heal(peer, scope.clone())) as _).collect();
+    let mut pending: Pending<Result<(), Error>> = peers
+        .map(|peer| Box::pin(heal(peer, scope.clone())) as _)
+        .collect();
     let mut result = Ok(());
     while let Some(healed) = io_thread::next(&mut pending).await {
         result = result.and(healed);
@@ -29,14 +31,20 @@ async fn heal(peer: Peer, scope: Scope) -> Result<(), Error> {
     if peer.handle.has_disk() {
         peer.disk().heal_io().await?;
     }
-    if peer.clock().device("heal").is_ok_and(|clock| NodeClock::of(&**clock).was_changed()) {
+    if peer
+        .clock()
+        .device("heal")
+        .is_ok_and(|clock| NodeClock::of(&**clock).was_changed())
+    {
         peer.clock().heal().await?;
     }
     if peer.handle.current().life.was_killed() {
         match peer.restart().await {
             // This is no error, because the test may have replaced the peer with another one.
             Err(error) if error.is_name_in_use() => {
-                scope.incidents().raise(Doubt::NotRestarted(peer.handle.id().name.to_string()));
+                scope
+                    .incidents()
+                    .raise(Doubt::NotRestarted(peer.handle.id().name.to_string()));
                 Ok(())
             }
             restarted => restarted,

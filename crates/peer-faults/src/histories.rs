@@ -12,29 +12,69 @@ use crate::history::{Recording, violation};
 /// With `may_check`, also checks the histories that the test did not check before it failed.
 pub(super) fn add(outcome: &mut AttemptOutcome, histories: &[Arc<dyn Recording>], may_check: bool) {
     for (number, history) in (1..).zip(histories) {
-        let name = if number == 1 { "history".to_owned() } else { format!("history-{number}") };
-        outcome
-            .contents
-            .attachments
-            .push((format!("{name}.txt"), sanitize::text(&history.listing()).as_bytes().into()));
+        let name = if number == 1 {
+            "history".to_owned()
+        } else {
+            format!("history-{number}")
+        };
+        outcome.contents.attachments.push((
+            format!("{name}.txt"),
+            sanitize::text(&history.listing()).as_bytes().into(),
+        ));
         match history.saved() {
-            Ok(bytes) => outcome.contents.attachments.push((format!("{name}.bin"), bytes.into())),
-            Err(error) => outcome.attempt.comments.push(format!("cannot save `{name}.bin`: {error}")),
+            Ok(bytes) => outcome
+                .contents
+                .attachments
+                .push((format!("{name}.bin"), bytes.into())),
+            Err(error) => outcome
+                .attempt
+                .comments
+                .push(format!("cannot save `{name}.bin`: {error}")),
         }
-        let is_invalid = history.checked().is_some_and(|checked| checked.violation.is_some());
+        let is_invalid = history
+            .checked()
+            .is_some_and(|checked| checked.violation.is_some());
         if may_check && history.is_unchecked() && !is_invalid {
-            let invalid = |why| InvalidHistory { file: format!("{name}.txt"), why };
-            outcome.attempt.invalid_histories.extend(threads::block_on(violation(Arc::clone(history))).map(invalid));
+            let invalid = |why| InvalidHistory {
+                file: format!("{name}.txt"),
+                why,
+            };
+            outcome
+                .attempt
+                .invalid_histories
+                .extend(threads::block_on(violation(Arc::clone(history))).map(invalid));
         }
         let checked = history.checked();
-        outcome.attempt.comments.extend(checked.iter().flat_map(|checked| &checked.doubts).map(ToString::to_string));
-        if let Some(Checked { verdict: Verdict::Invalid(why), violation: Some(violation), .. }) = checked {
-            let is_failure = outcome.attempt.problem.as_ref().is_some_and(|problem| problem.message().contains(&why));
-            outcome.attempt.evidence.iter_mut().for_each(|evidence| evidence.symptom.is_invalid_history |= is_failure);
+        outcome.attempt.comments.extend(
+            checked
+                .iter()
+                .flat_map(|checked| &checked.doubts)
+                .map(ToString::to_string),
+        );
+        if let Some(Checked {
+            verdict: Verdict::Invalid(why),
+            violation: Some(violation),
+            ..
+        }) = checked
+        {
+            let is_failure = outcome
+                .attempt
+                .problem
+                .as_ref()
+                .is_some_and(|problem| problem.message().contains(&why));
+            outcome
+                .attempt
+                .evidence
+                .iter_mut()
+                .for_each(|evidence| evidence.symptom.is_invalid_history |= is_failure);
             if is_failure || outcome.attempt.bundle.violation.rows.is_empty() {
                 outcome.attempt.bundle.violation = violation;
             }
         }
-        outcome.attempt.bundle.workloads.push((name, history.periods()));
+        outcome
+            .attempt
+            .bundle
+            .workloads
+            .push((name, history.periods()));
     }
 }

@@ -41,8 +41,9 @@ pub use handle::History;
 pub(crate) use handle::observe;
 pub(crate) use log::{HistoryOwner, Manner};
 pub use peer_history::{
-    Checker, Counterexample, Custom, Isolation, KeyValue, KeyValueInput, Lists, Log, LogInput, LogOutput, Model,
-    Operation, Outcome, RegisterInput, RegisterOutput, Registers, Set, SetInput, Step, Verdict,
+    Checker, Counterexample, Custom, Isolation, KeyValue, KeyValueInput, Lists, Log, LogInput,
+    LogOutput, Model, Operation, Outcome, RegisterInput, RegisterOutput, Registers, Set, SetInput,
+    Step, Verdict,
 };
 pub(crate) use recording::{Changes, Recording, violation};
 pub use request_error::RequestError;

@@ -20,23 +20,34 @@ pub(crate) async fn intercept(
     request: &mut SpawnRequest,
 ) -> Result<Attached, Error> {
     let option = if disk.is_some() { "disk" } else { "clock" };
-    let failed =
-        move |error| Error::new(ErrorKind::Io, Operation::Start, format!("cannot set up its `{option}`: {error}"));
+    let failed = move |error| {
+        Error::new(
+            ErrorKind::Io,
+            Operation::Start,
+            format!("cannot set up its `{option}`: {error}"),
+        )
+    };
     // The disk comes first, because it refuses io_uring, and must learn of programs for another architecture.
     let mut services = Vec::new();
     if let Some(disk) = disk {
         services.push(disk::before_spawn(disk).await?);
     }
-    let (of_clock, first_exec) = clock.map(|clock| NodeClock::of(clock).before_spawn()).unzip();
+    let (of_clock, first_exec) = clock
+        .map(|clock| NodeClock::of(clock).before_spawn())
+        .unzip();
     services.extend(of_clock);
     let interception = Interception::open(services).map_err(failed)?;
     request.intercept = Some(interception.request.clone());
     Ok(Box::pin(async move {
         interception.confirm().await.map_err(failed)?;
-        let Some(first_exec) = first_exec else { return Ok(()) };
+        let Some(first_exec) = first_exec else {
+            return Ok(());
+        };
         match io_thread::within(Deadline::after(keeper_answer()), first_exec).await {
             None => Err(failed(io::ErrorKind::TimedOut.into())),
-            Some(Ok(Err(error))) if error.kind() == io::ErrorKind::PermissionDenied => Err(untraceable(&error)),
+            Some(Ok(Err(error))) if error.kind() == io::ErrorKind::PermissionDenied => {
+                Err(untraceable(&error))
+            }
             // Without a result, the process has been killed, which its control process reports.
             Some(result) => result.unwrap_or(Ok(())).map_err(failed),
         }

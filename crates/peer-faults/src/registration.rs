@@ -29,8 +29,11 @@ use crate::network::Net;
 static FAULTS: &'static dyn Faults = &Linked;
 
 #[linkme::distributed_slice(PEER_TRIALS)]
-static TRIALS: Trials =
-    Trials { add_evidence: trials::add_evidence, attempt: trials::attempt, campaign: trials::campaign };
+static TRIALS: Trials = Trials {
+    add_evidence: trials::add_evidence,
+    attempt: trials::attempt,
+    campaign: trials::campaign,
+};
 
 struct Linked;
 
@@ -56,7 +59,11 @@ impl Faults for Linked {
         disk::create(peer, options, owner)
     }
 
-    fn create_clock(&self, peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn ClockDevice>, Error> {
+    fn create_clock(
+        &self,
+        peer: &NodeId,
+        owner: Arc<dyn Owner>,
+    ) -> Result<Arc<dyn ClockDevice>, Error> {
         Ok(Arc::new(NodeClock::new(peer, owner)?))
     }
 
@@ -69,7 +76,11 @@ impl Faults for Linked {
         Box::pin(interception::intercept(disk, clock, request))
     }
 
-    fn start_network(&self, on_lost: OnLost, seed: Option<u64>) -> Answer<'static, Result<Arc<dyn Session>, Error>> {
+    fn start_network(
+        &self,
+        on_lost: OnLost,
+        seed: Option<u64>,
+    ) -> Answer<'static, Result<Arc<dyn Session>, Error>> {
         Box::pin(async move { Ok(start::start(on_lost, seed).await? as Arc<dyn Session>) })
     }
 

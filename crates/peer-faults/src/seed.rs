@@ -71,12 +71,25 @@ mod tests {
 
     #[test]
     fn a_seed_has_version_1_unless_this_module_made_it() {
-        for seed in [0, 7, u32::MAX.into(), 1_798_700_000_000, 2 * VERSION - 1, 2 * VERSION + (1 << 32), u64::MAX] {
+        for seed in [
+            0,
+            7,
+            u32::MAX.into(),
+            1_798_700_000_000,
+            2 * VERSION - 1,
+            2 * VERSION + (1 << 32),
+            u64::MAX,
+        ] {
             assert_eq!(Drawing::of(seed), Drawing::WithoutRoles, "{seed}");
         }
         assert_eq!(Drawing::of(fresh()), Drawing::Holding);
-        for drawing in [Drawing::WithoutRoles, Drawing::WithRoles, Drawing::Varied, Drawing::Holding, Drawing::Combined]
-        {
+        for drawing in [
+            Drawing::WithoutRoles,
+            Drawing::WithRoles,
+            Drawing::Varied,
+            Drawing::Holding,
+            Drawing::Combined,
+        ] {
             assert_eq!(Drawing::of(drawing.of_round(7, 2)), drawing);
         }
     }
@@ -84,6 +97,9 @@ mod tests {
     #[test]
     fn neighbouring_seeds_share_no_round() {
         let rounds = |first| (2..102).map(move |round| Drawing::Varied.of_round(first, round));
-        assert_eq!((0..10).flat_map(rounds).collect::<BTreeSet<_>>().len(), 1000);
+        assert_eq!(
+            (0..10).flat_map(rounds).collect::<BTreeSet<_>>().len(),
+            1000
+        );
     }
 }

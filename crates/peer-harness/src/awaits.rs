@@ -31,9 +31,14 @@ pub(crate) async fn observed<T>(
             result = poll_fn(|cx| __rust_begin_short_backtrace(|| future.as_mut().poll(cx))) => return result,
             () = look.notified() => {}
         }
-        let again = |cx: &mut Context<'_>| Poll::Ready(poll_again(cx.waker(), |cx| future.as_mut().poll(cx)));
+        let again = |cx: &mut Context<'_>| {
+            Poll::Ready(poll_again(cx.waker(), |cx| future.as_mut().poll(cx)))
+        };
         let (polled, clones) = poll_fn(again).await;
-        say(Suspended(clones, polled.is_pending().then(|| OwnFuture::at(&future))));
+        say(Suspended(
+            clones,
+            polled.is_pending().then(|| OwnFuture::at(&future)),
+        ));
         if let Poll::Ready(result) = polled {
             return result;
         }

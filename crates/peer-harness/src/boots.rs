@@ -44,7 +44,11 @@ pub(crate) async fn finish(mut boots: Vec<Boot>, first: FirstError) -> Result<Ve
                 Boot::Pending(_) => {}
             }
         }
-        if peers.len() == boots.len() { Poll::Ready(Ok(peers)) } else { Poll::Pending }
+        if peers.len() == boots.len() {
+            Poll::Ready(Ok(peers))
+        } else {
+            Poll::Pending
+        }
     })
     .await
 }

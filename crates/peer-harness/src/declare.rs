@@ -27,7 +27,9 @@ pub use rank::Rank;
 pub use runtime::Flavor;
 pub(crate) use runtime::RuntimeSpec;
 pub(crate) use shared_function::{Arguments, Encoded};
-pub use shared_function::{SHARED, SharedFunction, SharedResult, SharedValue, decode_argument, encode_argument};
+pub use shared_function::{
+    SHARED, SharedFunction, SharedResult, SharedValue, decode_argument, encode_argument,
+};
 pub use status::TestStatus;
 pub(crate) use synchronous::drive;
 pub use synchronous::synchronous;

@@ -101,7 +101,9 @@ pub(super) fn plain_tests() -> Vec<Scope> {
 }
 
 pub(super) fn plain_test_ended(scope: &Scope) {
-    PLAIN_TESTS.lock().retain(|running| running.id() != scope.id());
+    PLAIN_TESTS
+        .lock()
+        .retain(|running| running.id() != scope.id());
 }
 
 extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
@@ -111,7 +113,13 @@ extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
     let (running, sink) = (running::names(), MAIN_SINK.get());
     let is_early = MAIN_HAS_FAILED.get().is_none() && (sink.is_some() || !running.is_empty());
     // Under `peer::main!()`, neither a test nor an abandoned thread can choose the status by calling `exit`.
-    let status = sink.map_or(passed, |_| if MAIN_HAS_FAILED.get() == Some(&false) { 0 } else { FAILED.into() });
+    let status = sink.map_or(passed, |_| {
+        if MAIN_HAS_FAILED.get() == Some(&false) {
+            0
+        } else {
+            FAILED.into()
+        }
+    });
     // The exiting thread has already lost its thread-locals, so clean up on a new thread. Without the cleanup, the keeper
     // still kills all peers. It is left out while the scheduler of `peer::main!()` could start further tests.
     let clean_up = || _ = threads::run_apart("peer-exit", move || conclude(status));
@@ -121,7 +129,11 @@ extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
     }
     // The parent process sees only the lowest eight bits of the status.
     let must_fail = is_early || has_late_crash || HAS_CRASH.load(Ordering::SeqCst);
-    let status = if must_fail && status & 0xff == 0 { FAILED.into() } else { status };
+    let status = if must_fail && status & 0xff == 0 {
+        FAILED.into()
+    } else {
+        status
+    };
     if is_early || status != passed {
         // This skips the remaining exit handlers, among them these two.
         hosts::leave_all();
@@ -142,24 +154,46 @@ fn conclude(status: c_int) {
     let runs_tests = runs_tests(!remaining.is_empty());
     if !runs_tests {
         // A program has no verdict that a crash could change, unless its user asks for one with strict mode.
-        scope::root().incidents().add_policy(Policy { crashes: Crashes::Report, ..Policy::default() });
+        scope::root().incidents().add_policy(Policy {
+            crashes: Crashes::Report,
+            ..Policy::default()
+        });
     }
     // A scope without peers can still have warnings about its checks.
     remaining.retain(Scope::is_test);
     remaining.push(scope::root().clone());
-    let occasion = if runs_tests { Occasion::RunEnded } else { Occasion::Exit };
+    let occasion = if runs_tests {
+        Occasion::RunEnded
+    } else {
+        Occasion::Exit
+    };
     for (scopes, occasion) in [(&unfinished, Occasion::Exit), (&remaining, occasion)] {
         io_thread::handle().block_on(Scope::end(&Vec::from_iter(scopes), occasion));
     }
     report::flush_live();
     // After a failure, only the peers matter, and not the checks that were cut short.
-    let ended = if has_failed { Ended::CutShort } else { Ended::Passed };
+    let ended = if has_failed {
+        Ended::CutShort
+    } else {
+        Ended::Passed
+    };
     for scope in remaining.iter().chain(&unfinished) {
-        print(Consequences::of(scope.incidents().settle(ended.context(), |_| false), ended));
+        print(Consequences::of(
+            scope.incidents().settle(ended.context(), |_| false),
+            ended,
+        ));
     }
     let Checked { failures, warnings } = uses::check_rest();
-    print(Consequences { problem: None, warnings });
-    failures.iter().for_each(|failure| print(Consequences { problem: failure.problem(), warnings: Vec::new() }));
+    print(Consequences {
+        problem: None,
+        warnings,
+    });
+    failures.iter().for_each(|failure| {
+        print(Consequences {
+            problem: failure.problem(),
+            warnings: Vec::new(),
+        })
+    });
     if ended::any_has_crash() {
         fail_run();
     }
@@ -175,18 +209,28 @@ fn conclude(status: c_int) {
 
 /// Whether this process is a test executable. It may have its own `main`, and it may be stripped and renamed.
 fn runs_tests(has_peers: bool) -> bool {
-    HAS_HARNESS.load(Ordering::SeqCst) || cargo::has_name_of_test() || has_peers && runner::has_libtest()
+    HAS_HARNESS.load(Ordering::SeqCst)
+        || cargo::has_name_of_test()
+        || has_peers && runner::has_libtest()
 }
 
 fn print(Consequences { problem, warnings }: Consequences) {
-    warnings.into_iter().for_each(|line| report::print_note("", &Note::Caveat(line)));
+    warnings
+        .into_iter()
+        .for_each(|line| report::print_note("", &Note::Caveat(line)));
     let (lines, hint) = match problem {
         None => return,
-        Some(Problem::UnnoticedCrash(exits)) => (exits.into_iter().map(|exit| exit.text).collect(), None),
+        Some(Problem::UnnoticedCrash(exits)) => {
+            (exits.into_iter().map(|exit| exit.text).collect(), None)
+        }
         Some(Problem::Warned { lines, hint, .. }) => (lines, Some(hint)),
         Some(problem) => (vec![problem.to_string()], None),
     };
-    let lines = lines.into_iter().map(|line| format!("{line}; no test expected this, so the run fails"));
-    lines.chain(hint).for_each(|line| report::print_note("", &Note::Problem(line)));
+    let lines = lines
+        .into_iter()
+        .map(|line| format!("{line}; no test expected this, so the run fails"));
+    lines
+        .chain(hint)
+        .for_each(|line| report::print_note("", &Note::Problem(line)));
     fail_run();
 }

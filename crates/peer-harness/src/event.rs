@@ -29,7 +29,10 @@ pub(crate) enum UnitKind {
 
 /// A running attempt of a test or a hook.
 #[derive(Debug)]
-#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
+#[cfg_attr(
+    not(feature = "harness"),
+    allow(dead_code, reason = "only `peer::main!()` shows it")
+)]
 pub(crate) struct Running {
     /// The path within the crate: `quick::a_leader_is_elected`, `quick::end_per_group`.
     pub(crate) name: String,
@@ -41,7 +44,11 @@ pub(crate) struct Running {
 
 impl UnitKind {
     pub(crate) fn of(report: &Report) -> Self {
-        if report.test().is_some() { Self::Test } else { Self::Hook }
+        if report.test().is_some() {
+            Self::Test
+        } else {
+            Self::Hook
+        }
     }
 }
 
@@ -54,7 +61,10 @@ pub enum Note {
     /// A thread that ran a test or a group's hooks stayed blocked, and was abandoned.
     Blocked(Blocked),
     /// The handlers for SIGINT and SIGTERM could not be installed.
-    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
+    #[cfg_attr(
+        not(feature = "harness"),
+        allow(dead_code, reason = "only `peer::main!()` shows it")
+    )]
     SignalsNotWatched(String),
     /// A progress message from a long operation, such as shrinking a fault schedule.
     Progress(String),
@@ -96,18 +106,33 @@ impl Summary {
 }
 
 /// Something that happens in a run.
-#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows every event"))]
+#[cfg_attr(
+    not(feature = "harness"),
+    allow(dead_code, reason = "only `peer::main!()` shows every event")
+)]
 pub(crate) enum Event {
     /// The run starts. `tests` is the number of tests, each of which may run several times.
-    RunStarted { tests: usize, seed: Option<u64>, slots: u32 },
+    RunStarted {
+        tests: usize,
+        seed: Option<u64>,
+        slots: u32,
+    },
     /// An attempt starts.
     UnitStarted { running: Arc<Running>, attempt: u32 },
     /// A hook passed. No `UnitFinished` event is sent for such a hook.
     HookPassed { name: String },
     /// A test or a hook has been waiting a long time to start, because other test runs occupy the slots that it needs.
-    UnitWaiting { name: String, kind: UnitKind, wait: SlotWait },
+    UnitWaiting {
+        name: String,
+        kind: UnitKind,
+        wait: SlotWait,
+    },
     /// A line of output, with the label of its node. Sent only if output is shown live.
-    Output { name: Arc<str>, label: Option<Arc<str>>, line: String },
+    Output {
+        name: Arc<str>,
+        label: Option<Arc<str>>,
+        line: String,
+    },
     /// This many lines of output were dropped here, because the reader was too slow.
     OutputDropped { lines: usize },
     /// A note about the test, hook or group `name`, or about the run if `name` is empty.
@@ -122,12 +147,18 @@ pub(crate) enum Event {
     /// The summary of a campaign has changed.
     Campaign(Box<Campaign>),
     /// A round of a test has a result, or a hook did not pass. `done` tests of the run have a result by now.
-    UnitFinished { finished: Box<Finished>, done: usize },
+    UnitFinished {
+        finished: Box<Finished>,
+        done: usize,
+    },
     /// The last event of a run.
     RunFinished(Summary),
     /// A test has called `exit`. `running` names the tests and hooks that were running at that time. Once the reporter
     /// has written the reports, it wakes the exiting thread by sending on `printed` or by dropping that sender.
-    ProcessExits { running: Vec<String>, printed: mpsc::SyncSender<()> },
+    ProcessExits {
+        running: Vec<String>,
+        printed: mpsc::SyncSender<()>,
+    },
 }
 
 /// The sending side of the event queue. If the receiver is closed, events are discarded and the run continues without
@@ -154,7 +185,13 @@ pub(crate) struct Events {
 pub(crate) fn events() -> (EventSink, Events) {
     let (sender, receiver) = mpsc::channel();
     let output = Arc::<OutputQueue>::default();
-    (EventSink { sender, output: Arc::clone(&output) }, Events { receiver, output })
+    (
+        EventSink {
+            sender,
+            output: Arc::clone(&output),
+        },
+        Events { receiver, output },
+    )
 }
 
 impl EventSink {
@@ -167,7 +204,10 @@ impl EventSink {
     }
 
     pub fn note(&self, name: &str, note: Note) {
-        self.send(Event::Noted { name: name.to_owned(), note });
+        self.send(Event::Noted {
+            name: name.to_owned(),
+            note,
+        });
     }
 
     /// Returns a callback that sends each line of output of the test or hook `name`.
@@ -180,7 +220,11 @@ impl EventSink {
                 return;
             }
             queue.bytes.fetch_add(line.len(), Ordering::Relaxed);
-            sink.send(Event::Output { name: Arc::clone(&name), label, line });
+            sink.send(Event::Output {
+                name: Arc::clone(&name),
+                label,
+                line,
+            });
         })
     }
 }

@@ -29,9 +29,19 @@ use crate::context::settings::Settings;
 
 /// Never returns if the arguments make this process a host. Runs before `main`.
 pub(crate) fn serve_if_asked(start: &os::Start, args: &[OsString]) {
-    let [_, flag, subject, own_pid, own_id, pid, id] = args else { return };
-    let run = |pid: &OsString, id: &OsString| Some(Run { pid: pid.to_str()?.parse().ok()?, id: id.to_str()?.into() });
-    let (true, Some(own), Some(whole)) = (flag == wire::HOST, run(own_pid, own_id), run(pid, id)) else { return };
+    let [_, flag, subject, own_pid, own_id, pid, id] = args else {
+        return;
+    };
+    let run = |pid: &OsString, id: &OsString| {
+        Some(Run {
+            pid: pid.to_str()?.parse().ok()?,
+            id: id.to_str()?.into(),
+        })
+    };
+    let (true, Some(own), Some(whole)) = (flag == wire::HOST, run(own_pid, own_id), run(pid, id))
+    else {
+        return;
+    };
     start.run_later_constructors();
     os::ignore_sigpipe();
     Run::join(own, whole);
@@ -39,7 +49,8 @@ pub(crate) fn serve_if_asked(start: &os::Start, args: &[OsString]) {
     failure::observe(uses::settle_test);
     ending::arm();
     let subject = subject.to_string_lossy();
-    let served = serve(&subject).inspect_err(|error| report::problems(&[format!("`{subject}`: {error}")]));
+    let served =
+        serve(&subject).inspect_err(|error| report::problems(&[format!("`{subject}`: {error}")]));
     #[expect(clippy::disallowed_methods, reason = "`main` would run the tests")]
     std::process::exit(served.is_err().into());
 }
@@ -49,12 +60,19 @@ fn serve(subject: &str) -> io::Result<()> {
     // The children of the user's code must not inherit the socket.
     rustix::stdio::dup2_stdin(std::fs::File::open("/dev/null")?)?;
     let run = ProcessHandle::open(Run::own().pid)?;
-    let wait_for_run =
-        move || while ProcessHandle::poll(&[&run], Vec::new(), UNLIMITED).is_ok_and(|ended| !ended[0]) {};
-    let factor = Settings::default().or_environment().ok().and_then(|settings| settings.factor).unwrap_or(1.0);
+    let wait_for_run = move || {
+        while ProcessHandle::poll(&[&run], Vec::new(), UNLIMITED).is_ok_and(|ended| !ended[0]) {}
+    };
+    let factor = Settings::default()
+        .or_environment()
+        .ok()
+        .and_then(|settings| settings.factor)
+        .unwrap_or(1.0);
     match (Hook::find(subject), SharedFunction::find(subject)) {
         (Some(init), _) => group::serve(init, factor, listener, wait_for_run),
         (_, Some(function)) => function::serve(function, factor, listener, wait_for_run),
-        (None, None) => Err(io::Error::other("this executable has no such hook or function")),
+        (None, None) => Err(io::Error::other(
+            "this executable has no such hook or function",
+        )),
     }
 }

@@ -44,10 +44,13 @@ pub mod private {
     pub use crate::api::shared_call::call_shared;
     pub use crate::api::skip::ct_peer_or_skip;
     pub use crate::declare::{
-        Body, BodyFuture, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible, Inputs, Kind, Leaks,
-        Moment, Repeat, Requirement, Returned, Role, TESTS, Test, Until, ended, outcome, run, synchronous,
+        Body, BodyFuture, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible,
+        Inputs, Kind, Leaks, Moment, Repeat, Requirement, Returned, Role, TESTS, Test, Until,
+        ended, outcome, run, synchronous,
     };
-    pub use crate::declare::{SHARED, SharedFunction, SharedResult, SharedValue, decode_argument, encode_argument};
+    pub use crate::declare::{
+        SHARED, SharedFunction, SharedResult, SharedValue, decode_argument, encode_argument,
+    };
     #[cfg(feature = "harness")]
     pub use crate::runners::cli::main;
     pub use crate::runners::stock::run_test;

@@ -56,7 +56,12 @@ pub(crate) use lineage::follow_threads;
 use self::lineage::{Founder, Owner, Relation};
 use self::running::PlainTest;
 
-pub(crate) const THREADS: Threads = Threads { existing, created, loan, flush };
+pub(crate) const THREADS: Threads = Threads {
+    existing,
+    created,
+    loan,
+    flush,
+};
 
 thread_local! {
     /// Whether this thread has already been classified as running a plain test or not.
@@ -65,9 +70,15 @@ thread_local! {
 
 fn existing() -> Option<Scope> {
     match lineage::relation() {
-        Relation::Founder(founder) => {
-            Some(founder.test.get()?.as_ref().inspect(|test| test.goes_on())?.scope().clone())
-        }
+        Relation::Founder(founder) => Some(
+            founder
+                .test
+                .get()?
+                .as_ref()
+                .inspect(|test| test.goes_on())?
+                .scope()
+                .clone(),
+        ),
         Relation::Descendant(owner, _) => inherited(&owner),
         Relation::OfStatic | Relation::Unknown => None,
     }
@@ -85,16 +96,23 @@ fn inherited(owner: &Owner) -> Option<Scope> {
 
 fn created() -> Option<Scope> {
     let own = existing().or_else(|| (!IS_KNOWN.replace(true)).then(begin)?);
-    let is_inside =
-        |test: &Scope| own.as_ref().is_none_or(|own| test.outer().iter().any(|group| group.id() == own.id()));
+    let is_inside = |test: &Scope| {
+        own.as_ref()
+            .is_none_or(|own| test.outer().iter().any(|group| group.id() == own.id()))
+    };
     only_test().filter(is_inside).or(own)
 }
 
 /// Returns the running test, if this process runs no other. Every thread works for that test.
 fn only_test() -> Option<Scope> {
     // A campaign runs several rounds of its test at once.
-    let running = TestFilter::own().is_one_test().then(|| [concurrent::scopes(), ending::plain_tests()].concat())?;
-    <[Scope; 1]>::try_from(running).ok().map(|[test]| test).filter(Scope::has_threads)
+    let running = TestFilter::own()
+        .is_one_test()
+        .then(|| [concurrent::scopes(), ending::plain_tests()].concat())?;
+    <[Scope; 1]>::try_from(running)
+        .ok()
+        .map(|[test]| test)
+        .filter(Scope::has_threads)
 }
 
 /// Begins the plain test of the calling thread, if there is one.
@@ -103,12 +121,22 @@ fn begin() -> Option<Scope> {
     let founder = match lineage::relation() {
         Relation::Founder(founder) => Some(founder).inspect(|own| own.record_name()),
         Relation::Descendant(Owner::Founder(founder), _) => Some(founder),
-        Relation::Unknown if thread::runs_test() => lineage::found().inspect(|own| own.record_name()),
+        Relation::Unknown if thread::runs_test() => {
+            lineage::found().inspect(|own| own.record_name())
+        }
         _ => None,
     };
     if let Some(founder) = founder {
-        let name = founder.name.get().cloned().flatten().filter(|name| thread::is_test(name));
-        founder.test.get_or_init(|| name.inspect(|_| watch()).map(|name| PlainTest::begin(name, founder.since)));
+        let name = founder
+            .name
+            .get()
+            .cloned()
+            .flatten()
+            .filter(|name| thread::is_test(name));
+        founder.test.get_or_init(|| {
+            name.inspect(|_| watch())
+                .map(|name| PlainTest::begin(name, founder.since))
+        });
     }
     let scope = existing();
     if scope.is_none() && std::thread::current().name() != Some("main") && runner::has_libtest() {
@@ -136,12 +164,18 @@ fn loan() -> Option<Loan> {
         Owner::Scope(_) => None,
     };
     let other_tests = concurrent::others(&scope, own.as_ref(), runner::has_libtest());
-    (!other_tests.is_empty()).then_some(Loan { threads, other_tests })
+    (!other_tests.is_empty()).then_some(Loan {
+        threads,
+        other_tests,
+    })
 }
 
 fn warn_if_not_followed() {
     static WARNED: Once = Once::new();
-    if !lineage::is_following() && !TESTS.is_empty() && std::thread::current().name() != Some("main") {
+    if !lineage::is_following()
+        && !TESTS.is_empty()
+        && std::thread::current().name() != Some("main")
+    {
         let text = "in this build, a thread does not belong to the test that has started it, so its peers, ports and \
             directory last until the executable exits; pass the test's `peer::scope()` to it, and call `enter()` there";
         WARNED.call_once(|| report::print_note("", &Note::Caveat(text.to_owned())));
@@ -157,19 +191,28 @@ pub(super) struct NotPlain {
 
 impl NotPlain {
     pub(super) fn new() -> Self {
-        let founder = if let Relation::Founder(founder) = lineage::relation() { Some(founder) } else { None };
+        let founder = if let Relation::Founder(founder) = lineage::relation() {
+            Some(founder)
+        } else {
+            None
+        };
         if let Some(founder) = &founder {
             founder.is_annotated.store(true, Ordering::SeqCst);
             founder.presence.lock().take();
         }
-        Self { was_known: IS_KNOWN.replace(true), founder }
+        Self {
+            was_known: IS_KNOWN.replace(true),
+            founder,
+        }
     }
 }
 
 impl Drop for NotPlain {
     fn drop(&mut self) {
         IS_KNOWN.set(self.was_known);
-        self.founder.iter().for_each(|founder| founder.is_annotated.store(false, Ordering::SeqCst));
+        self.founder
+            .iter()
+            .for_each(|founder| founder.is_annotated.store(false, Ordering::SeqCst));
     }
 }
 
@@ -177,9 +220,12 @@ impl Drop for NotPlain {
 fn with_test<T>(act: impl FnOnce(&PlainTest, bool) -> T) -> Option<T> {
     match lineage::relation() {
         Relation::Founder(founder) => Some(act(founder.test.get()?.as_ref()?, true)),
-        Relation::Descendant(Owner::Founder(founder), _) => {
-            founder.test.get()?.as_ref().filter(|test| test.scope().has_threads()).map(|test| act(test, false))
-        }
+        Relation::Descendant(Owner::Founder(founder), _) => founder
+            .test
+            .get()?
+            .as_ref()
+            .filter(|test| test.scope().has_threads())
+            .map(|test| act(test, false)),
         _ => None,
     }
 }
@@ -245,5 +291,7 @@ fn panicked(record: &Record) -> bool {
 fn printed_failure(failure: &Failure) -> Option<String> {
     // Count the failure only if it is printed as the test's result. The test may also log a failure that it has handled.
     let problem = || outcome::returned(BodyError::of_failure(failure));
-    with_test(|test, is_own| (is_own && thread::prints_result()).then(|| test.may_have_failed(problem()))?)?
+    with_test(|test, is_own| {
+        (is_own && thread::prints_result()).then(|| test.may_have_failed(problem()))?
+    })?
 }

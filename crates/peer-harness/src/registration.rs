@@ -9,7 +9,11 @@ use peer_runtime::os::Start;
 use super::{declare, everywhere, fixture_host, plain_test, variables};
 
 #[linkme::distributed_slice(PEER_HARNESS)]
-static HARNESS: Harness = Harness { before_main, before_main_of_origin, threads: plain_test::THREADS };
+static HARNESS: Harness = Harness {
+    before_main,
+    before_main_of_origin,
+    threads: plain_test::THREADS,
+};
 
 /// Returns whether this executable has tests. If it does, also registers the remote functions that run those tests in
 /// nodes.

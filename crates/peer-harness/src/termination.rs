@@ -26,7 +26,10 @@ static LAST_STEPS: Mutex<Vec<fn()>> = Mutex::new(Vec::new());
 /// Makes `step` run if a signal terminates this process.
 pub(crate) fn before_death(step: fn()) {
     LazyLock::force(&CANCEL);
-    LAST_STEPS.lock().unwrap_or_else(PoisonError::into_inner).push(step);
+    LAST_STEPS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .push(step);
 }
 
 pub(crate) static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
@@ -36,12 +39,19 @@ pub(crate) static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
     // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it. Without nextest, Ctrl-C
     // terminates libtest at once, unless a campaign has to write its summary.
     let waits = runner::is_nextest() || setting::is_on("PEER_CAMPAIGN");
-    let signals: &[_] = if waits { &[Signal::TERM, Signal::INT] } else { &[Signal::TERM] };
+    let signals: &[_] = if waits {
+        &[Signal::TERM, Signal::INT]
+    } else {
+        &[Signal::TERM]
+    };
     let watched = UnixStream::pair().and_then(|(reader, writer)| {
-        threads::spawn("peer-signals", move || terminate(reader)).map(|_| os::defer_signals(signals, writer))
+        threads::spawn("peer-signals", move || terminate(reader))
+            .map(|_| os::defer_signals(signals, writer))
     });
     if let Err(error) = watched {
-        report::problems(&[format!("cannot watch signals: {error}; SIGTERM will leave no report")]);
+        report::problems(&[format!(
+            "cannot watch signals: {error}; SIGTERM will leave no report"
+        )]);
     }
     Cancel::default()
 });
@@ -66,7 +76,10 @@ fn terminate(mut signals: UnixStream) {
         CANCEL.interrupt();
         let count = UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
         drop(REPORTED.wait_timeout_while(count, INTERRUPT_GRACE, |count| *count > 0));
-        let steps = LAST_STEPS.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let steps = LAST_STEPS
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         steps.into_iter().for_each(|step| step());
         os::die_of(signal[0].into());
         os::exit_now(128 + i32::from(signal[0]));

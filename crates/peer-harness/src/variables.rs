@@ -41,20 +41,30 @@ pub(crate) fn check(args: &[OsString]) {
     let names = std::env::vars_os().filter(|(_, value)| !value.is_empty());
     lines.extend(names.filter_map(|(name, _)| {
         let meant = spelling::meant(name.to_str()?)?;
-        Some(format!("`peer` has no variable {}; did you mean {meant}?", name.display()))
+        Some(format!(
+            "`peer` has no variable {}; did you mean {meant}?",
+            name.display()
+        ))
     }));
     if lines.is_empty() && awaited.is_empty() || !runs_tests(args) {
         return;
     }
-    lines.into_iter().filter(|line| once::is_first(line)).for_each(print);
+    lines
+        .into_iter()
+        .filter(|line| once::is_first(line))
+        .for_each(print);
     AWAITED.get_or_init(|| (std::process::id(), awaited));
     os::at_exit(report_unused);
 }
 
 /// Returns the lines about known variables that are certain before any test runs, and the variables that need a test.
-fn examine(value: impl Fn(&str) -> Option<String>, has_feature: fn(&str) -> bool) -> (Vec<String>, Vec<Awaited>) {
+fn examine(
+    value: impl Fn(&str) -> Option<String>,
+    has_feature: fn(&str) -> bool,
+) -> (Vec<String>, Vec<Awaited>) {
     // To turn off what does not happen anyway is no mistake.
-    let is_on = |name| value(name).is_some_and(|text| name == "PEER_SEED" || !setting::is_off(&text));
+    let is_on =
+        |name| value(name).is_some_and(|text| name == "PEER_SEED" || !setting::is_off(&text));
     let is_met = |need: &Need| match *need {
         Need::Feature(feature) => has_feature(feature),
         Need::Other(other) => is_on(other),
@@ -64,14 +74,18 @@ fn examine(value: impl Fn(&str) -> Option<String>, has_feature: fn(&str) -> bool
     for known in KNOWN.iter().filter(|known| is_on(known.name)) {
         let name = known.name;
         match known.needs.iter().find(|need| !is_met(need)) {
-            Some(Need::Feature(it)) => lines.push(format!("{name} has no effect without the feature `{it}` of `peer`")),
+            Some(Need::Feature(it)) => lines.push(format!(
+                "{name} has no effect without the feature `{it}` of `peer`"
+            )),
             Some(Need::Other(other)) => lines.push(format!("{name} has no effect without {other}")),
             Some(Need::Test(does)) => awaited.push((name, *does)),
             None => {}
         }
     }
     if has_feature("faults") && value("PEER_CAMPAIGN").is_some_and(|text| text == "1") {
-        lines.push("PEER_CAMPAIGN=1 means one second; write a time with its unit, such as 10m".to_owned());
+        lines.push(
+            "PEER_CAMPAIGN=1 means one second; write a time with its unit, such as 10m".to_owned(),
+        );
     }
     (lines, awaited)
 }
@@ -81,7 +95,12 @@ fn has_feature(feature: &str) -> bool {
         ("faults", !PEER_TRIALS.is_empty()),
         ("harness", cfg!(feature = "harness")),
         ("hosts", hosts::IS_ENABLED),
-        ("servers", declare::SHARED.iter().any(|function| function.module.starts_with("peer::servers"))),
+        (
+            "servers",
+            declare::SHARED
+                .iter()
+                .any(|function| function.module.starts_with("peer::servers")),
+        ),
     ];
     features.contains(&(feature, true))
 }
@@ -90,20 +109,37 @@ fn has_feature(feature: &str) -> bool {
 fn runs_tests(args: &[OsString]) -> bool {
     let parent = processes::executable(std::os::unix::process::parent_id());
     (declare::is_test_executable() || cargo::has_name_of_test())
-        && !args.iter().any(|arg| arg == "--list" || arg == "--help" || arg == "-h")
-        && !parent.canonicalize().is_ok_and(|parent| parent == name::own_path())
+        && !args
+            .iter()
+            .any(|arg| arg == "--list" || arg == "--help" || arg == "-h")
+        && !parent
+            .canonicalize()
+            .is_ok_and(|parent| parent == name::own_path())
 }
 
 /// Another process of the run may still use a variable, so each line speaks only for the tests of this process.
 extern "C" fn report_unused() {
-    let Some((_, awaited)) = AWAITED.get().filter(|(pid, _)| *pid == std::process::id()) else { return };
-    let test = TestFilter::own().names().first().filter(|_| runner::is_process_per_test());
+    let Some((_, awaited)) = AWAITED.get().filter(|(pid, _)| *pid == std::process::id()) else {
+        return;
+    };
+    let test = TestFilter::own()
+        .names()
+        .first()
+        .filter(|_| runner::is_process_per_test());
     let tests = match test {
         Some(test) => format!("`{test}` and tests like it"),
-        None => format!("the selected tests of `{}` and tests like them", name::of_program(&name::own_path())),
+        None => format!(
+            "the selected tests of `{}` and tests like them",
+            name::of_program(&name::own_path())
+        ),
     };
-    for (name, does) in awaited.iter().filter(|(name, _)| !variables::is_used(name) && once::is_first(name)) {
-        print(format!("`peer` did not use {name} for {tests}: it applies only to a test that {does}"));
+    for (name, does) in awaited
+        .iter()
+        .filter(|(name, _)| !variables::is_used(name) && once::is_first(name))
+    {
+        print(format!(
+            "`peer` did not use {name} for {tests}: it applies only to a test that {does}"
+        ));
     }
 }
 
@@ -117,12 +153,20 @@ mod tests {
 
     #[test]
     fn the_first_unmet_need_decides() {
-        let of = |name: &str, value: &str, features| examine(|it| (it == name).then(|| value.to_owned()), features);
+        let of = |name: &str, value: &str, features| {
+            examine(|it| (it == name).then(|| value.to_owned()), features)
+        };
         let [all, none]: [fn(&str) -> bool; 2] = [|_| true, |_| false];
-        assert_eq!(of("PEER_CAMPAIGN", "5h", all), (vec![], vec![("PEER_CAMPAIGN", "runs a nemesis")]));
+        assert_eq!(
+            of("PEER_CAMPAIGN", "5h", all),
+            (vec![], vec![("PEER_CAMPAIGN", "runs a nemesis")])
+        );
         assert_eq!(of("PEER_CAMPAIGN", "off", none), (vec![], vec![]));
         assert_eq!(of("PEER_REDIS_URL", "secret", all), (vec![], vec![]));
         let line = "PEER_CAMPAIGN has no effect without the feature `faults` of `peer`";
-        assert_eq!(of("PEER_CAMPAIGN", "1", none), (vec![line.to_owned()], vec![]));
+        assert_eq!(
+            of("PEER_CAMPAIGN", "1", none),
+            (vec![line.to_owned()], vec![])
+        );
     }
 }

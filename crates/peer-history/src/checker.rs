@@ -109,7 +109,11 @@ pub enum Finding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Doubt {
     /// The last read of a client lacks elements. That read does not count, because it may have been stale.
-    IncompleteRead { client: usize, key: String, missing: usize },
+    IncompleteRead {
+        client: usize,
+        key: String,
+        missing: usize,
+    },
     /// Every read of the transactions returned an empty list.
     NothingRead,
 }
@@ -117,14 +121,18 @@ pub enum Doubt {
 impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::IncompleteRead { client, key, missing } => write!(
+            Self::IncompleteRead {
+                client,
+                key,
+                missing,
+            } => write!(
                 f,
                 "the last read of client {client} lacks {missing} of the elements of key {key:?}, so its replica is \
                  stale or has diverged; read with `history.finally(..)` to make each client's read count"
             ),
-            Self::NothingRead => {
-                f.write_str("no transaction read an appended value, so no lost append could be noticed")
-            }
+            Self::NothingRead => f.write_str(
+                "no transaction read an appended value, so no lost append could be noticed",
+            ),
         }
     }
 }

@@ -36,11 +36,16 @@ where
     type Rules = ();
 
     fn describe(input: &I, output: Option<&O>) -> String {
-        output.map_or_else(|| format!("{input:?}"), |output| format!("{input:?} → {output:?}"))
+        output.map_or_else(
+            || format!("{input:?}"),
+            |output| format!("{input:?} → {output:?}"),
+        )
     }
 
     fn check(_: &[&Op<Self>], (): (), _: Budget) -> Finding {
-        Finding::Undecided("`Custom` has no rules of its own; call `check_with` instead of `check`".to_owned())
+        Finding::Undecided(
+            "`Custom` has no rules of its own; call `check_with` instead of `check`".to_owned(),
+        )
     }
 }
 
@@ -84,7 +89,10 @@ struct Note {
 impl Counterexample {
     /// Creates a counterexample without operations. `message` says which rule is violated.
     pub fn new(message: impl Display) -> Self {
-        Self { message: message.to_string(), notes: Vec::new() }
+        Self {
+            message: message.to_string(),
+            notes: Vec::new(),
+        }
     }
 
     /// Adds an operation, and marks its reply as wrong. The report shows the first 50 operations that were added.
@@ -98,23 +106,56 @@ impl Counterexample {
     }
 
     fn note<I, O>(mut self, operation: &Operation<I, O>, text: String, is_wrong: bool) -> Self {
-        self.notes.push(Note { client: operation.client, begin: operation.begin, text, is_wrong });
+        self.notes.push(Note {
+            client: operation.client,
+            begin: operation.begin,
+            text,
+            is_wrong,
+        });
         self
     }
 }
 
 /// Turns the result of the user's check of `all` into a verdict. `offset` is added to all times in the result.
-pub fn decide_with<C: Checker>(all: &[Op<C>], result: Result<(), Counterexample>, offset: Duration) -> Checked {
-    let Err(Counterexample { message, notes }) = result else { return Checked::unless_vacuous::<C>(all, Vec::new()) };
-    let index = |note: &Note| all.iter().position(|it| (it.client, it.begin) == (note.client, note.begin));
-    let shown: Vec<_> = notes.iter().take(MOST).filter_map(|note| Some((index(note)?, note))).collect();
-    let clues: Vec<Clue> = shown.iter().map(|(index, note)| (*index, note.text.clone())).collect();
-    let is_wrong = |row| shown.iter().any(|(index, note)| *index == row && note.is_wrong);
-    let rows = explain::counterexample::<C>(&all.iter().collect::<Vec<_>>(), &clues, is_wrong, offset);
+pub fn decide_with<C: Checker>(
+    all: &[Op<C>],
+    result: Result<(), Counterexample>,
+    offset: Duration,
+) -> Checked {
+    let Err(Counterexample { message, notes }) = result else {
+        return Checked::unless_vacuous::<C>(all, Vec::new());
+    };
+    let index = |note: &Note| {
+        all.iter()
+            .position(|it| (it.client, it.begin) == (note.client, note.begin))
+    };
+    let shown: Vec<_> = notes
+        .iter()
+        .take(MOST)
+        .filter_map(|note| Some((index(note)?, note)))
+        .collect();
+    let clues: Vec<Clue> = shown
+        .iter()
+        .map(|(index, note)| (*index, note.text.clone()))
+        .collect();
+    let is_wrong = |row| {
+        shown
+            .iter()
+            .any(|(index, note)| *index == row && note.is_wrong)
+    };
+    let rows =
+        explain::counterexample::<C>(&all.iter().collect::<Vec<_>>(), &clues, is_wrong, offset);
     let mut text = message.clone() + &explain::table(&rows);
     if notes.len() > shown.len() {
         text += &format!("\n{} more are left out", notes.len() - shown.len());
     }
     let headline = message.lines().next().unwrap_or_default().to_owned();
-    Checked::invalid((text, Violation { headline, rows, cycle: Vec::new() }))
+    Checked::invalid((
+        text,
+        Violation {
+            headline,
+            rows,
+            cycle: Vec::new(),
+        },
+    ))
 }

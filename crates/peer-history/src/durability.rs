@@ -42,16 +42,27 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
         adds: &'a [(usize, &'a T)],
         reads: Vec<FullRead<'a, T>>,
     ) -> Self {
-        let mut durability =
-            Self { operations, noun, certain: HashMap::new(), acknowledged: HashMap::new(), adds, reads: Vec::new() };
+        let mut durability = Self {
+            operations,
+            noun,
+            certain: HashMap::new(),
+            acknowledged: HashMap::new(),
+            adds,
+            reads: Vec::new(),
+        };
         for (add, element) in adds.iter().filter(|(add, _)| operations[*add].is_ok()) {
             durability.acknowledged.entry(element).or_insert(*add);
             durability.confirm(*add, element);
         }
         for (read, elements) in &reads {
-            elements.iter().for_each(|element| durability.confirm(*read, element));
+            elements
+                .iter()
+                .for_each(|element| durability.confirm(*read, element));
         }
-        Self { reads, ..durability }
+        Self {
+            reads,
+            ..durability
+        }
     }
 
     /// Notes that `element` is certain once `operation` has ended.
@@ -67,12 +78,24 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
     /// reads count.
     pub(super) fn check(&self, is_cut_short: bool) -> Option<Finding> {
         let is_after_all = |read: &Operation<I, O>| {
-            self.adds.iter().map(|(add, _)| self.operations[*add]).all(|add| !add.is_ok() || add.precedes(read))
+            self.adds
+                .iter()
+                .map(|(add, _)| self.operations[*add])
+                .all(|add| !add.is_ok() || add.precedes(read))
         };
-        let last = self.reads.last().map(|(read, _)| self.operations[*read]).filter(|last| is_after_all(last));
-        let counts =
-            |read: &Operation<I, O>| read.is_final || !is_cut_short && last.is_some_and(|last| !read.precedes(last));
-        let counted: Vec<_> = self.reads.iter().filter(|(read, _)| counts(self.operations[*read])).collect();
+        let last = self
+            .reads
+            .last()
+            .map(|(read, _)| self.operations[*read])
+            .filter(|last| is_after_all(last));
+        let counts = |read: &Operation<I, O>| {
+            read.is_final || !is_cut_short && last.is_some_and(|last| !read.precedes(last))
+        };
+        let counted: Vec<_> = self
+            .reads
+            .iter()
+            .filter(|(read, _)| counts(self.operations[*read]))
+            .collect();
         let loss = counted.iter().find_map(|read| self.loss(read, &counted));
         loss.or_else(|| last.map(|_| Finding::Doubtful(self.incomplete_clients())))
     }
@@ -82,9 +105,16 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
         let present: HashSet<&T> = elements.iter().copied().collect();
         let is_due = |first: &usize| self.operations[*first].precedes(self.operations[*read]);
         let mut seen = HashSet::new();
-        let all = self.adds.iter().map(|(_, element)| *element).filter(|element| !present.contains(element));
-        let mut missing: Vec<_> =
-            all.filter(|element| self.certain.get(element).is_some_and(is_due) && seen.insert(*element)).collect();
+        let all = self
+            .adds
+            .iter()
+            .map(|(_, element)| *element)
+            .filter(|element| !present.contains(element));
+        let mut missing: Vec<_> = all
+            .filter(|element| {
+                self.certain.get(element).is_some_and(is_due) && seen.insert(*element)
+            })
+            .collect();
         missing.sort_by_key(|element| self.operations[self.certain[element]].end);
         missing
     }
@@ -93,57 +123,109 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
         let (lost, noun) = (self.missing(read), self.noun);
         let first = *lost.first()?;
         let was_acknowledged = |element: &T| {
-            self.acknowledged.get(element).filter(|add| self.operations[**add].precedes(self.operations[read.0]))
+            self.acknowledged
+                .get(element)
+                .filter(|add| self.operations[**add].precedes(self.operations[read.0]))
         };
         let all = self.acknowledged.len();
-        let mut what = match lost.iter().filter(|element| was_acknowledged(element).is_some()).count() {
+        let mut what = match lost
+            .iter()
+            .filter(|element| was_acknowledged(element).is_some())
+            .count()
+        {
             0 => format!("lost {} of the {noun} that reads had returned", lost.len()),
             count if count == lost.len() => format!("lost {count} of {all} acknowledged {noun}"),
             count => {
-                format!("lost {count} of {all} acknowledged {noun}, and {} that reads had returned", lost.len() - count)
+                format!(
+                    "lost {count} of {all} acknowledged {noun}, and {} that reads had returned",
+                    lost.len() - count
+                )
             }
         };
-        let note = if self.operations[read.0].is_final { "a final read" } else { "the last read" };
+        let note = if self.operations[read.0].is_final {
+            "a final read"
+        } else {
+            "the last read"
+        };
         let mut clues: Vec<Clue> = vec![(read.0, note.to_owned())];
         let is_shown = |at: &usize| *at < LISTED / 2 || *at + LISTED / 2 >= lost.len();
         for at in (0..lost.len()).filter(is_shown) {
-            let place = if lost.len() > LISTED { format!(" ({} of {})", at + 1, lost.len()) } else { String::new() };
+            let place = if lost.len() > LISTED {
+                format!(" ({} of {})", at + 1, lost.len())
+            } else {
+                String::new()
+            };
             clues.push(match was_acknowledged(lost[at]) {
                 Some(add) => (*add, format!("lost{place}")),
-                None => (self.certain[lost[at]], format!("has the lost {:?}{place}", lost[at])),
+                None => (
+                    self.certain[lost[at]],
+                    format!("has the lost {:?}{place}", lost[at]),
+                ),
             });
         }
         let client = self.operations[read.0].client;
         let wrong = self.operations[read.0];
         // An earlier read proves no disagreement, because all replicas may have lost the element since.
         let is_other = |other: &Operation<I, O>| other.client != client && !other.precedes(wrong);
-        let mut others = counted.iter().filter(|(other, _)| is_other(self.operations[*other]));
+        let mut others = counted
+            .iter()
+            .filter(|(other, _)| is_other(self.operations[*other]));
         if let Some((other, _)) = others.find(|(_, elements)| elements.contains(&first)) {
-            what += &format!("; the replicas of clients {client} and {} disagree", self.operations[*other].client);
+            what += &format!(
+                "; the replicas of clients {client} and {} disagree",
+                self.operations[*other].client
+            );
             clues.push((*other, format!("has {first:?}")));
-            clues.push((read.0, "if its replica only lags, wait for it before this read".to_owned()));
+            clues.push((
+                read.0,
+                "if its replica only lags, wait for it before this read".to_owned(),
+            ));
         }
         Some(Finding::Invalid { what, clues })
     }
 
     fn incomplete_clients(&self) -> Vec<Doubt> {
-        let last: BTreeMap<_, _> = self.reads.iter().map(|read| (self.operations[read.0].client, read)).collect();
+        let last: BTreeMap<_, _> = self
+            .reads
+            .iter()
+            .map(|read| (self.operations[read.0].client, read))
+            .collect();
         let doubt = |(client, read): (usize, &FullRead<'a, T>)| {
             let missing = Some(self.missing(read).len()).filter(|missing| *missing > 0)?;
-            Some(Doubt::IncompleteRead { client, key: self.operations[read.0].key.clone(), missing })
+            Some(Doubt::IncompleteRead {
+                client,
+                key: self.operations[read.0].key.clone(),
+                missing,
+            })
         };
         last.into_iter().filter_map(doubt).collect()
     }
 }
 
 /// Returns the finding for a key that was not read after its last acknowledged change. `problem` says so.
-pub(super) fn unread<C: Checker>(operations: &[&Op<C>], is_read: impl Fn(&C::Input) -> bool, problem: &str) -> Finding {
-    let since_change = operations.iter().rev().take_while(|it| !(it.is_ok() && C::changes(&it.input, it.output())));
+pub(super) fn unread<C: Checker>(
+    operations: &[&Op<C>],
+    is_read: impl Fn(&C::Input) -> bool,
+    problem: &str,
+) -> Finding {
+    let since_change = operations
+        .iter()
+        .rev()
+        .take_while(|it| !(it.is_ok() && C::changes(&it.input, it.output())));
     let remedy = "`read` it in `history.finally(..)` when the workload has ended";
-    Finding::Undecided(match since_change.into_iter().find(|it| is_read(&it.input) && it.is_error()) {
-        Some(read) => {
-            format!("{problem}\nthe last attempt, by client {}: {}", read.client, explain::in_full::<C>(read))
-        }
-        None => format!("{problem}; {remedy}"),
-    })
+    Finding::Undecided(
+        match since_change
+            .into_iter()
+            .find(|it| is_read(&it.input) && it.is_error())
+        {
+            Some(read) => {
+                format!(
+                    "{problem}\nthe last attempt, by client {}: {}",
+                    read.client,
+                    explain::in_full::<C>(read)
+                )
+            }
+            None => format!("{problem}; {remedy}"),
+        },
+    )
 }

@@ -19,10 +19,19 @@ pub(super) fn counterexample<C: Checker>(
     offset: Duration,
 ) -> Vec<Span> {
     let mut notes = BTreeMap::<usize, Vec<&str>>::new();
-    clues.iter().for_each(|(index, note)| notes.entry(*index).or_default().push(note));
+    clues
+        .iter()
+        .for_each(|(index, note)| notes.entry(*index).or_default().push(note));
     let text = |index: &usize| C::describe(&operations[*index].input, operations[*index].output());
-    let wrong = notes.keys().find(|index| is_wrong(**index)).map(text).unwrap_or_default();
-    let difference = notes.keys().filter_map(|index| first_difference(&wrong, &text(index))).max();
+    let wrong = notes
+        .keys()
+        .find(|index| is_wrong(**index))
+        .map(text)
+        .unwrap_or_default();
+    let difference = notes
+        .keys()
+        .filter_map(|index| first_difference(&wrong, &text(index)))
+        .max();
     let noted = |(index, notes): (usize, Vec<&str>)| Span {
         note: notes.join("; "),
         ..row::<C>(operations[index], is_wrong(index), offset, difference)
@@ -31,22 +40,46 @@ pub(super) fn counterexample<C: Checker>(
 }
 
 /// Returns the explanation of an anomaly, and its evidence.
-pub(super) fn anomaly<C: Checker>(operations: &[&Op<C>], anomaly: Anomaly, offset: Duration) -> (String, Violation) {
-    let Anomaly { what, transactions, wrong, cycle, sentences } = anomaly;
+pub(super) fn anomaly<C: Checker>(
+    operations: &[&Op<C>],
+    anomaly: Anomaly,
+    offset: Duration,
+) -> (String, Violation) {
+    let Anomaly {
+        what,
+        transactions,
+        wrong,
+        cycle,
+        sentences,
+    } = anomaly;
     let labelled = |(at, index): (usize, &usize)| Span {
         label: Some(label(at)),
         ..row::<C>(operations[*index], *index == wrong, offset, None)
     };
     let mut rows: Vec<Span> = transactions.iter().enumerate().map(labelled).collect();
     let headline = format!("the history {what}");
-    let lines = cycle.iter().map(|dependency| &dependency.text).chain(&sentences);
-    let text = lines.fold(format!("{headline}{}", table(&rows)), |text, line| text + "\n" + line);
+    let lines = cycle
+        .iter()
+        .map(|dependency| &dependency.text)
+        .chain(&sentences);
+    let text = lines.fold(format!("{headline}{}", table(&rows)), |text, line| {
+        text + "\n" + line
+    });
     if cycle.is_empty() {
         let wrong = rows.iter_mut().filter(|row| row.kind == SpanKind::Wrong);
-        wrong.zip(sentences).for_each(|(row, sentence)| row.note = sentence);
+        wrong
+            .zip(sentences)
+            .for_each(|(row, sentence)| row.note = sentence);
     }
     rows.sort_by_key(|row| row.begin);
-    (text, Violation { headline, rows, cycle })
+    (
+        text,
+        Violation {
+            headline,
+            rows,
+            cycle,
+        },
+    )
 }
 
 /// Returns the name of the transaction with this index in a counterexample.
@@ -54,7 +87,12 @@ pub(super) fn label(index: usize) -> String {
     format!("T{}", index + 1)
 }
 
-fn row<C: Checker>(operation: &Op<C>, is_wrong: bool, offset: Duration, difference: Option<usize>) -> Span {
+fn row<C: Checker>(
+    operation: &Op<C>,
+    is_wrong: bool,
+    offset: Duration,
+    difference: Option<usize>,
+) -> Span {
     let kind = match operation.outcome {
         _ if is_wrong => SpanKind::Wrong,
         Outcome::Ok(_) => SpanKind::Ok,
@@ -68,8 +106,11 @@ fn row<C: Checker>(operation: &Op<C>, is_wrong: bool, offset: Duration, differen
         end: operation.end + offset,
         client: operation.client,
         label: None,
-        text: if C::SPANS_KEYS { request } else { shortened(&request, difference) }
-            + &shortened(&problem(&operation.outcome), None),
+        text: if C::SPANS_KEYS {
+            request
+        } else {
+            shortened(&request, difference)
+        } + &shortened(&problem(&operation.outcome), None),
         note: String::new(),
     }
 }
@@ -101,24 +142,52 @@ fn shortened(text: &str, difference: Option<usize>) -> String {
         return text.to_owned();
     }
     let last = all.len() - rest;
-    let from = difference.filter(|at| *at >= head).map_or(last, |at| (at - rest / 4).clamp(head, last));
+    let from = difference
+        .filter(|at| *at >= head)
+        .map_or(last, |at| (at - rest / 4).clamp(head, last));
     let gap = |has_gap: bool| has_gap.then_some(&'…');
-    all[..head].iter().chain(gap(from > head)).chain(&all[from..from + rest]).chain(gap(from < last)).collect()
+    all[..head]
+        .iter()
+        .chain(gap(from > head))
+        .chain(&all[from..from + rest])
+        .chain(gap(from < last))
+        .collect()
 }
 
 /// Formats the start and end times of an operation in seconds, padded to line up in a table.
 pub fn times(begin: Duration, end: Duration) -> String {
-    format!("{:>8.4}s to {:>7.4}s", begin.as_secs_f64(), end.as_secs_f64())
+    format!(
+        "{:>8.4}s to {:>7.4}s",
+        begin.as_secs_f64(),
+        end.as_secs_f64()
+    )
 }
 
 /// Formats the rows as a table. Each row is one line, preceded by a line break.
 pub(crate) fn table(rows: &[Span]) -> String {
     let noted = rows.iter().filter(|row| !row.note.is_empty());
-    let width = noted.map(|row| row.text.chars().count()).max().unwrap_or_default();
-    let line = |Span { kind, begin, end, client, label, text, note }: &Span| {
+    let width = noted
+        .map(|row| row.text.chars().count())
+        .max()
+        .unwrap_or_default();
+    let line = |Span {
+                    kind,
+                    begin,
+                    end,
+                    client,
+                    label,
+                    text,
+                    note,
+                }: &Span| {
         let mark = if *kind == SpanKind::Wrong { '>' } else { ' ' };
-        let label = label.as_ref().map(|label| format!("{label}: ")).unwrap_or_default();
-        let line = format!("\n{mark}{}  client {client:<2} {label}{text:<width$}  {note}", times(*begin, *end));
+        let label = label
+            .as_ref()
+            .map(|label| format!("{label}: "))
+            .unwrap_or_default();
+        let line = format!(
+            "\n{mark}{}  client {client:<2} {label}{text:<width$}  {note}",
+            times(*begin, *end)
+        );
         line.trim_end().to_owned()
     };
     rows.iter().map(line).collect()

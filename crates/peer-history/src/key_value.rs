@@ -84,7 +84,13 @@ impl Checker for KeyValue {
         replies.dedup_by(|shorter, longer| longer.starts_with(*shorter));
         replies.reverse();
         let (prefixes, actions) = (Numbering::new(), Numbering::new());
-        let mut store = Store { operations, replies, prefixes, actions, appended: HashMap::new() };
+        let mut store = Store {
+            operations,
+            replies,
+            prefixes,
+            actions,
+            appended: HashMap::new(),
+        };
         store.state("");
         linearizable::check(operations, store, budget)
     }
@@ -94,7 +100,10 @@ impl Checker for KeyValue {
 fn text(operation: &Op<KeyValue>) -> &str {
     match &operation.input {
         Put(value) | Append(value) => value,
-        Get => operation.output().and_then(Option::as_deref).unwrap_or_default(),
+        Get => operation
+            .output()
+            .and_then(Option::as_deref)
+            .unwrap_or_default(),
     }
 }
 
@@ -124,18 +133,42 @@ struct Store<'a> {
 impl Store<'_> {
     fn state(&mut self, value: &str) -> StateId {
         let first = self.replies.partition_point(|reply| *reply < value);
-        let is_seen = self.replies.get(first).is_some_and(|reply| reply.starts_with(value));
-        if is_seen { self.prefixes.add((first, value.len())) } else { UNSEEN }
+        let is_seen = self
+            .replies
+            .get(first)
+            .is_some_and(|reply| reply.starts_with(value));
+        if is_seen {
+            self.prefixes.add((first, value.len()))
+        } else {
+            UNSEEN
+        }
     }
 
     /// Describes how the reply to `get` contradicts `append`, if it does.
     fn flaw(&self, append: &Op<KeyValue>, get: &Op<KeyValue>) -> Option<String> {
-        let changes = || self.operations.iter().filter(|other| other.input != Get && other.begin <= get.end);
-        let is_kept = || changes().all(|other| !matches!(other.input, Put(_)) || other.precedes(append));
-        let is_unique = || changes().filter(|other| text(other).contains(text(append))).count() == 1;
-        let reads =
-            || self.operations.iter().filter(|other| other.input == Get && other.is_ok() && other.precedes(get));
-        let was_read = || reads().max_by_key(|read| read.begin).is_some_and(|read| text(read).contains(text(append)));
+        let changes = || {
+            self.operations
+                .iter()
+                .filter(|other| other.input != Get && other.begin <= get.end)
+        };
+        let is_kept =
+            || changes().all(|other| !matches!(other.input, Put(_)) || other.precedes(append));
+        let is_unique = || {
+            changes()
+                .filter(|other| text(other).contains(text(append)))
+                .count()
+                == 1
+        };
+        let reads = || {
+            self.operations
+                .iter()
+                .filter(|other| other.input == Get && other.is_ok() && other.precedes(get))
+        };
+        let was_read = || {
+            reads()
+                .max_by_key(|read| read.begin)
+                .is_some_and(|read| text(read).contains(text(append)))
+        };
         match text(get).matches(text(append)).count() {
             0 if append.precedes(get) && is_kept() => Some("missing from the reply".to_owned()),
             0 if was_read() && is_kept() => Some("was in the previous read".to_owned()),
@@ -152,12 +185,14 @@ impl Machine for Store<'_> {
             KeyValueAction::Is(value) => (state == value).then_some(state),
             KeyValueAction::Store(value) => Some(value),
             KeyValueAction::Append(_) if state == UNSEEN => Some(UNSEEN),
-            KeyValueAction::Append(end) => self.appended.get(&(state, action)).copied().or_else(|| {
-                let (reply, length) = self.prefixes.values[state];
-                let next = self.state(&[&self.replies[reply][..length], end].concat());
-                self.appended.insert((state, action), next);
-                Some(next)
-            }),
+            KeyValueAction::Append(end) => {
+                self.appended.get(&(state, action)).copied().or_else(|| {
+                    let (reply, length) = self.prefixes.values[state];
+                    let next = self.state(&[&self.replies[reply][..length], end].concat());
+                    self.appended.insert((state, action), next);
+                    Some(next)
+                })
+            }
         }
     }
 
@@ -177,20 +212,30 @@ impl Translation for Store<'_> {
         let action = match operation.input {
             Get => KeyValueAction::Is(self.state(value)),
             Put(_) => KeyValueAction::Store(self.state(value)),
-            Append(_) if operation.is_ok() || self.replies.iter().any(|reply| reply.contains(value)) => {
+            Append(_)
+                if operation.is_ok() || self.replies.iter().any(|reply| reply.contains(value)) =>
+            {
                 KeyValueAction::Append(value)
             }
             Append(_) => return None,
         };
-        (operation.is_ok() || action != KeyValueAction::Store(UNSEEN)).then(|| self.actions.add(action))
+        (operation.is_ok() || action != KeyValueAction::Store(UNSEEN))
+            .then(|| self.actions.add(action))
     }
 
     fn clues(&self, wrong: usize, _: &BTreeSet<StateId>) -> Vec<Clue> {
         let get = self.operations[wrong];
-        let earlier = || self.operations.iter().enumerate().rev().filter(|(_, other)| other.begin <= get.end);
+        let earlier = || {
+            self.operations
+                .iter()
+                .enumerate()
+                .rev()
+                .filter(|(_, other)| other.begin <= get.end)
+        };
         let appends = earlier().filter(|(_, other)| matches!(other.input, Append(_)));
         let flawed = appends.filter_map(|(index, append)| Some((index, self.flaw(append, get)?)));
-        let put = earlier().find(|(_, other)| matches!(&other.input, Put(value) if text(get).starts_with(value)));
+        let put = earlier()
+            .find(|(_, other)| matches!(&other.input, Put(value) if text(get).starts_with(value)));
         flawed
             .take(LISTED)
             .chain(put.map(|(index, _)| (index, "the reply starts with this value".to_owned())))

@@ -19,7 +19,10 @@ pub(super) struct Numbering<T> {
 
 impl<T: Clone + Eq + Hash> Numbering<T> {
     pub(super) fn new() -> Self {
-        Self { numbers: HashMap::new(), values: Vec::new() }
+        Self {
+            numbers: HashMap::new(),
+            values: Vec::new(),
+        }
     }
 
     pub(super) fn add(&mut self, value: T) -> usize {
@@ -46,14 +49,28 @@ pub(super) trait Translation: Machine {
     fn clues(&self, wrong: usize, states: &BTreeSet<StateId>) -> Vec<Clue>;
 }
 
-pub(super) fn check<I, O>(operations: &[&Operation<I, O>], mut machine: impl Translation, budget: Budget) -> Finding {
+pub(super) fn check<I, O>(
+    operations: &[&Operation<I, O>],
+    mut machine: impl Translation,
+    budget: Budget,
+) -> Finding {
     let mut calls = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
         let is_read = machine.is_read(index);
         let matters = operation.is_ok() || !is_read && !operation.has_failed();
         if matters && let Some(action) = machine.action(index) {
-            let end = if operation.is_ok() { operation.end } else { Duration::MAX };
-            calls.push(Call { operation: index, action, is_read, begin: operation.begin, end });
+            let end = if operation.is_ok() {
+                operation.end
+            } else {
+                Duration::MAX
+            };
+            calls.push(Call {
+                operation: index,
+                action,
+                is_read,
+                begin: operation.begin,
+                end,
+            });
         }
     }
     match search(&mut machine, &mut calls, budget) {
@@ -83,9 +100,24 @@ pub(super) fn check<I, O>(operations: &[&Operation<I, O>], mut machine: impl Tra
 fn neighbors<I, O>(operations: &[&Operation<I, O>], calls: &[Call], wrong: usize) -> Vec<Clue> {
     let Operation { begin, end, .. } = *operations[wrong];
     let (before, rest) = calls.split_at(calls.partition_point(|call| call.end < begin));
-    let last = |is_read| before.iter().filter(|call| call.is_read == is_read).max_by_key(|call| call.begin);
-    let last = [(last(false), "the last acknowledged change"), (last(true), "the previous read")];
-    let concurrent = rest.iter().filter(|call| !call.is_read && call.operation != wrong && call.begin <= end);
-    let all = last.into_iter().chain(concurrent.take(CONCURRENT).map(|call| (Some(call), "concurrent")));
-    all.filter_map(|(call, note)| Some((call?.operation, note.to_owned()))).collect()
+    let last = |is_read| {
+        before
+            .iter()
+            .filter(|call| call.is_read == is_read)
+            .max_by_key(|call| call.begin)
+    };
+    let last = [
+        (last(false), "the last acknowledged change"),
+        (last(true), "the previous read"),
+    ];
+    let concurrent = rest
+        .iter()
+        .filter(|call| !call.is_read && call.operation != wrong && call.begin <= end);
+    let all = last.into_iter().chain(
+        concurrent
+            .take(CONCURRENT)
+            .map(|call| (Some(call), "concurrent")),
+    );
+    all.filter_map(|(call, note)| Some((call?.operation, note.to_owned())))
+        .collect()
 }

@@ -90,9 +90,20 @@ impl Checker for Lists {
 }
 
 /// Returns the finding, or the reason why the history is undecided.
-fn search(transactions: &[&Op<Lists>], isolation: Isolation, budget: Budget) -> Result<Finding, String> {
-    if transactions.iter().map(|transaction| (1 + transaction.input.len()) * BYTES).sum::<usize>() > budget.bytes {
-        return Err("the check of the transactions needs more memory; raise `memory_limit`".to_owned());
+fn search(
+    transactions: &[&Op<Lists>],
+    isolation: Isolation,
+    budget: Budget,
+) -> Result<Finding, String> {
+    if transactions
+        .iter()
+        .map(|transaction| (1 + transaction.input.len()) * BYTES)
+        .sum::<usize>()
+        > budget.bytes
+    {
+        return Err(
+            "the check of the transactions needs more memory; raise `memory_limit`".to_owned(),
+        );
     }
     let in_time = || match budget.deadline.left().is_zero() {
         true => Err("the check of the transactions ran out of time; raise `time_limit`".to_owned()),
@@ -116,7 +127,9 @@ fn search(transactions: &[&Op<Lists>], isolation: Isolation, budget: Budget) -> 
     }
     Ok(match anomalies.into_first(isolation) {
         Some(anomaly) => Finding::Anomalous(anomaly),
-        None if versions.lists.iter().all(|list| list.order.is_empty()) => Finding::Doubtful(vec![Doubt::NothingRead]),
+        None if versions.lists.iter().all(|list| list.order.is_empty()) => {
+            Finding::Doubtful(vec![Doubt::NothingRead])
+        }
         None => Finding::Valid,
     })
 }

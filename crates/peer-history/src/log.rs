@@ -62,7 +62,9 @@ const LISTED: usize = 3;
 #[derive(Debug)]
 pub struct Log<V>(PhantomData<V>);
 
-impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker for Log<V> {
+impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker
+    for Log<V>
+{
     type Input = LogInput<V>;
     type Output = LogOutput<V>;
     /// Whether duplicates are allowed.
@@ -78,7 +80,12 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
             Some(LogOutput::Appended(Some(offset))) => format!("{request} → offset {offset}"),
             Some(LogOutput::Records(all)) if all.len() <= LISTED => format!("{request} → {all:?}"),
             Some(LogOutput::Records(all)) => {
-                format!("{request} → {} records, offsets {} to {}", all.len(), all[0].0, all[all.len() - 1].0)
+                format!(
+                    "{request} → {} records, offsets {} to {}",
+                    all.len(),
+                    all[0].0,
+                    all[all.len() - 1].0
+                )
             }
             Some(LogOutput::Appended(None)) | None => request,
         }

@@ -72,7 +72,10 @@ impl<M: Model> Checker for M {
     type Rules = ();
 
     fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String {
-        output.map_or_else(|| format!("{input:?}"), |output| format!("{input:?} → {output:?}"))
+        output.map_or_else(
+            || format!("{input:?}"),
+            |output| format!("{input:?} → {output:?}"),
+        )
     }
 
     fn only_reads(input: &Self::Input) -> bool {
@@ -82,7 +85,16 @@ impl<M: Model> Checker for M {
     fn check(operations: &[&Op<Self>], (): (), budget: Budget) -> Finding {
         let mut states = Numbering::new();
         states.add(Rc::new(M::default()));
-        linearizable::check(operations, Interpreter { operations, states, unknown: Vec::new(), bytes: 0 }, budget)
+        linearizable::check(
+            operations,
+            Interpreter {
+                operations,
+                states,
+                unknown: Vec::new(),
+                bytes: 0,
+            },
+            budget,
+        )
     }
 }
 
@@ -98,7 +110,10 @@ struct Interpreter<'a, M: Model> {
 
 impl<M: Model> Machine for Interpreter<'_, M> {
     fn step(&mut self, state: StateId, action: usize) -> Option<StateId> {
-        let (mut model, operation) = (M::clone(&self.states.values[state]), self.operations[action]);
+        let (mut model, operation) = (
+            M::clone(&self.states.values[state]),
+            self.operations[action],
+        );
         let right = model.apply(&operation.input);
         if operation.output().is_some_and(|output| *output != right) {
             return None;
@@ -127,7 +142,11 @@ impl<M: Model> Translation for Interpreter<'_, M> {
     fn action(&mut self, index: usize) -> Option<usize> {
         let operation = self.operations[index];
         if !operation.is_ok() {
-            match self.unknown.iter().find(|other| self.operations[**other].input == operation.input) {
+            match self
+                .unknown
+                .iter()
+                .find(|other| self.operations[**other].input == operation.input)
+            {
                 Some(same) => return Some(*same),
                 None => self.unknown.push(index),
             }
@@ -136,11 +155,23 @@ impl<M: Model> Translation for Interpreter<'_, M> {
     }
 
     fn clues(&self, wrong: usize, states: &BTreeSet<StateId>) -> Vec<Clue> {
-        let reply = |state: &StateId| M::clone(&self.states.values[*state]).apply(&self.operations[wrong].input);
-        let replies: BTreeSet<String> = states.iter().map(|state| format!("{:?}", reply(state))).collect();
-        let more = if replies.len() > LISTED { " or …" } else { "" };
+        let reply = |state: &StateId| {
+            M::clone(&self.states.values[*state]).apply(&self.operations[wrong].input)
+        };
+        let replies: BTreeSet<String> = states
+            .iter()
+            .map(|state| format!("{:?}", reply(state)))
+            .collect();
+        let more = if replies.len() > LISTED {
+            " or …"
+        } else {
+            ""
+        };
         let listed: Vec<String> = replies.into_iter().take(LISTED).collect();
-        vec![(wrong, format!("the model returns {}{more}", listed.join(" or ")))]
+        vec![(
+            wrong,
+            format!("the model returns {}{more}", listed.join(" or ")),
+        )]
     }
 }
 

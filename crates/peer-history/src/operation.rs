@@ -47,7 +47,15 @@ impl<I, O> Operation<I, O> {
     #[doc(hidden)]
     pub fn begun(client: usize, key: &str, input: I, begin: Duration) -> Self {
         let outcome = Outcome::Unknown(String::new());
-        Self { client, key: key.to_owned(), input, begin, end: begin, outcome, is_final: false }
+        Self {
+            client,
+            key: key.to_owned(),
+            input,
+            begin,
+            end: begin,
+            outcome,
+            is_final: false,
+        }
     }
 
     /// Whether the operation has ended without success. One that was dropped has not ended.

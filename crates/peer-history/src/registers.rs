@@ -67,7 +67,9 @@ pub enum RegisterOutput<V> {
 use RegisterInput::{CompareAndSet, Delete, Read, Write};
 use RegisterOutput::{Done, Empty, Mismatch, Value};
 
-impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker for Registers<V> {
+impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker
+    for Registers<V>
+{
     type Input = RegisterInput<V>;
     type Output = RegisterOutput<V>;
     type Rules = ();
@@ -98,13 +100,24 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 
     fn check(operations: &[&Op<Self>], (): (), budget: Budget) -> Finding {
         let mut values = Numbering::new();
-        for value in [None].into_iter().chain(operations.iter().filter_map(|operation| compared(operation))) {
+        for value in [None].into_iter().chain(
+            operations
+                .iter()
+                .filter_map(|operation| compared(operation)),
+        ) {
             values.add(value);
         }
-        let has_mismatch = operations.iter().any(|operation| matches!(operation.output(), Some(Mismatch)));
+        let has_mismatch = operations
+            .iter()
+            .any(|operation| matches!(operation.output(), Some(Mismatch)));
         linearizable::check(
             operations,
-            Register { operations, values, has_mismatch, actions: Numbering::new() },
+            Register {
+                operations,
+                values,
+                has_mismatch,
+                actions: Numbering::new(),
+            },
             budget,
         )
     }
@@ -167,36 +180,51 @@ impl<V> Machine for Register<'_, V> {
 impl<V: Eq + Hash> Translation for Register<'_, V> {
     fn is_read(&self, operation: usize) -> bool {
         let operation = self.operations[operation];
-        matches!((&operation.input, operation.output()), (Read, _) | (_, Some(Mismatch)))
+        matches!(
+            (&operation.input, operation.output()),
+            (Read, _) | (_, Some(Mismatch))
+        )
     }
 
     fn action(&mut self, operation: usize) -> Option<usize> {
         let operation = self.operations[operation];
-        let state = |value: Option<_>| value.and_then(|value| self.values.get(&value)).unwrap_or(UNSEEN);
+        let state = |value: Option<_>| {
+            value
+                .and_then(|value| self.values.get(&value))
+                .unwrap_or(UNSEEN)
+        };
         let (old, new) = (state(compared(operation)), state(written(operation)));
-        Some(self.actions.add(match (&operation.input, operation.output()) {
-            // Skip an operation that got no reply and wrote a value that no operation read or expected. Such a write
-            // could only explain a `Mismatch` reply, and this key has no such reply.
-            (_, None) if new == UNSEEN && !self.has_mismatch => return None,
-            (Read, Some(Value(_) | Empty)) => RegisterAction::Swap(old, old),
-            (Write(_) | Delete, Some(Done) | None) => RegisterAction::Store(new),
-            (CompareAndSet(..), Some(Done) | None) => RegisterAction::Swap(old, new),
-            (CompareAndSet(..), Some(Mismatch)) => RegisterAction::IsNot(old),
-            _ => RegisterAction::Impossible,
-        }))
+        Some(
+            self.actions
+                .add(match (&operation.input, operation.output()) {
+                    // Skip an operation that got no reply and wrote a value that no operation read or expected. Such a write
+                    // could only explain a `Mismatch` reply, and this key has no such reply.
+                    (_, None) if new == UNSEEN && !self.has_mismatch => return None,
+                    (Read, Some(Value(_) | Empty)) => RegisterAction::Swap(old, old),
+                    (Write(_) | Delete, Some(Done) | None) => RegisterAction::Store(new),
+                    (CompareAndSet(..), Some(Done) | None) => RegisterAction::Swap(old, new),
+                    (CompareAndSet(..), Some(Mismatch)) => RegisterAction::IsNot(old),
+                    _ => RegisterAction::Impossible,
+                }),
+        )
     }
 
     fn clues(&self, wrong: usize, _: &BTreeSet<StateId>) -> Vec<Clue> {
-        let (end, Some(value)) = (self.operations[wrong].end, compared(self.operations[wrong])) else {
+        let (end, Some(value)) = (self.operations[wrong].end, compared(self.operations[wrong]))
+        else {
             return Vec::new();
         };
         let is_source = |(index, other): &(usize, &&RegisterOp<V>)| {
             *index != wrong && other.begin <= end && written(other) == Some(value)
         };
         let sources = self.operations.iter().enumerate().filter(is_source);
-        match sources.max_by_key(|(index, other)| (!other.has_failed() && !self.is_read(*index), *index)) {
+        match sources
+            .max_by_key(|(index, other)| (!other.has_failed() && !self.is_read(*index), *index))
+        {
             Some((source, _)) => vec![(source, "the last write of that value".to_owned())],
-            None if value.is_some() => vec![(wrong, "no operation had written this value".to_owned())],
+            None if value.is_some() => {
+                vec![(wrong, "no operation had written this value".to_owned())]
+            }
             None => Vec::new(),
         }
     }

@@ -92,7 +92,13 @@ pub(super) fn search(machine: &mut dyn Machine, calls: &mut [Call], budget: Budg
     let mut by_begin: Vec<usize> = (0..calls.len()).collect();
     by_begin.sort_by_key(|call| calls[*call].begin);
     let dead_ends = calls.iter().map(|_| HashMap::new()).collect();
-    Search { machine, calls, by_begin, dead_ends }.run(budget)
+    Search {
+        machine,
+        calls,
+        by_begin,
+        dead_ends,
+    }
+    .run(budget)
 }
 
 impl Search<'_> {
@@ -101,10 +107,14 @@ impl Search<'_> {
         let (mut bytes, mut furthest) = (0, 0);
         for step in 0..budget.steps {
             let Some(frame) = stack.last_mut() else {
-                let states = self.dead_ends[furthest].keys().map(|position| position.state);
+                let states = self.dead_ends[furthest]
+                    .keys()
+                    .map(|position| position.state);
                 return Searched::Impossible(self.calls[furthest].operation, states.collect());
             };
-            let Some(&due) = frame.position.open.first() else { return Searched::Found };
+            let Some(&due) = frame.position.open.first() else {
+                return Searched::Found;
+            };
             if bytes + self.machine.bytes() > budget.bytes {
                 return Searched::OutOfMemory;
             }
@@ -114,11 +124,19 @@ impl Search<'_> {
             if let Some((choice, state)) = self.choose(frame) {
                 let next = self.place(frame, choice, state);
                 if !self.is_dead_end(&next) {
-                    let spare = if Rc::ptr_eq(&next.spare, &frame.spare) { 0 } else { next.spare.capacity() };
-                    bytes += POSITION_BYTES + size_of::<usize>() * (next.position.open.capacity() + spare);
+                    let spare = if Rc::ptr_eq(&next.spare, &frame.spare) {
+                        0
+                    } else {
+                        next.spare.capacity()
+                    };
+                    bytes += POSITION_BYTES
+                        + size_of::<usize>() * (next.position.open.capacity() + spare);
                     stack.push(next);
                 }
-            } else if let Some(Frame { position, spare, .. }) = stack.pop() {
+            } else if let Some(Frame {
+                position, spare, ..
+            }) = stack.pop()
+            {
                 furthest = furthest.max(due);
                 let known = self.dead_ends[due].entry(position).or_default();
                 known.retain(|other| !is_subset(other, &spare));
@@ -136,19 +154,36 @@ impl Search<'_> {
         let count = open.len() + spare.len();
         // If an open read matches the current state, place it now and try no alternative. A read does not change the
         // state, so this choice cannot rule out a valid order.
-        let fits = |call: &usize| calls[*call].is_read && self.machine.step(state, calls[*call].action).is_some();
+        let fits = |call: &usize| {
+            calls[*call].is_read && self.machine.step(state, calls[*call].action).is_some()
+        };
         if frame.tried == 0
             && let Some(read) = open.iter().position(fits)
         {
             frame.tried = count;
             return Some((read, state));
         }
-        let call = |choice: usize| &calls[if choice < open.len() { open[choice] } else { spare[choice - open.len()] }];
+        let call = |choice: usize| {
+            &calls[if choice < open.len() {
+                open[choice]
+            } else {
+                spare[choice - open.len()]
+            }]
+        };
         while frame.tried < count {
             let choice = frame.tried;
             frame.tried += 1;
-            let Call { action, is_read: false, .. } = *call(choice) else { continue };
-            let Some(next) = self.machine.step(state, action) else { continue };
+            let Call {
+                action,
+                is_read: false,
+                ..
+            } = *call(choice)
+            else {
+                continue;
+            };
+            let Some(next) = self.machine.step(state, action) else {
+                continue;
+            };
             let is_pointless = choice >= open.len() && (next == state || Some(next) == frame.before_spare)
                 // The last placed call was a spare call. Skip this call if it leads to the same state without that
                 // spare call, because the previous frame tries that order and keeps the spare call available.
@@ -169,17 +204,32 @@ impl Search<'_> {
             Some(choice) => Rc::make_mut(&mut spare).remove(choice),
             None => open.remove(choice),
         };
-        let position = Position { state, begun: frame.position.begun, open };
-        self.begin_calls(Frame { position, spare, tried: 0, before_spare: of_spare.map(|_| frame.position.state) })
+        let position = Position {
+            state,
+            begun: frame.position.begun,
+            open,
+        };
+        self.begin_calls(Frame {
+            position,
+            spare,
+            tried: 0,
+            before_spare: of_spare.map(|_| frame.position.state),
+        })
     }
 
     /// Adds to the frame all calls that begin before the earliest reply of an open call.
     fn begin_calls(&self, mut frame: Frame) -> Frame {
         let Position { begun, open, .. } = &mut frame.position;
         while let Some(&next) = self.by_begin.get(*begun)
-            && open.first().is_none_or(|due| self.calls[next].begin <= self.calls[*due].end)
+            && open
+                .first()
+                .is_none_or(|due| self.calls[next].begin <= self.calls[*due].end)
         {
-            let list = if self.calls[next].end == Duration::MAX { Rc::make_mut(&mut frame.spare) } else { &mut *open };
+            let list = if self.calls[next].end == Duration::MAX {
+                Rc::make_mut(&mut frame.spare)
+            } else {
+                &mut *open
+            };
             list.insert(list.partition_point(|call| *call < next), next);
             *begun += 1;
         }
@@ -188,13 +238,22 @@ impl Search<'_> {
 
     /// Returns whether the frame is known to fail. If a position has failed with some set of spare calls, it also fails
     /// with any subset of them.
-    fn is_dead_end(&self, Frame { position, spare, .. }: &Frame) -> bool {
-        let known = position.open.first().and_then(|due| self.dead_ends[*due].get(position));
+    fn is_dead_end(
+        &self,
+        Frame {
+            position, spare, ..
+        }: &Frame,
+    ) -> bool {
+        let known = position
+            .open
+            .first()
+            .and_then(|due| self.dead_ends[*due].get(position));
         known.is_some_and(|known| known.iter().any(|other| is_subset(spare, other)))
     }
 }
 
 fn is_subset(part: &Spare, whole: &Spare) -> bool {
     let mut rest = whole.iter();
-    Rc::ptr_eq(part, whole) || part.len() <= whole.len() && part.iter().all(|call| rest.any(|other| other == call))
+    Rc::ptr_eq(part, whole)
+        || part.len() <= whole.len() && part.iter().all(|call| rest.any(|other| other == call))
 }

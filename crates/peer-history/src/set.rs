@@ -58,7 +58,9 @@ pub enum SetInput<T> {
     Read,
 }
 
-impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker for Set<T> {
+impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker
+    for Set<T>
+{
     type Input = SetInput<T>;
     type Output = Vec<T>;
     type Rules = ();
@@ -85,11 +87,18 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         for (index, operation) in operations.iter().enumerate() {
             match &operation.input {
                 SetInput::Add(element) => adds.push((index, element)),
-                SetInput::Read => reads.extend(operation.output().map(|elements| (index, &elements[..]))),
+                SetInput::Read => {
+                    reads.extend(operation.output().map(|elements| (index, &elements[..])))
+                }
             }
         }
-        let set = Elements { operations, adds, reads };
-        set.invented().unwrap_or_else(|| set.lost(budget.is_cut_short))
+        let set = Elements {
+            operations,
+            adds,
+            reads,
+        };
+        set.invented()
+            .unwrap_or_else(|| set.lost(budget.is_cut_short))
     }
 }
 
@@ -102,22 +111,42 @@ struct Elements<'a, T> {
 
 impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Elements<'_, T> {
     fn invented(&self) -> Option<Finding> {
-        let possible = self.adds.iter().rev().filter(|(add, _)| !self.operations[*add].has_failed());
-        let since: HashMap<_, _> = possible.map(|(add, element)| (*element, self.operations[*add].begin)).collect();
+        let possible = self
+            .adds
+            .iter()
+            .rev()
+            .filter(|(add, _)| !self.operations[*add].has_failed());
+        let since: HashMap<_, _> = possible
+            .map(|(add, element)| (*element, self.operations[*add].begin))
+            .collect();
         self.reads.iter().find_map(|&(read, elements)| {
-            let is_invented = |element: &&T| since.get(element).is_none_or(|since| *since > self.operations[read].end);
+            let is_invented = |element: &&T| {
+                since
+                    .get(element)
+                    .is_none_or(|since| *since > self.operations[read].end)
+            };
             let invented: Vec<&T> = elements.iter().filter(is_invented).take(LISTED).collect();
             (!invented.is_empty()).then(|| {
-                let tried = self.adds.iter().filter(|(_, element)| invented.contains(element)).take(LISTED);
+                let tried = self
+                    .adds
+                    .iter()
+                    .filter(|(_, element)| invented.contains(element))
+                    .take(LISTED);
                 let mut clues = vec![(read, format!("contains {invented:?}"))];
                 clues.extend(tried.map(|(add, _)| (*add, "is in the reply".to_owned())));
-                Finding::Invalid { what: "has elements that were not added".to_owned(), clues }
+                Finding::Invalid {
+                    what: "has elements that were not added".to_owned(),
+                    clues,
+                }
             })
         })
     }
 
     fn lost(&self, is_cut_short: bool) -> Finding {
-        let reads = self.reads.iter().map(|(read, elements)| (*read, elements.iter().collect()));
+        let reads = self
+            .reads
+            .iter()
+            .map(|(read, elements)| (*read, elements.iter().collect()));
         let durability = Durability::new(self.operations, "elements", &self.adds, reads.collect());
         durability.check(is_cut_short).unwrap_or_else(|| {
             durability::unread::<Set<T>>(

@@ -11,13 +11,17 @@ use super::RegisterInput::{CompareAndSet, Read, Write};
 use super::RegisterOutput::{Done, Empty, Mismatch, Value};
 use super::checker::Doubt;
 use super::{
-    Checked, Checker, KeyValue, Limits, Model, Op, Operation, Outcome, RegisterOutput, Registers, Set, SetInput,
-    Verdict, decide, file, periods,
+    Checked, Checker, KeyValue, Limits, Model, Op, Operation, Outcome, RegisterOutput, Registers,
+    Set, SetInput, Verdict, decide, file, periods,
 };
 
 type Numbers = Registers<u8>;
 
-pub(crate) const AMPLE: Limits = Limits { time: Duration::from_secs(60), bytes: 1 << 20, is_cut_short: false };
+pub(crate) const AMPLE: Limits = Limits {
+    time: Duration::from_secs(60),
+    bytes: 1 << 20,
+    is_cut_short: false,
+};
 
 /// A counter whose request adds an amount, and whose reply is the new sum.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
@@ -34,10 +38,16 @@ impl Model for Counter {
 }
 
 /// Builds a history of one key in which no operations overlap. The client of each operation is its index.
-pub(crate) fn sequence<I, O>(steps: impl IntoIterator<Item = (I, Outcome<O>)>) -> Vec<Operation<I, O>> {
+pub(crate) fn sequence<I, O>(
+    steps: impl IntoIterator<Item = (I, Outcome<O>)>,
+) -> Vec<Operation<I, O>> {
     let operation = |(client, (input, outcome))| {
         let begin = Duration::from_secs(2 * client as u64);
-        Operation { end: begin + Duration::from_secs(1), outcome, ..Operation::begun(client, "x", input, begin) }
+        Operation {
+            end: begin + Duration::from_secs(1),
+            outcome,
+            ..Operation::begun(client, "x", input, begin)
+        }
     };
     steps.into_iter().enumerate().map(operation).collect()
 }
@@ -61,9 +71,14 @@ fn verdict<C: Checker>(history: &[Op<C>]) -> Verdict {
 /// Returns the index of the operation with the wrong reply, or `None` for a valid history. Panics on other verdicts.
 #[track_caller]
 fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
-    let Checked { verdict, violation, .. } = check::<C>(history);
+    let Checked {
+        verdict, violation, ..
+    } = check::<C>(history);
     let rows = violation.unwrap_or_default().rows;
-    let wrong: Vec<_> = rows.iter().filter(|row| row.kind == SpanKind::Wrong).collect();
+    let wrong: Vec<_> = rows
+        .iter()
+        .filter(|row| row.kind == SpanKind::Wrong)
+        .collect();
     match (&verdict, &wrong[..]) {
         (Verdict::Valid, []) => None,
         (Verdict::Invalid(_), [row]) => Some(row.client),
@@ -73,13 +88,24 @@ fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
 
 /// Returns the clients of the operations in the counterexample, which is empty unless the history is invalid.
 pub(crate) fn involved(checked: Checked) -> Vec<usize> {
-    checked.violation.unwrap_or_default().rows.iter().map(|row| row.client).collect()
+    checked
+        .violation
+        .unwrap_or_default()
+        .rows
+        .iter()
+        .map(|row| row.client)
+        .collect()
 }
 
 #[test]
 fn a_register_holds_the_last_written_value() {
-    let history =
-        |swap, read| sequence([(Write(1), Ok(Done)), (CompareAndSet(Some(1), 2), Ok(swap)), (Read, Ok(Value(read)))]);
+    let history = |swap, read| {
+        sequence([
+            (Write(1), Ok(Done)),
+            (CompareAndSet(Some(1), 2), Ok(swap)),
+            (Read, Ok(Value(read))),
+        ])
+    };
     assert_eq!(wrong::<Numbers>(&history(Done, 2)), None);
     assert_eq!(wrong::<Numbers>(&history(Done, 1)), Some(2));
     assert_eq!(wrong::<Numbers>(&history(Mismatch, 1)), Some(1));
@@ -96,18 +122,33 @@ fn a_stale_read_is_valid_only_if_it_overlaps_the_write() {
 #[test]
 fn an_unknown_write_takes_effect_at_any_time_or_never() {
     let history = |write, first, second| {
-        sequence([(Write(1), write), (Read, Ok(first)), (Read, Ok(second)), (Write(2), Ok(Done))])
+        sequence([
+            (Write(1), write),
+            (Read, Ok(first)),
+            (Read, Ok(second)),
+            (Write(2), Ok(Done)),
+        ])
     };
     assert_eq!(wrong::<Numbers>(&history(unknown(), Empty, Empty)), None);
     assert_eq!(wrong::<Numbers>(&history(unknown(), Empty, Value(1))), None);
-    assert_eq!(wrong::<Numbers>(&history(unknown(), Value(1), Empty)), Some(2));
-    assert_eq!(wrong::<Numbers>(&history(failed(), Empty, Value(1))), Some(2));
+    assert_eq!(
+        wrong::<Numbers>(&history(unknown(), Value(1), Empty)),
+        Some(2)
+    );
+    assert_eq!(
+        wrong::<Numbers>(&history(failed(), Empty, Value(1))),
+        Some(2)
+    );
 }
 
 #[test]
 fn a_store_applies_an_acknowledged_append_once_and_an_unknown_one_at_most_once() {
     let history = |append, got: &str| {
-        sequence([(Put("a".into()), Ok(None)), (Append("b".into()), append), (Get, Ok(Some(got.to_owned())))])
+        sequence([
+            (Put("a".into()), Ok(None)),
+            (Append("b".into()), append),
+            (Get, Ok(Some(got.to_owned()))),
+        ])
     };
     assert_eq!(wrong::<KeyValue>(&history(Ok(None), "ab")), None);
     assert_eq!(wrong::<KeyValue>(&history(Ok(None), "a")), Some(2));
@@ -119,7 +160,11 @@ fn a_store_applies_an_acknowledged_append_once_and_an_unknown_one_at_most_once()
 #[test]
 fn a_set_neither_loses_nor_invents_elements() {
     let history = |add, read: &[u8]| {
-        sequence([(SetInput::Add(0), Ok(vec![])), (SetInput::Add(1), add), (SetInput::Read, Ok([&[0], read].concat()))])
+        sequence([
+            (SetInput::Add(0), Ok(vec![])),
+            (SetInput::Add(1), add),
+            (SetInput::Read, Ok([&[0], read].concat())),
+        ])
     };
     assert_eq!(wrong::<Set<u8>>(&history(Ok(vec![]), &[1])), None);
     assert_eq!(wrong::<Set<u8>>(&history(Ok(vec![]), &[])), Some(2));
@@ -133,7 +178,9 @@ fn a_set_neither_loses_nor_invents_elements() {
 fn a_set_without_a_final_read_is_undecided() {
     let history = sequence([(SetInput::Read, Ok(vec![])), (SetInput::Add(1), Ok(vec![]))]);
     let expected = "is undecided, with 2 operations: no read succeeded after the last add";
-    assert!(matches!(verdict::<Set<u8>>(&history), Verdict::Undecided(why) if why.contains(expected)));
+    assert!(
+        matches!(verdict::<Set<u8>>(&history), Verdict::Undecided(why) if why.contains(expected))
+    );
 }
 
 #[test]
@@ -149,37 +196,73 @@ fn a_model_decides_which_replies_are_possible() {
 #[test]
 fn a_history_with_too_few_successes_is_vacuous() {
     let is_vacuous = |verdict, text| matches!(verdict, Verdict::Vacuous(why) if why.contains(text));
-    assert!(is_vacuous(verdict::<Set<u8>>(&[]), "the history has no operations"));
-    assert!(is_vacuous(verdict::<Counter>(&sequence([(1, unknown())])), "0 of 1 operations succeeded"));
-    assert!(is_vacuous(verdict::<Numbers>(&sequence([(Write(1), Ok(Done)), (Read, failed())])), "no read succeeded"));
-    assert!(is_vacuous(verdict::<KeyValue>(&sequence([(Put("a".into()), Ok(None))])), "no read succeeded"));
+    assert!(is_vacuous(
+        verdict::<Set<u8>>(&[]),
+        "the history has no operations"
+    ));
+    assert!(is_vacuous(
+        verdict::<Counter>(&sequence([(1, unknown())])),
+        "0 of 1 operations succeeded"
+    ));
+    assert!(is_vacuous(
+        verdict::<Numbers>(&sequence([(Write(1), Ok(Done)), (Read, failed())])),
+        "no read succeeded"
+    ));
+    assert!(is_vacuous(
+        verdict::<KeyValue>(&sequence([(Put("a".into()), Ok(None))])),
+        "no read succeeded"
+    ));
 }
 
 #[test]
 fn a_history_without_an_acknowledged_change_is_vacuous() {
     let unchanged = [
         verdict::<Numbers>(&sequence([(Read, Ok(Empty))])),
-        verdict::<Numbers>(&sequence([(Write(1), unknown()), (CompareAndSet(Some(2), 3), Ok(Mismatch))])),
-        verdict::<KeyValue>(&sequence([(Append("a".into()), failed()), (Get, Ok(Some(String::new())))])),
-        verdict::<Set<u8>>(&sequence([(SetInput::Add(1), unknown()), (SetInput::Read, Ok(vec![]))])),
+        verdict::<Numbers>(&sequence([
+            (Write(1), unknown()),
+            (CompareAndSet(Some(2), 3), Ok(Mismatch)),
+        ])),
+        verdict::<KeyValue>(&sequence([
+            (Append("a".into()), failed()),
+            (Get, Ok(Some(String::new()))),
+        ])),
+        verdict::<Set<u8>>(&sequence([
+            (SetInput::Add(1), unknown()),
+            (SetInput::Read, Ok(vec![])),
+        ])),
     ];
     for verdict in unchanged {
-        assert!(matches!(&verdict, Verdict::Vacuous(why) if why.contains("no change was acknowledged")), "{verdict:?}");
+        assert!(
+            matches!(&verdict, Verdict::Vacuous(why) if why.contains("no change was acknowledged")),
+            "{verdict:?}"
+        );
     }
 }
 
 /// Returns the lines of the explanation of an invalid history, without times and padding.
 #[track_caller]
 pub(crate) fn explanation(checked: Checked) -> Vec<String> {
-    let Verdict::Invalid(why) = checked.verdict else { panic!("{:?}", checked.verdict) };
-    let lines = why.lines().map(|line| line.find("s  client").map_or(line, |at| &line[at + 1..]));
-    lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+    let Verdict::Invalid(why) = checked.verdict else {
+        panic!("{:?}", checked.verdict)
+    };
+    let lines = why
+        .lines()
+        .map(|line| line.find("s  client").map_or(line, |at| &line[at + 1..]));
+    lines
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+        .collect()
 }
 
 /// Client 0 adds 1, the add of 2 by client 1 times out, and the next clients read.
 fn set_with_reads(reads: &[&[u8]]) -> Vec<Op<Set<u8>>> {
-    let adds = [(SetInput::Add(1), Ok(vec![])), (SetInput::Add(2), unknown())];
-    sequence(adds.into_iter().chain(reads.iter().map(|read| (SetInput::Read, Ok(read.to_vec())))))
+    let adds = [
+        (SetInput::Add(1), Ok(vec![])),
+        (SetInput::Add(2), unknown()),
+    ];
+    sequence(
+        adds.into_iter()
+            .chain(reads.iter().map(|read| (SetInput::Read, Ok(read.to_vec())))),
+    )
 }
 
 #[test]
@@ -195,7 +278,10 @@ fn an_element_that_was_read_must_stay() {
     // The add may have taken effect between two reads that overlap.
     history[2].end = history[3].end;
     assert_eq!(wrong::<Set<u8>>(&history), None);
-    assert_eq!(wrong::<Set<u8>>(&set_with_reads(&[&[1, 2], &[1], &[1, 2]])), None);
+    assert_eq!(
+        wrong::<Set<u8>>(&set_with_reads(&[&[1, 2], &[1], &[1, 2]])),
+        None
+    );
 }
 
 #[test]
@@ -203,7 +289,14 @@ fn an_incomplete_read_counts_if_it_is_final_or_overlaps_the_last_one() {
     let history = set_with_reads(&[&[], &[1]]);
     let stale = check::<Set<u8>>(&history);
     assert_eq!(stale.verdict, Verdict::Valid);
-    assert_eq!(stale.doubts, [Doubt::IncompleteRead { client: 2, key: "x".to_owned(), missing: 1 }]);
+    assert_eq!(
+        stale.doubts,
+        [Doubt::IncompleteRead {
+            client: 2,
+            key: "x".to_owned(),
+            missing: 1
+        }]
+    );
 
     let (mut repeated, mut overlapping, mut marked) = (history.clone(), history.clone(), history);
     repeated[3].client = 2;
@@ -212,55 +305,104 @@ fn an_incomplete_read_counts_if_it_is_final_or_overlaps_the_last_one() {
     assert_eq!(wrong::<Set<u8>>(&overlapping), Some(2));
     marked[2].is_final = true;
     assert_eq!(involved(check::<Set<u8>>(&marked)), [0, 2, 3]);
-    assert!(explanation(check::<Set<u8>>(&marked))[0].ends_with("; the replicas of clients 2 and 3 disagree"));
+    assert!(
+        explanation(check::<Set<u8>>(&marked))[0]
+            .ends_with("; the replicas of clients 2 and 3 disagree")
+    );
 }
 
 #[test]
 fn a_long_loss_is_shown_by_its_two_ends() {
     let adds = (0..10).map(|element| (SetInput::Add(element), Ok(vec![])));
     let history = sequence(adds.chain([(SetInput::Read, Ok(vec![0, 9]))]));
-    let shown = ["1 add 1 lost (1 of 8)", "2 add 2 lost (2 of 8)", "7 add 7 lost (7 of 8)", "8 add 8 lost (8 of 8)"];
-    assert_eq!(explanation(check::<Set<u8>>(&history))[2..6], shown.map(|row| format!("client {row}")));
+    let shown = [
+        "1 add 1 lost (1 of 8)",
+        "2 add 2 lost (2 of 8)",
+        "7 add 7 lost (7 of 8)",
+        "8 add 8 lost (8 of 8)",
+    ];
+    assert_eq!(
+        explanation(check::<Set<u8>>(&history))[2..6],
+        shown.map(|row| format!("client {row}"))
+    );
 }
 
 #[test]
 fn the_retries_of_final_reads_do_not_make_a_history_vacuous() {
     let retries = (0..100).map(|_| (Read, unknown()));
-    let mut history = sequence([(Write(1), Ok(Done))].into_iter().chain(retries).chain([(Read, Ok(Value(1)))]));
+    let mut history = sequence(
+        [(Write(1), Ok(Done))]
+            .into_iter()
+            .chain(retries)
+            .chain([(Read, Ok(Value(1)))]),
+    );
     assert!(matches!(verdict::<Numbers>(&history), Verdict::Vacuous(_)));
-    history[1..].iter_mut().for_each(|read| read.is_final = true);
+    history[1..]
+        .iter_mut()
+        .for_each(|read| read.is_final = true);
     assert_eq!(verdict::<Numbers>(&history), Verdict::Valid);
 }
 
 #[test]
 fn final_reads_do_not_make_up_for_a_workload_that_failed() {
-    let (reads, finals) = ((0..30).map(|_| (Read, unknown())), (0..30).map(|_| (Read, Ok(Value(1)))));
-    let mut history = sequence([(Write(1), Ok(Done))].into_iter().chain(reads).chain(finals));
-    history[31..].iter_mut().for_each(|read| read.is_final = true);
-    assert!(matches!(verdict::<Numbers>(&history), Verdict::Vacuous(why) if why.contains("1 of 31")));
+    let (reads, finals) = (
+        (0..30).map(|_| (Read, unknown())),
+        (0..30).map(|_| (Read, Ok(Value(1)))),
+    );
+    let mut history = sequence(
+        [(Write(1), Ok(Done))]
+            .into_iter()
+            .chain(reads)
+            .chain(finals),
+    );
+    history[31..]
+        .iter_mut()
+        .for_each(|read| read.is_final = true);
+    assert!(
+        matches!(verdict::<Numbers>(&history), Verdict::Vacuous(why) if why.contains("1 of 31"))
+    );
 }
 
 #[test]
 fn the_last_read_of_a_test_that_was_cut_short_may_be_stale() {
-    let checked =
-        decide::<Set<u8>>(&set_with_reads(&[&[]]), (), Limits { is_cut_short: true, ..AMPLE }, Duration::ZERO);
+    let checked = decide::<Set<u8>>(
+        &set_with_reads(&[&[]]),
+        (),
+        Limits {
+            is_cut_short: true,
+            ..AMPLE
+        },
+        Duration::ZERO,
+    );
     assert_eq!((checked.verdict, checked.doubts.len()), (Verdict::Valid, 1));
 }
 
 #[test]
 fn a_failed_last_read_is_quoted() {
-    let verdict = verdict::<Set<u8>>(&sequence([(SetInput::Add(1), Ok(vec![])), (SetInput::Read, unknown())]));
-    assert!(matches!(&verdict, Verdict::Undecided(why) if why.ends_with("client 1: read (unknown: timed out)")));
+    let verdict = verdict::<Set<u8>>(&sequence([
+        (SetInput::Add(1), Ok(vec![])),
+        (SetInput::Read, unknown()),
+    ]));
+    assert!(
+        matches!(&verdict, Verdict::Undecided(why) if why.ends_with("client 1: read (unknown: timed out)"))
+    );
 }
 
 #[test]
 fn only_final_reads_and_options_need_version_2() {
     let mut history = set_with_reads(&[&[], &[1]]);
-    assert!(file::encode::<Set<u8>>(&history, ()).unwrap().starts_with(b"peer history 1\n"));
+    assert!(
+        file::encode::<Set<u8>>(&history, ())
+            .unwrap()
+            .starts_with(b"peer history 1\n")
+    );
     history[2].is_final = true;
     let bytes = file::encode::<Set<u8>>(&history, ()).unwrap();
     assert!(bytes.starts_with(b"peer history 2\n"));
-    assert_eq!(wrong::<Set<u8>>(&file::decode::<Set<u8>>(&bytes).unwrap().0), Some(2));
+    assert_eq!(
+        wrong::<Set<u8>>(&file::decode::<Set<u8>>(&bytes).unwrap().0),
+        Some(2)
+    );
 }
 
 #[test]
@@ -278,27 +420,50 @@ fn periods_count_operations_where_they_end() {
     history[9].end += Duration::from_secs(2);
     let summary = |period: Period| {
         let seconds = [period.median, period.slowest].map(|latency| latency.unwrap().as_secs());
-        (period.at.as_secs(), [period.ok, period.fail, period.unknown], seconds)
+        (
+            period.at.as_secs(),
+            [period.ok, period.fail, period.unknown],
+            seconds,
+        )
     };
-    let all: Vec<_> = periods(&history, Duration::from_secs(100)).into_iter().map(summary).collect();
+    let all: Vec<_> = periods(&history, Duration::from_secs(100))
+        .into_iter()
+        .map(summary)
+        .collect();
     assert_eq!(all, [(100, [7, 2, 0], [1, 1]), (119, [8, 2, 1], [1, 3])]);
 }
 
 #[test]
 fn a_search_that_reaches_a_limit_is_undecided() {
     let history = sequence([(Write(1), Ok(Done)), (Read, Ok(Value(1)))]);
-    for (limits, hint) in
-        [(Limits { time: Duration::ZERO, ..AMPLE }, "time_limit"), (Limits { bytes: 0, ..AMPLE }, "memory_limit")]
-    {
+    for (limits, hint) in [
+        (
+            Limits {
+                time: Duration::ZERO,
+                ..AMPLE
+            },
+            "time_limit",
+        ),
+        (Limits { bytes: 0, ..AMPLE }, "memory_limit"),
+    ] {
         let verdict = decide::<Numbers>(&history, (), limits, Duration::ZERO).verdict;
-        assert!(matches!(&verdict, Verdict::Undecided(why) if why.contains(hint)), "{verdict:?}");
+        assert!(
+            matches!(&verdict, Verdict::Undecided(why) if why.contains(hint)),
+            "{verdict:?}"
+        );
     }
 }
 
 #[test]
 fn a_saved_history_is_loaded_unchanged() {
-    let history = sequence([(Write(1), unknown()), (Write(2), failed()), (Read, Ok(Value(1)))]);
-    let loaded = file::decode::<Numbers>(&file::encode::<Numbers>(&history, ()).unwrap()).unwrap().0;
+    let history = sequence([
+        (Write(1), unknown()),
+        (Write(2), failed()),
+        (Read, Ok(Value(1))),
+    ]);
+    let loaded = file::decode::<Numbers>(&file::encode::<Numbers>(&history, ()).unwrap())
+        .unwrap()
+        .0;
     assert_eq!(format!("{loaded:?}"), format!("{history:?}"));
 }
 
@@ -307,7 +472,12 @@ fn a_damaged_file_is_refused() {
     let mut history = sequence([(Write(1), Ok(Done)), (Read, Ok(Value(1)))]);
     let bytes = file::encode::<Numbers>(&history, ()).unwrap();
     for length in 0..bytes.len() {
-        assert_eq!(file::decode::<Numbers>(&bytes[..length]).unwrap_err().kind(), ErrorKind::InvalidData);
+        assert_eq!(
+            file::decode::<Numbers>(&bytes[..length])
+                .unwrap_err()
+                .kind(),
+            ErrorKind::InvalidData
+        );
     }
     assert!(
         file::decode::<KeyValue>(&bytes)
@@ -317,8 +487,17 @@ fn a_damaged_file_is_refused() {
     );
 
     history.reverse();
-    let unsorted = [&b"peer history 1\n"[..], &rmp_serde::to_vec_named(&history).unwrap()].concat();
-    assert!(file::decode::<Numbers>(&unsorted).unwrap_err().to_string().contains("out of order"));
+    let unsorted = [
+        &b"peer history 1\n"[..],
+        &rmp_serde::to_vec_named(&history).unwrap(),
+    ]
+    .concat();
+    assert!(
+        file::decode::<Numbers>(&unsorted)
+            .unwrap_err()
+            .to_string()
+            .contains("out of order")
+    );
 }
 
 fn rows(history: &[Op<KeyValue>]) -> Vec<peer_base::diag::span::Span> {
@@ -330,15 +509,29 @@ fn a_long_reply_is_shortened_around_its_first_difference() {
     let (start, end) = ("a".repeat(80), "z".repeat(80));
     let read = |middle: &str| (Get, Ok(Some(format!("{start}{middle}{end}"))));
     let appends = [&start, "<1>", "<2>", &end].map(|value| (Append(value.to_owned()), Ok(None)));
-    let rows = rows(&sequence(appends.into_iter().chain([read("<1><2>"), read("<2><1>")])));
-    let [.., good, wrong] = &rows[..] else { panic!("{rows:?}") };
-    assert!(good.text.contains("<1><2>") && wrong.text.contains("<2><1>") && wrong.text.ends_with('…'), "{rows:?}");
+    let rows = rows(&sequence(
+        appends.into_iter().chain([read("<1><2>"), read("<2><1>")]),
+    ));
+    let [.., good, wrong] = &rows[..] else {
+        panic!("{rows:?}")
+    };
+    assert!(
+        good.text.contains("<1><2>") && wrong.text.contains("<2><1>") && wrong.text.ends_with('…'),
+        "{rows:?}"
+    );
 }
 
 #[test]
 fn an_unknown_append_that_vanishes_was_in_the_previous_read() {
     let append = |value: &str| (Append(value.to_owned()), unknown());
-    let rows = rows(&sequence([append("a"), append("b"), (Get, Ok(Some("b".to_owned()))), (Get, Ok(None))]));
-    let marked = rows.iter().filter(|row| row.note.contains("was in the previous read"));
+    let rows = rows(&sequence([
+        append("a"),
+        append("b"),
+        (Get, Ok(Some("b".to_owned()))),
+        (Get, Ok(None)),
+    ]));
+    let marked = rows
+        .iter()
+        .filter(|row| row.note.contains("was in the previous read"));
     assert_eq!(Vec::from_iter(marked.map(|row| row.client)), [1]);
 }

@@ -73,50 +73,96 @@ pub struct Checked {
 
 impl Checked {
     pub(crate) fn invalid((text, violation): (String, Violation)) -> Self {
-        Self { verdict: Verdict::Invalid(text), violation: Some(violation), doubts: Vec::new() }
+        Self {
+            verdict: Verdict::Invalid(text),
+            violation: Some(violation),
+            doubts: Vec::new(),
+        }
     }
 
     /// Returns the verdict for a history in which no reply is wrong.
     pub(crate) fn unless_vacuous<C: Checker>(all: &[Op<C>], doubts: Vec<Doubt>) -> Self {
-        Self { verdict: vacuous::<C>(all).map_or(Verdict::Valid, Verdict::Vacuous), violation: None, doubts }
+        Self {
+            verdict: vacuous::<C>(all).map_or(Verdict::Valid, Verdict::Vacuous),
+            violation: None,
+            doubts,
+        }
     }
 }
 
 /// Checks a history, whose operations must be sorted by start time. `offset` is added to all times in the result.
-pub fn decide<C: Checker>(all: &[Op<C>], rules: C::Rules, limits: Limits, offset: Duration) -> Checked {
+pub fn decide<C: Checker>(
+    all: &[Op<C>],
+    rules: C::Rules,
+    limits: Limits,
+    offset: Duration,
+) -> Checked {
     let deadline = Deadline::after(limits.time);
     // Search the keys round-robin, with a limited number of steps per turn. Otherwise a key that is slow to check could
     // hide a wrong reply on another key.
     let keys = grouped(all, |operation| (!C::SPANS_KEYS).then_some(&operation.key)).into_iter();
-    let mut turns: VecDeque<_> = keys.map(|operations| (operations.len() * FIRST_STEPS, operations)).collect();
+    let mut turns: VecDeque<_> = keys
+        .map(|operations| (operations.len() * FIRST_STEPS, operations))
+        .collect();
     let (mut undecided, mut doubts) = (None, Vec::new());
     while let Some((steps, operations)) = turns.pop_front() {
         let count = operations.len();
-        let subject = if C::SPANS_KEYS { "the history".to_owned() } else { format!("key {:?}", operations[0].key) };
+        let subject = if C::SPANS_KEYS {
+            "the history".to_owned()
+        } else {
+            format!("key {:?}", operations[0].key)
+        };
         match C::check(
             &operations,
             rules,
-            Budget { steps, bytes: limits.bytes, deadline, is_cut_short: limits.is_cut_short },
+            Budget {
+                steps,
+                bytes: limits.bytes,
+                deadline,
+                is_cut_short: limits.is_cut_short,
+            },
         ) {
             Finding::Valid => {}
             Finding::Doubtful(more) => doubts.extend(more),
             Finding::OutOfSteps => turns.push_back((steps.saturating_mul(GROWTH), operations)),
             Finding::Undecided(why) => {
-                undecided.get_or_insert(format!("{subject} is undecided, with {count} operations: {why}"));
+                undecided.get_or_insert(format!(
+                    "{subject} is undecided, with {count} operations: {why}"
+                ));
             }
             Finding::Anomalous(anomaly) => {
                 return Checked::invalid(explain::anomaly::<C>(&operations, anomaly, offset));
             }
             Finding::Invalid { what, clues } => {
-                let rows = explain::counterexample::<C>(&operations, &clues, |index| index == clues[0].0, offset);
+                let rows = explain::counterexample::<C>(
+                    &operations,
+                    &clues,
+                    |index| index == clues[0].0,
+                    offset,
+                );
                 let headline = format!("{subject} {what}");
-                let text = format!("{headline}\n{} of its {count} operations:{}", rows.len(), explain::table(&rows));
-                return Checked::invalid((text, Violation { headline, rows, cycle: Vec::new() }));
+                let text = format!(
+                    "{headline}\n{} of its {count} operations:{}",
+                    rows.len(),
+                    explain::table(&rows)
+                );
+                return Checked::invalid((
+                    text,
+                    Violation {
+                        headline,
+                        rows,
+                        cycle: Vec::new(),
+                    },
+                ));
             }
         }
     }
     match undecided {
-        Some(why) => Checked { verdict: Verdict::Undecided(why), violation: None, doubts: Vec::new() },
+        Some(why) => Checked {
+            verdict: Verdict::Undecided(why),
+            violation: None,
+            doubts: Vec::new(),
+        },
         None => Checked::unless_vacuous::<C>(all, once_per_client(doubts)),
     }
 }
@@ -124,7 +170,9 @@ pub fn decide<C: Checker>(all: &[Op<C>], rules: C::Rules, limits: Limits, offset
 /// Keeps only the first doubt about each client, which may have many keys.
 fn once_per_client(mut doubts: Vec<Doubt>) -> Vec<Doubt> {
     let mut named = HashSet::new();
-    doubts.retain(|doubt| !matches!(doubt, Doubt::IncompleteRead { client, .. } if !named.insert(*client)));
+    doubts.retain(
+        |doubt| !matches!(doubt, Doubt::IncompleteRead { client, .. } if !named.insert(*client)),
+    );
     doubts
 }
 
@@ -134,39 +182,74 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
         return Some("the history has no operations".to_owned());
     }
     let too_few = |operations: Vec<&Op<C>>, which: &str| {
-        let (ok, count) = (operations.iter().filter(|operation| operation.is_ok()).count(), operations.len());
+        let (ok, count) = (
+            operations
+                .iter()
+                .filter(|operation| operation.is_ok())
+                .count(),
+            operations.len(),
+        );
         // Take the example from the middle of the history. The last operations are not typical, because the end of the
         // workload cut them off.
-        let example = operations[count / 2..].iter().find(|operation| !operation.is_ok());
+        let example = operations[count / 2..]
+            .iter()
+            .find(|operation| !operation.is_ok());
         let example = explain::in_full::<C>(example.filter(|_| ok * ONE_IN < count)?);
-        Some(format!("the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"))
+        Some(format!(
+            "the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"
+        ))
     };
     // The final phase reads every key until it succeeds, so its operations say nothing about the workload.
     let workload: Vec<&Op<C>> = all.iter().filter(|operation| !operation.is_final).collect();
-    let kinds =
-        grouped(workload.iter().copied(), |Operation { input, .. }| (discriminant(input), C::changes(input, None)))
-            .into_iter();
+    let kinds = grouped(workload.iter().copied(), |Operation { input, .. }| {
+        (discriminant(input), C::changes(input, None))
+    })
+    .into_iter();
     let has_reads = all.iter().any(|operation| C::only_reads(&operation.input));
-    let observes = if has_reads { C::only_reads } else { C::observes };
-    let is_observed = all.iter().any(|operation| operation.is_ok() && observes(&operation.input));
+    let observes = if has_reads {
+        C::only_reads
+    } else {
+        C::observes
+    };
+    let is_observed = all
+        .iter()
+        .any(|operation| operation.is_ok() && observes(&operation.input));
     too_few(workload.clone(), "operations")
-        .or_else(|| kinds.filter(|kind| kind.len() >= ONE_IN).find_map(|kind| too_few(kind, "operations of one kind")))
-        .or_else(|| (!is_observed).then(|| "the history proves nothing: no read succeeded".to_owned()))
+        .or_else(|| {
+            kinds
+                .filter(|kind| kind.len() >= ONE_IN)
+                .find_map(|kind| too_few(kind, "operations of one kind"))
+        })
+        .or_else(|| {
+            (!is_observed).then(|| "the history proves nothing: no read succeeded".to_owned())
+        })
         .or_else(|| unchanged::<C>(all))
 }
 
 /// Returns an explanation if no change was acknowledged. Such a history is vacuous: even an empty store would pass.
 fn unchanged<C: Checker>(all: &[Op<C>]) -> Option<String> {
-    if all.iter().any(|operation| operation.is_ok() && C::changes(&operation.input, operation.output())) {
+    if all
+        .iter()
+        .any(|operation| operation.is_ok() && C::changes(&operation.input, operation.output()))
+    {
         return None;
     }
-    let tried = all.iter().find(|operation| C::changes(&operation.input, None));
-    let example = tried.map(|operation| format!("\nfor example: {}", explain::in_full::<C>(operation)));
-    Some(format!("the history proves nothing: no change was acknowledged{}", example.unwrap_or_default()))
+    let tried = all
+        .iter()
+        .find(|operation| C::changes(&operation.input, None));
+    let example =
+        tried.map(|operation| format!("\nfor example: {}", explain::in_full::<C>(operation)));
+    Some(format!(
+        "the history proves nothing: no change was acknowledged{}",
+        example.unwrap_or_default()
+    ))
 }
 
 /// Groups items by key. Both the groups and the items within a group keep the order of `all`.
-fn grouped<'a, T, K: Eq + Hash>(all: impl IntoIterator<Item = &'a T>, key: impl Fn(&'a T) -> K) -> Vec<Vec<&'a T>> {
+fn grouped<'a, T, K: Eq + Hash>(
+    all: impl IntoIterator<Item = &'a T>,
+    key: impl Fn(&'a T) -> K,
+) -> Vec<Vec<&'a T>> {
     let (mut numbers, mut groups) = (HashMap::new(), Vec::new());
     for item in all {
         let number = *numbers.entry(key(item)).or_insert_with(|| {

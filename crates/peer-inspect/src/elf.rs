@@ -20,8 +20,14 @@ impl fmt::Debug for Elf {
 impl Elf {
     /// Opens an executable by its path, or by a name that is looked up in `PATH`.
     pub fn open(program: &Path) -> Option<Self> {
-        let folders = if program.components().count() > 1 { ".".into() } else { std::env::var_os("PATH")? };
-        let path = std::env::split_paths(&folders).map(|folder| folder.join(program)).find(|path| path.is_file())?;
+        let folders = if program.components().count() > 1 {
+            ".".into()
+        } else {
+            std::env::var_os("PATH")?
+        };
+        let path = std::env::split_paths(&folders)
+            .map(|folder| folder.join(program))
+            .find(|path| path.is_file())?;
         Some(Self(ReadCache::new(File::open(path).ok()?)))
     }
 
@@ -33,7 +39,9 @@ impl Elf {
     /// Whether a section, which should be small, contains `text`.
     #[cfg(stacks)]
     pub(crate) fn mentions(&self, section: &str, text: &str) -> bool {
-        let data = self.section(section).and_then(|section| section.data(NativeEndian, &self.0).ok());
+        let data = self
+            .section(section)
+            .and_then(|section| section.data(NativeEndian, &self.0).ok());
         String::from_utf8_lossy(data.unwrap_or_default()).contains(text)
     }
 
@@ -41,9 +49,13 @@ impl Elf {
         let header = FileHeader64::<NativeEndian>::parse(&self.0).ok()?;
         let sections = header.section_headers(NativeEndian, &self.0).ok()?;
         // Read all names at once. `section_by_name` would read the file again for each name.
-        let names =
-            sections.get(header.shstrndx(NativeEndian, &self.0).ok()? as usize)?.data(NativeEndian, &self.0).ok()?;
+        let names = sections
+            .get(header.shstrndx(NativeEndian, &self.0).ok()? as usize)?
+            .data(NativeEndian, &self.0)
+            .ok()?;
         let rest = |at: u32| names.get(at as usize..)?.strip_prefix(name.as_bytes());
-        sections.iter().find(|section| matches!(rest(section.sh_name(NativeEndian)), Some([0, ..])))
+        sections
+            .iter()
+            .find(|section| matches!(rest(section.sh_name(NativeEndian)), Some([0, ..])))
     }
 }

@@ -21,7 +21,10 @@ mod elf;
 #[cfg(not(stacks))]
 mod none;
 #[cfg(any(stacks, exec))]
-#[cfg_attr(not(stacks), allow(unused, reason = "a clock needs only a part of the tracer"))]
+#[cfg_attr(
+    not(stacks),
+    allow(unused, reason = "a clock needs only a part of the tracer")
+)]
 mod os;
 #[cfg(stacks)]
 mod traced;
@@ -30,8 +33,8 @@ pub use crash_watch::{CheckDepth, Condition, CrashWatch, Tracing, is_traceable};
 pub use elf::Elf;
 #[cfg(not(stacks))]
 pub use none::{
-    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe, may_hang, of_crash,
-    place_of_main, replies,
+    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe,
+    may_hang, of_crash, place_of_main, replies,
 };
 #[cfg(exec)]
 pub use os::process::{copy_descriptor, started};
@@ -39,15 +42,16 @@ pub use os::process::{copy_descriptor, started};
 pub use os::tracer::intercepted::{edit_calls, follow_exec, guard, is_repeating, make_way};
 #[cfg(exec)]
 pub use os::tracer::{
-    Editor, Execution, Moment, NewProgram, RESTART, RESTART_ALWAYS, RESTART_BY_ACTION, SystemCall, is_stopped,
+    Editor, Execution, Moment, NewProgram, RESTART, RESTART_ALWAYS, RESTART_BY_ACTION, SystemCall,
+    is_stopped,
 };
 use peer_base::diag::stacks as view;
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;
 #[cfg(stacks)]
 pub use traced::{
-    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe, may_hang, of_crash,
-    place_of_main, replies,
+    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe,
+    may_hang, of_crash, place_of_main, replies,
 };
 pub use view::{Connection, Functions};
 

@@ -1,10 +1,16 @@
 //! Reads the registers, memory, threads and sockets of a process on Linux. This is the only unsafe code of this crate.
-#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+#![allow(
+    unsafe_code,
+    reason = "this is the one place for it; each block says why it is sound"
+)]
 
 mod blocked_call;
 mod map;
 mod motion;
-#[cfg_attr(not(exec), allow(unreachable_pub, reason = "only a clock uses it from another crate"))]
+#[cfg_attr(
+    not(exec),
+    allow(unreachable_pub, reason = "only a clock uses it from another crate")
+)]
 pub(crate) mod process;
 mod ptrace;
 mod readable;

@@ -61,7 +61,9 @@ pub struct Stacks(Arc<Sampled>);
 
 impl fmt::Debug for Stacks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Stacks").field("nodes", &self.0.nodes.len()).finish_non_exhaustive()
+        f.debug_struct("Stacks")
+            .field("nodes", &self.0.nodes.len())
+            .finish_non_exhaustive()
     }
 }
 
@@ -71,37 +73,64 @@ impl Stacks {
     /// A node cannot be sampled directly if it has no pid, or if the kernel refuses to trace it. In that case, `ask` is
     /// called with the node's name, and should ask the node to copy its own stacks. The node is left out if `ask`
     /// returns `None`.
-    pub fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
+    pub fn of(
+        nodes: Vec<(NodeId, Option<u32>)>,
+        ask: impl Fn(&str) -> Option<ProcessCopy>,
+    ) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
-        let unchanged = traffic::unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
-        let samples = nodes.into_iter().zip(sample::of_all(&pids)).filter_map(|((id, pid), traced)| {
-            let copied = || {
-                let copied = ask(&id.name)?;
-                match pid {
-                    Some(pid) => Sample::copied(pid, copied.threads).ok(),
-                    None => Sample::elsewhere(copied).ok(),
-                }
-            };
-            let sample = traced.or_else(copied)?;
-            Some(Node { id, pid, baseline: Baseline::new(&sample.counters, &unchanged), sample })
-        });
+        let unchanged =
+            traffic::unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
+        let samples =
+            nodes
+                .into_iter()
+                .zip(sample::of_all(&pids))
+                .filter_map(|((id, pid), traced)| {
+                    let copied = || {
+                        let copied = ask(&id.name)?;
+                        match pid {
+                            Some(pid) => Sample::copied(pid, copied.threads).ok(),
+                            None => Sample::elsewhere(copied).ok(),
+                        }
+                    };
+                    let sample = traced.or_else(copied)?;
+                    Some(Node {
+                        id,
+                        pid,
+                        baseline: Baseline::new(&sample.counters, &unchanged),
+                        sample,
+                    })
+                });
         Self(Arc::new(Sampled::new(samples.collect())))
     }
 
     /// Reads the tasks of the nodes, and determines what each task waits for. The nodes must still be running. The time
     /// budget is smaller if the test run was interrupted. Requests count if they were unanswered shortly before the failure,
     /// or at any time after `since`.
-    pub fn inspect(&self, since: Option<Instant>, failed_at: Instant, is_interrupted: bool, functions: &Functions) {
+    pub fn inspect(
+        &self,
+        since: Option<Instant>,
+        failed_at: Instant,
+        is_interrupted: bool,
+        functions: &Functions,
+    ) {
         self.0.inspect(
             &traffic::connections::period(since, failed_at),
-            if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN },
+            if is_interrupted {
+                TASK_SCAN / 3
+            } else {
+                TASK_SCAN
+            },
             functions,
         );
     }
 
     /// Returns the possible reasons why the nodes do not answer.
     pub fn hang(&self) -> Hang {
-        self.0.found.get().map(|found| found.hang.clone()).unwrap_or_default()
+        self.0
+            .found
+            .get()
+            .map(|found| found.hang.clone())
+            .unwrap_or_default()
     }
 
     /// Returns the TCP connections from this process to the nodes.
@@ -111,17 +140,28 @@ impl Stacks {
 
     /// Returns the remote functions that are running, each as node name, function path and current source location.
     pub fn running(&self, functions: &Functions) -> Vec<(String, String, Trace)> {
-        self.0.threads().flat_map(|(node, threads)| running(&node.id.name, threads, functions)).collect()
+        self.0
+            .threads()
+            .flat_map(|(node, threads)| running(&node.id.name, threads, functions))
+            .collect()
     }
 
     /// The threads and tasks of each node.
     pub fn nodes(&self) -> Vec<NodeStacks> {
-        self.0.found.get().map(|found| found.nodes.clone()).unwrap_or_default()
+        self.0
+            .found
+            .get()
+            .map(|found| found.nodes.clone())
+            .unwrap_or_default()
     }
 
     /// The directory in which the program of a node was compiled, if that is known.
     pub fn root(&self, node: &str) -> Option<&'static str> {
-        Some(module::executable(&self.0.nodes.iter().find(|it| *it.id.name == *node)?.sample)?.0.root())
+        Some(
+            module::executable(&self.0.nodes.iter().find(|it| *it.id.name == *node)?.sample)?
+                .0
+                .root(),
+        )
     }
 
     /// Whether no node was sampled.
@@ -139,13 +179,30 @@ pub fn of_crash(pid: u32, notice: CrashNotice) -> Option<Sample> {
 /// is blocked on.
 pub fn place_of_main(pid: u32) -> Option<String> {
     let sample = sample::of_all(&[Some(pid)]).pop()??;
-    let main = unwind::threads(&sample, Lines::OfUser).into_iter().find(|thread| thread.tid == Some(pid))?;
+    let main = unwind::threads(&sample, Lines::OfUser)
+        .into_iter()
+        .find(|thread| thread.tid == Some(pid))?;
     let awaited = || {
-        let ((module, image), memory) = (module::executable(&sample)?, memory::Memory::of(pid).ok()?);
-        let tasks = tasks::Tasks { types: module.tasks(), memory: &memory, image };
-        place::place(&tasks.read(tasks.blocked_on(&main)?).branches.first()?.frames)
+        let ((module, image), memory) =
+            (module::executable(&sample)?, memory::Memory::of(pid).ok()?);
+        let tasks = tasks::Tasks {
+            types: module.tasks(),
+            memory: &memory,
+            image,
+        };
+        place::place(
+            &tasks
+                .read(tasks.blocked_on(&main)?)
+                .branches
+                .first()?
+                .frames,
+        )
     };
-    main.actor()?.is_in_block_on().then(awaited).flatten().or_else(|| place::place(&main.frames))
+    main.actor()?
+        .is_in_block_on()
+        .then(awaited)
+        .flatten()
+        .or_else(|| place::place(&main.frames))
 }
 
 /// A copy of the stack of the thread that created this value.
@@ -153,7 +210,9 @@ pub struct OwnStack(Option<ThreadSample>);
 
 impl fmt::Debug for OwnStack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OwnStack").field("is_copied", &self.0.is_some()).finish_non_exhaustive()
+        f.debug_struct("OwnStack")
+            .field("is_copied", &self.0.is_some())
+            .finish_non_exhaustive()
     }
 }
 
@@ -165,7 +224,10 @@ impl OwnStack {
 
     /// Returns the frames of user code in this stack.
     pub fn trace(self) -> Option<Trace> {
-        place::trace(&frames(Lines::OfUser, &Sample::copied(std::process::id(), vec![self.0?]).ok()?)?)
+        place::trace(&frames(
+            Lines::OfUser,
+            &Sample::copied(std::process::id(), vec![self.0?]).ok()?,
+        )?)
     }
 }
 
@@ -184,8 +246,16 @@ impl OwnFuture {
     pub fn trace(self) -> Option<Trace> {
         let pid = std::process::id();
         let (module, image) = module::executable(&Sample::copied(pid, Vec::new()).ok()?)?;
-        let tasks = tasks::Tasks { types: module.tasks(), memory: &memory::Memory::of(pid).ok()?, image };
-        tasks.read(tasks.boxed(self.0)?).branches.iter().find_map(|branch| place::trace(&branch.frames))
+        let tasks = tasks::Tasks {
+            types: module.tasks(),
+            memory: &memory::Memory::of(pid).ok()?,
+            image,
+        };
+        tasks
+            .read(tasks.boxed(self.0)?)
+            .branches
+            .iter()
+            .find_map(|branch| place::trace(&branch.frames))
     }
 }
 
@@ -203,7 +273,11 @@ impl OwnThread {
     pub fn trace(self) -> Option<Trace> {
         place::trace(&frames(
             Lines::OfUser,
-            &Sample::copied(std::process::id(), vec![os::copy_stack(self.0, Deadline::after(STOPPED))?]).ok()?,
+            &Sample::copied(
+                std::process::id(),
+                vec![os::copy_stack(self.0, Deadline::after(STOPPED))?],
+            )
+            .ok()?,
         )?)
     }
 }
@@ -213,13 +287,36 @@ impl OwnThread {
 pub fn describe(crash: &Sample) -> CrashReport {
     let frames = frames(Lines::All, crash).unwrap_or_default();
     let status = |name| crash.status.get(name).unwrap_or("unknown");
-    let mut text = format!("  memory:       {}, at most {}\n", status("VmRSS"), status("VmHWM"));
-    text += &format!("  threads:      {}\n  stack of the thread that ended it:\n", status("Threads"));
+    let mut text = format!(
+        "  memory:       {}, at most {}\n",
+        status("VmRSS"),
+        status("VmHWM")
+    );
+    text += &format!(
+        "  threads:      {}\n  stack of the thread that ended it:\n",
+        status("Threads")
+    );
     text.extend(frames.iter().map(StackFrame::listed));
-    let all = frames.iter().filter_map(|frame| frame.location.clone()).collect();
-    let frames = if crash.has_overflowed() { place::recursion(&frames) } else { &frames };
-    let location = frames.iter().find(|frame| frame.is_of_user()).and_then(|it| it.location.clone());
-    CrashReport { place: place::place(frames), details: text, is_overflow: false, location, frames: all }
+    let all = frames
+        .iter()
+        .filter_map(|frame| frame.location.clone())
+        .collect();
+    let frames = if crash.has_overflowed() {
+        place::recursion(&frames)
+    } else {
+        &frames
+    };
+    let location = frames
+        .iter()
+        .find(|frame| frame.is_of_user())
+        .and_then(|it| it.location.clone());
+    CrashReport {
+        place: place::place(frames),
+        details: text,
+        is_overflow: false,
+        location,
+        frames: all,
+    }
 }
 
 /// Returns the frames of the sample's first thread.
@@ -235,11 +332,20 @@ fn running<'a>(
 ) -> impl Iterator<Item = (String, String, Trace)> + 'a {
     // Check that the remote call is still in flight. A remote function can start a thread that keeps running after the
     // function has returned.
-    let is_called = move |function: &str| functions.in_flight.iter().any(|(of, name)| of == node && name == function);
+    let is_called = move |function: &str| {
+        functions
+            .in_flight
+            .iter()
+            .any(|(of, name)| of == node && name == function)
+    };
     let running = move |thread: &Thread| {
         let function = thread.running(&functions.remote)?;
         let runs = is_called(function) || thread.is_in_own("node::");
-        Some((node.to_owned(), function.to_owned(), place::trace(&thread.frames).filter(|_| runs)?))
+        Some((
+            node.to_owned(),
+            function.to_owned(),
+            place::trace(&thread.frames).filter(|_| runs)?,
+        ))
     };
     threads.iter().filter_map(running)
 }

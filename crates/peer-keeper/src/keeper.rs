@@ -55,7 +55,9 @@ const MOST_URGENT: i32 = -20;
 pub fn serve(start: &Start, interceptor: Interceptor) -> ! {
     if let Err(error) = begin(start, interceptor) {
         // Report the error to the origin. Sending fails if the origin has already exited.
-        let unable = FromKeeper::Unable { why: error.to_string() };
+        let unable = FromKeeper::Unable {
+            why: error.to_string(),
+        };
         let _ = OriginSocket::take_stdin().and_then(|mut socket| socket.send(&unable));
     }
     os::exit_now(0)
@@ -69,17 +71,32 @@ fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
     os::open_files::raise_to(os::open_files::PLENTY);
     let signals = os::block_signals(start).map_err(with("signalfd"))?;
     // Start a new session, so that an interrupt from the origin's terminal does not kill the keeper.
-    rustix::process::setsid().map_err(io::Error::from).map_err(with("setsid"))?;
+    rustix::process::setsid()
+        .map_err(io::Error::from)
+        .map_err(with("setsid"))?;
     let orphans = Orphans::adopt()?;
     let origin = std::os::unix::process::parent_id();
     let handle = ProcessHandle::open(origin).map_err(with(ProcessHandle::FACILITY))?;
     let nice = raise_priority().map_err(with("getpriority"))?;
-    let mut supervisor = Supervisor::new(OriginSocket::take_stdin()?, signals, orphans, nice, interceptor);
+    let mut supervisor = Supervisor::new(
+        OriginSocket::take_stdin()?,
+        signals,
+        orphans,
+        nice,
+        interceptor,
+    );
     let served = catch_unwind(AssertUnwindSafe(|| run(&mut supervisor, &handle, origin)));
     let mut origin_goes_on = false;
-    if let Err(error) = served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload)))) {
+    if let Err(error) =
+        served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload))))
+    {
         // Sending fails if the origin has already exited.
-        origin_goes_on = supervisor.socket.send(&FromKeeper::Unable { why: error.to_string() }).is_ok();
+        origin_goes_on = supervisor
+            .socket
+            .send(&FromKeeper::Unable {
+                why: error.to_string(),
+            })
+            .is_ok();
     }
     supervisor.end_all(origin_goes_on);
     Ok(())
@@ -101,7 +118,11 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
     let mut runner_gone: Option<Instant> = None;
     let mut is_interrupted = false;
     loop {
-        let grace = if is_interrupted { RUNNER_INTERRUPTED } else { RUNNER_GONE };
+        let grace = if is_interrupted {
+            RUNNER_INTERRUPTED
+        } else {
+            RUNNER_GONE
+        };
         let left = runner_gone.map_or(UNLIMITED, |at| grace.saturating_sub(at.elapsed()));
         let limit = supervisor.poll_children()?.min(left);
         let (socket, signals) = supervisor.awaited();
@@ -128,10 +149,20 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
             Received::End => return Ok(()),
             Received::Some(requests) => requests,
         };
-        for Request { message, descriptors } in requests {
+        for Request {
+            message,
+            descriptors,
+        } in requests
+        {
             match message {
-                ToKeeper::Keep { origin: pid, runner: None } if pid == origin => {}
-                ToKeeper::Keep { origin: pid, runner: Some(pid_of_runner) } if pid == origin => {
+                ToKeeper::Keep {
+                    origin: pid,
+                    runner: None,
+                } if pid == origin => {}
+                ToKeeper::Keep {
+                    origin: pid,
+                    runner: Some(pid_of_runner),
+                } if pid == origin => {
                     runner = open_runner(pid_of_runner, origin);
                     if runner.is_none() {
                         return handle.signal(Signal::KILL);

@@ -7,7 +7,11 @@
 //!
 //! On Linux, the keeper needs `pidfd_open`, which gVisor may lack. A stopped keeper ends nothing until it continues. A
 //! process that has changed its tag, the soft `RLIMIT_LOCKS`, survives if the keeper is killed.
-#![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+#![allow(
+    missing_docs,
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 
 pub mod os;
 

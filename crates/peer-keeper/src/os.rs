@@ -1,7 +1,10 @@
 //! Spawns, finds and signals processes. This is the only unsafe code of this crate.
 //!
 //! It extends the module `os` of `peer-base`, and has the same two back ends, `linux` and `portable`.
-#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+#![allow(
+    unsafe_code,
+    reason = "this is the one place for it; each block says why it is sound"
+)]
 
 pub(crate) use peer_base::os::*;
 

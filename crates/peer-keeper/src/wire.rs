@@ -22,10 +22,7 @@ pub const DESCRIPTORS: usize = 4;
 pub enum ToKeeper {
     /// The first message. It carries the pid of the origin. If the origin must not outlive its parent, the test runner,
     /// `runner` holds the pid of that parent.
-    Keep {
-        origin: u32,
-        runner: Option<u32>,
-    },
+    Keep { origin: u32, runner: Option<u32> },
     /// Spawns a process. The keeper answers with `Spawned` and, if the spawn succeeded, later sends `Exited` and
     /// `Gone`.
     Spawn(Spawn),
@@ -104,14 +101,9 @@ pub enum FromKeeper {
         event: ProcessEvent,
     },
     /// The keeper cannot start or cannot continue. This is its last message.
-    Unable {
-        why: String,
-    },
+    Unable { why: String },
     /// The process, or one of its descendants, has created a System V segment. Sent before `Gone`.
-    Created {
-        tag: ProcessTag,
-        segment: Segment,
-    },
+    Created { tag: ProcessTag, segment: Segment },
 }
 
 /// An event of a process that was spawned.
@@ -126,7 +118,10 @@ pub enum ProcessEvent {
     /// The keeper of the process has failed with this error, and kills the process. Sent instead of `Exited`.
     KeeperFailed(String),
     /// The answer to `Examine`.
-    Examined { condition: Condition, tracing_remark: Option<String> },
+    Examined {
+        condition: Condition,
+        tracing_remark: Option<String>,
+    },
     /// A descendant has died of a crash signal, and its parent has ended without reading that status.
     ChildCrashed(CrashedChild),
 }

@@ -82,20 +82,50 @@ pub struct Shrunk {
 
 impl Shrunk {
     pub fn summary(&self) -> String {
-        let Self { ref faults, passes, is_complete, failed, runs, is_measured, .. } = *self;
-        let how = if is_complete { "shrunk to" } else { "shrinking stopped early with" };
-        let rate =
-            if runs == 0 { String::new() } else { format!(", which failed {failed} of {}", counted(runs, "run")) };
-        let rest = if runs == 0 || is_measured { "" } else { " before the time ran out" };
-        let passes = if passes > 1 { format!(", played {passes} times") } else { String::new() };
-        format!("{how} {}{passes}{rate}{rest}", counted(faults.len(), "fault"))
+        let Self {
+            ref faults,
+            passes,
+            is_complete,
+            failed,
+            runs,
+            is_measured,
+            ..
+        } = *self;
+        let how = if is_complete {
+            "shrunk to"
+        } else {
+            "shrinking stopped early with"
+        };
+        let rate = if runs == 0 {
+            String::new()
+        } else {
+            format!(", which failed {failed} of {}", counted(runs, "run"))
+        };
+        let rest = if runs == 0 || is_measured {
+            ""
+        } else {
+            " before the time ran out"
+        };
+        let passes = if passes > 1 {
+            format!(", played {passes} times")
+        } else {
+            String::new()
+        };
+        format!(
+            "{how} {}{passes}{rate}{rest}",
+            counted(faults.len(), "fault")
+        )
     }
 
     /// Says how often the schedule has failed.
     pub fn rate(&self) -> String {
         match self.runs {
             0 => "this schedule was not measured".to_owned(),
-            runs => format!("this schedule failed in {} of {}", self.failed, counted(runs, "run")),
+            runs => format!(
+                "this schedule failed in {} of {}",
+                self.failed,
+                counted(runs, "run")
+            ),
         }
     }
 
@@ -105,10 +135,20 @@ impl Shrunk {
         while self.schedule.contains(&format!("\"{fence}")) {
             fence.push('#');
         }
-        let lines: String = self.schedule.lines().flat_map(|line| ["    ", line, "\n"]).collect();
+        let lines: String = self
+            .schedule
+            .lines()
+            .flat_map(|line| ["    ", line, "\n"])
+            .collect();
         let advice = "For a regression test, copy the test, and paste this call before the `.run(..)` of its nemesis.";
-        let call = format!("// {advice}\n// With the bug, {}.\n.schedule(r{fence}\"\n{lines}\"{fence})\n", self.rate());
-        [(SHRUNK_FILE, self.schedule.clone()), (REGRESSION_FILE, call)]
+        let call = format!(
+            "// {advice}\n// With the bug, {}.\n.schedule(r{fence}\"\n{lines}\"{fence})\n",
+            self.rate()
+        );
+        [
+            (SHRUNK_FILE, self.schedule.clone()),
+            (REGRESSION_FILE, call),
+        ]
     }
 
     fn json(&self) -> Object<'_> {
@@ -147,58 +187,111 @@ pub fn counted(count: usize, noun: &str) -> String {
 /// Writes a time in whole seconds: `45s`, `1h 30m`.
 pub(crate) fn clock(time: Duration) -> String {
     let seconds = time.as_secs();
-    let parts = [(seconds / 3600, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
-    let parts: Vec<_> =
-        parts.iter().filter(|(number, _)| *number > 0).map(|(number, unit)| format!("{number}{unit}")).collect();
-    if parts.is_empty() { "0s".to_owned() } else { parts.join(" ") }
+    let parts = [
+        (seconds / 3600, "h"),
+        (seconds / 60 % 60, "m"),
+        (seconds % 60, "s"),
+    ];
+    let parts: Vec<_> = parts
+        .iter()
+        .filter(|(number, _)| *number > 0)
+        .map(|(number, unit)| format!("{number}{unit}"))
+        .collect();
+    if parts.is_empty() {
+        "0s".to_owned()
+    } else {
+        parts.join(" ")
+    }
 }
 
 impl Campaign {
     /// Counts the rounds and the findings.
     pub fn brief(&self) -> String {
-        let failed =
-            if self.failed > 0 { format!(" in {}", counted(self.failed, "failed round")) } else { String::new() };
-        let shrinking = if self.findings.iter().any(|it| it.is_shrinking) { "; shrinking" } else { "" };
-        format!("{}, {}{failed}{shrinking}", counted(self.rounds, "round"), counted(self.findings.len(), "finding"))
+        let failed = if self.failed > 0 {
+            format!(" in {}", counted(self.failed, "failed round"))
+        } else {
+            String::new()
+        };
+        let shrinking = if self.findings.iter().any(|it| it.is_shrinking) {
+            "; shrinking"
+        } else {
+            ""
+        };
+        format!(
+            "{}, {}{failed}{shrinking}",
+            counted(self.rounds, "round"),
+            counted(self.findings.len(), "finding")
+        )
     }
 
     /// Describes the progress or the end in one line.
     pub fn line(&self) -> String {
         let (took, limit, brief) = (clock(self.took), clock(self.limit), self.brief());
         let time = match self.state {
-            State::Running => return format!("the campaign has run for {took} of {limit}: {brief}"),
+            State::Running => {
+                return format!("the campaign has run for {took} of {limit}: {brief}");
+            }
             State::Over => format!("ended after {took}"),
             State::Stopped => format!("stopped after {took} of {limit}"),
         };
-        let (faults, operations) = (counted(self.faults, "fault"), counted(self.operations, "operation"));
-        format!("the campaign {time}: {brief}; {faults} beside {operations}; PEER_SEED={}", self.seed)
+        let (faults, operations) = (
+            counted(self.faults, "fault"),
+            counted(self.operations, "operation"),
+        );
+        format!(
+            "the campaign {time}: {brief}; {faults} beside {operations}; PEER_SEED={}",
+            self.seed
+        )
     }
 
     /// Counts the faults by their kind, their role and their event, in one line.
     pub fn coverage(&self) -> String {
         let by = |name: fn(&Meeting) -> &str| {
             let mut counts = BTreeMap::<&str, usize>::new();
-            self.meetings.iter().for_each(|meeting| *counts.entry(name(meeting)).or_default() += meeting.count);
+            self.meetings
+                .iter()
+                .for_each(|meeting| *counts.entry(name(meeting)).or_default() += meeting.count);
             counts.into_iter().filter(|(name, _)| !name.is_empty())
         };
-        let kinds = Vec::from_iter(by(|it| &it.fault).map(|(fault, count)| format!("{count} × {fault}")));
-        let roles: String = by(|it| &it.role).map(|(role, count)| format!("; {count} hit `{role}`")).collect();
-        let (events, triggered) = (by(|it| &it.event).count(), by(|it| &it.event).map(|it| it.1).sum::<usize>());
-        let events = (events > 0).then(|| format!("; {triggered} came from triggers on {}", counted(events, "event")));
-        format!("its faults: {}{roles}{}", kinds.join(", "), events.unwrap_or_default())
+        let kinds =
+            Vec::from_iter(by(|it| &it.fault).map(|(fault, count)| format!("{count} × {fault}")));
+        let roles: String = by(|it| &it.role)
+            .map(|(role, count)| format!("; {count} hit `{role}`"))
+            .collect();
+        let (events, triggered) = (
+            by(|it| &it.event).count(),
+            by(|it| &it.event).map(|it| it.1).sum::<usize>(),
+        );
+        let events = (events > 0).then(|| {
+            format!(
+                "; {triggered} came from triggers on {}",
+                counted(events, "event")
+            )
+        });
+        format!(
+            "its faults: {}{roles}{}",
+            kinds.join(", "),
+            events.unwrap_or_default()
+        )
     }
 
     pub fn json(&self) -> Object<'_> {
         let events = self.events.iter().map(|(event, Seen { count, rounds })| {
-            Object::default().with("event", &**event).with("count", *count).with("rounds", *rounds)
+            Object::default()
+                .with("event", &**event)
+                .with("count", *count)
+                .with("rounds", *rounds)
         });
         let state = match self.state {
             State::Running => "running",
             State::Over => "over",
             State::Stopped => "stopped",
         };
-        let warnings =
-            self.warnings.iter().map(|(text, count)| Object::default().with("text", &**text).with("count", *count));
+        let warnings = self.warnings.iter().map(|(text, count)| {
+            Object::default()
+                .with("text", &**text)
+                .with("count", *count)
+        });
         Object::event("campaign", state)
             .with("version", 1_u32)
             .with("name", &*self.test)
@@ -226,7 +319,11 @@ impl CampaignFinding {
 
     /// The path of the bundle's directory, relative to that of the summary. It stays valid in a CI artifact.
     pub(crate) fn directory(&self) -> Option<String> {
-        let name = self.bundle.as_deref().and_then(Path::parent).and_then(Path::file_name)?;
+        let name = self
+            .bundle
+            .as_deref()
+            .and_then(Path::parent)
+            .and_then(Path::file_name)?;
         Some(format!("../{}", name.to_string_lossy()))
     }
 
@@ -247,7 +344,10 @@ impl Meeting {
         Object::default()
             .with("fault", &*self.fault)
             .with_some("role", Some(&*self.role).filter(|role| !role.is_empty()))
-            .with_some("event", Some(&*self.event).filter(|event| !event.is_empty()))
+            .with_some(
+                "event",
+                Some(&*self.event).filter(|event| !event.is_empty()),
+            )
             .with("count", self.count)
             .with("rounds", self.rounds)
             .with("failed", self.failed)
@@ -260,7 +360,14 @@ mod tests {
 
     #[test]
     fn no_text_of_a_trigger_ends_the_string_of_the_regression_test() {
-        let [_, (_, call)] = Shrunk { schedule: "when \"#1\"\n".into(), ..Shrunk::default() }.files();
-        assert!(call.ends_with(".schedule(r##\"\n    when \"#1\"\n\"##)\n"), "{call}");
+        let [_, (_, call)] = Shrunk {
+            schedule: "when \"#1\"\n".into(),
+            ..Shrunk::default()
+        }
+        .files();
+        assert!(
+            call.ends_with(".schedule(r##\"\n    when \"#1\"\n\"##)\n"),
+            "{call}"
+        );
     }
 }

@@ -4,7 +4,11 @@
 //! This crate starts no process and reads no file. Use it only through `peer`: its own interface changes without notice.
 //!
 //! Each module in this file imports only from the modules that are declared above it.
-#![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+#![allow(
+    missing_docs,
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 
 pub mod foreign;
 

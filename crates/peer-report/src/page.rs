@@ -56,7 +56,12 @@ pub fn of_test(name: &str, summary: &str, timeline: &str) -> String {
 
 /// Returns the beginning of a run's index page. Rows are appended to it.
 pub fn of_run(started: &str) -> String {
-    format!(include_str!("page/list.html"), style = STYLE, script = include_str!("page/list.js"), started = started)
+    format!(
+        include_str!("page/list.html"),
+        style = STYLE,
+        script = include_str!("page/list.js"),
+        started = started
+    )
 }
 
 #[cfg(test)]
@@ -65,7 +70,11 @@ mod tests {
 
     #[test]
     fn no_text_ends_the_script_or_the_title() {
-        let page = of_test("a::b<c>", r#"{"cause":"</script>{script}"}"#, r#"{"text":"<!--"}"#);
+        let page = of_test(
+            "a::b<c>",
+            r#"{"cause":"</script>{script}"}"#,
+            r#"{"text":"<!--"}"#,
+        );
         assert!(page.contains("<title>a::b&lt;c></title>"));
         assert!(page.contains(r#"{"cause":"\u003c/script>{script}"}"#));
         assert!(page.contains(r#"{"text":"\u003c!--"}"#));

@@ -32,13 +32,21 @@ pub enum Problem {
     /// The test passed, but linked peers crashed and the test did not notice.
     UnnoticedCrash(Vec<Crash>),
     /// The test passed, but strict mode forbids these warnings. The hint says how to allow them.
-    Warned { lines: Vec<String>, hint: String, locations: Vec<Location> },
+    Warned {
+        lines: Vec<String>,
+        hint: String,
+        locations: Vec<Location>,
+    },
     /// The body called `peer::skip` with this reason.
     Skipped(String),
     /// A hook before the test did not pass.
     Init { hook: String, problem: Box<Self> },
     /// The test passed or was skipped, but a hook after it failed.
-    End { hook: String, after_skip: bool, problem: Box<Self> },
+    End {
+        hook: String,
+        after_skip: bool,
+        problem: Box<Self>,
+    },
     /// Dropping the fixture of a hook failed.
     Drop(Box<Self>),
     /// The run was interrupted.
@@ -106,20 +114,28 @@ pub struct Crash {
 impl Problem {
     /// An error that the harness itself raises now.
     pub fn error(text: impl Into<String>) -> Self {
-        Self::Returned(ErrorProblem { text: text.into(), at: Some(SystemTime::now()), ..ErrorProblem::default() })
+        Self::Returned(ErrorProblem {
+            text: text.into(),
+            at: Some(SystemTime::now()),
+            ..ErrorProblem::default()
+        })
     }
 
     /// The underlying problem, without the wrappers that say in which hook it happened.
     pub fn innermost(&self) -> &Self {
         match self {
-            Self::Init { problem, .. } | Self::End { problem, .. } | Self::Drop(problem) => problem.innermost(),
+            Self::Init { problem, .. } | Self::End { problem, .. } | Self::Drop(problem) => {
+                problem.innermost()
+            }
             problem => problem,
         }
     }
 
     pub fn innermost_mut(&mut self) -> &mut Self {
         match self {
-            Self::Init { problem, .. } | Self::End { problem, .. } | Self::Drop(problem) => problem.innermost_mut(),
+            Self::Init { problem, .. } | Self::End { problem, .. } | Self::Drop(problem) => {
+                problem.innermost_mut()
+            }
             problem => problem,
         }
     }
@@ -160,24 +176,35 @@ impl Problem {
             _ => None,
         };
         let since = at.and_then(|at| at.elapsed().ok()).unwrap_or_default();
-        Instant::now().checked_sub(since).unwrap_or_else(Instant::now)
+        Instant::now()
+            .checked_sub(since)
+            .unwrap_or_else(Instant::now)
     }
 
     /// Whether [`at`](Self::at) may be later than the failure. A `?` with a foreign error type leaves no trace, so the
     /// test has dropped its variables before the error is seen.
     pub fn is_seen_late(&self) -> bool {
-        matches!(self.innermost(), Self::Returned(ErrorProblem { location: None, .. }))
+        matches!(
+            self.innermost(),
+            Self::Returned(ErrorProblem { location: None, .. })
+        )
     }
 
     /// Whether an event on a node may have caused this problem.
     pub fn may_have_cause(&self) -> bool {
         use Problem::{Boot, Interrupted, Panicked, Rank, Returned, TimedOut};
-        matches!(self.innermost(), Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted)
+        matches!(
+            self.innermost(),
+            Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted
+        )
     }
 
     /// Whether the harness stopped waiting for the body before the body had ended.
     pub fn is_abandoned(&self) -> bool {
-        matches!(self.innermost(), Self::TimedOut(_) | Self::GraceExpired(_) | Self::Crashed(_) | Self::Interrupted)
+        matches!(
+            self.innermost(),
+            Self::TimedOut(_) | Self::GraceExpired(_) | Self::Crashed(_) | Self::Interrupted
+        )
     }
 
     /// Whether the test waited for something that did not happen in time.
@@ -185,7 +212,9 @@ impl Problem {
         match self.innermost() {
             Self::TimedOut(_) | Self::Interrupted => true,
             Self::Returned(ErrorProblem { own: Some(own), .. }) => own.is_timeout || own.is_barrier,
-            Self::Returned(_) | Self::Panicked(_) | Self::Rank(_) => mentions_timeout(self.message()),
+            Self::Returned(_) | Self::Panicked(_) | Self::Rank(_) => {
+                mentions_timeout(self.message())
+            }
             _ => false,
         }
     }
@@ -244,13 +273,24 @@ impl Problem {
             Self::Rank(failure) => (&[][..], failure.backtrace.as_deref()),
             problem => (&[][..], problem.backtrace()),
         };
-        let own = self.location().into_iter().chain(crashes.iter().filter_map(|crash| crash.location.as_ref()));
-        own.cloned().chain(places::all(self.message())).chain(places::all(backtrace.unwrap_or_default())).collect()
+        let own = self
+            .location()
+            .into_iter()
+            .chain(crashes.iter().filter_map(|crash| crash.location.as_ref()));
+        own.cloned()
+            .chain(places::all(self.message()))
+            .chain(places::all(backtrace.unwrap_or_default()))
+            .collect()
     }
 
     /// Removes the hint that suggests a longer time limit.
     pub fn without_timeout_hint(mut self) -> Self {
-        if let Self::Returned(ErrorProblem { text, own: Some(own), .. }) = &mut self {
+        if let Self::Returned(ErrorProblem {
+            text,
+            own: Some(own),
+            ..
+        }) = &mut self
+        {
             text.clone_from(&own.text_for_hang);
         }
         self
@@ -260,7 +300,10 @@ impl Problem {
     pub fn in_init(self, hook: String) -> Self {
         match self {
             Self::Interrupted | Self::NotRun(_) => self,
-            problem => Self::Init { hook, problem: Box::new(problem) },
+            problem => Self::Init {
+                hook,
+                problem: Box::new(problem),
+            },
         }
     }
 }
@@ -275,19 +318,25 @@ impl fmt::Display for Problem {
             Self::Crashed(report) => write!(f, "a node went down: {report}"),
             Self::TimedOut(limit) => write!(f, "timed out after {}", timeouts::display(*limit)),
             Self::GraceExpired(limit) => {
-                write!(f, "still running {} after the interrupt", timeouts::display(*limit))
+                write!(
+                    f,
+                    "still running {} after the interrupt",
+                    timeouts::display(*limit)
+                )
             }
             Self::Leaked(leaks) => {
                 f.write_str("its nodes leaked processes: ")?;
-                leaks
-                    .iter()
-                    .enumerate()
-                    .try_for_each(|(at, leak)| write!(f, "{}{leak}", if at == 0 { "" } else { "; " }))
+                leaks.iter().enumerate().try_for_each(|(at, leak)| {
+                    write!(f, "{}{leak}", if at == 0 { "" } else { "; " })
+                })
             }
             Self::UnnoticedCrash(exits) => {
                 let lines: Vec<&str> = exits.iter().map(|exit| &*exit.text).collect();
                 f.write_str(&lines.join("\n"))?;
-                exits.iter().find_map(|exit| exit.dropped.as_ref()).map_or(Ok(()), |it| write!(f, "\n  note: {it}"))?;
+                exits
+                    .iter()
+                    .find_map(|exit| exit.dropped.as_ref())
+                    .map_or(Ok(()), |it| write!(f, "\n  note: {it}"))?;
                 if exits.iter().any(|exit| !exit.was_stopping) {
                     f.write_str("\n  help: if the test expects this exit, await the peer's `gone()`, or give it the option `crashes`")?;
                 }
@@ -304,7 +353,9 @@ impl fmt::Display for Problem {
             Self::Warned { lines, hint, .. } => write!(f, "{}\n  help: {hint}", lines.join("\n")),
             Self::Skipped(why) => f.write_str(why),
             Self::Init { problem, .. } if problem.is_skip() => write!(f, "{problem}"),
-            Self::Init { hook, problem } | Self::End { hook, problem, .. } => write!(f, "{hook} failed: {problem}"),
+            Self::Init { hook, problem } | Self::End { hook, problem, .. } => {
+                write!(f, "{hook} failed: {problem}")
+            }
             Self::Drop(problem) => write!(f, "the `Drop` of its fixture failed: {problem}"),
             Self::Interrupted => f.write_str("the run was interrupted"),
             Self::NotRun(error) => write!(f, "could not run: {error}"),

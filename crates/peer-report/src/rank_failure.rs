@@ -63,7 +63,10 @@ impl RankFailure {
 
     /// Like [`reason`](Self::reason), but with the source location.
     pub(crate) fn located_reason(&self) -> String {
-        self.location.as_ref().map_or_else(|| self.reason(), |at| format!("{} at {at}:\n{}", self.verb(), self.message))
+        self.location.as_ref().map_or_else(
+            || self.reason(),
+            |at| format!("{} at {at}:\n{}", self.verb(), self.message),
+        )
     }
 
     fn verb(&self) -> &'static str {
@@ -81,14 +84,22 @@ impl RankFailure {
 impl fmt::Display for RankFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.located_reason())?;
-        self.backtrace.iter().try_for_each(|backtrace| write!(f, "\nremote backtrace:\n{backtrace}"))?;
-        self.then.iter().try_for_each(|then| write!(f, "\nthen {then}"))?;
+        self.backtrace
+            .iter()
+            .try_for_each(|backtrace| write!(f, "\nremote backtrace:\n{backtrace}"))?;
+        self.then
+            .iter()
+            .try_for_each(|then| write!(f, "\nthen {then}"))?;
         let running: Vec<String> = self.running.iter().map(ToString::to_string).collect();
         match &running[..] {
             [] => Ok(()),
             [one] => write!(f, "\nrank {one} had not finished"),
             [others @ .., last] => {
-                write!(f, "\nranks {} and {last} had not finished", others.join(", "))
+                write!(
+                    f,
+                    "\nranks {} and {last} had not finished",
+                    others.join(", ")
+                )
             }
         }
     }
@@ -103,7 +114,12 @@ mod tests {
     #[test]
     fn failures_sort_before_skips_and_lost_nodes_first() {
         let at = |seconds| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
-        let of = |rank, cause, at| RankFailure { rank, cause, at, ..RankFailure::default() };
+        let of = |rank, cause, at| RankFailure {
+            rank,
+            cause,
+            at,
+            ..RankFailure::default()
+        };
         let mut all = [
             of(0, RankCause::Skipped, at(1)),
             of(1, RankCause::Failed, at(3)),

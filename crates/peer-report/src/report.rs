@@ -175,25 +175,43 @@ pub struct Blocked {
 impl Report {
     /// The declaration of the test. `None` for a hook and for a plain test.
     pub fn test(&self) -> Option<&Declaration> {
-        if let Unit::Test(test) = &self.unit { Some(test) } else { None }
+        if let Unit::Test(test) = &self.unit {
+            Some(test)
+        } else {
+            None
+        }
     }
 
     /// The attempt that determines the verdict: the last attempt that was not skipped, or the very last attempt if all
     /// were skipped.
     pub fn decisive(&self) -> Option<&Attempt> {
-        self.attempts.iter().rev().find(|attempt| !attempt.is_skip()).or(self.attempts.last())
+        self.attempts
+            .iter()
+            .rev()
+            .find(|attempt| !attempt.is_skip())
+            .or(self.attempts.last())
     }
 
     /// The source locations of the last attempt that refer to this workspace: first those of the cause, then those of
     /// the stacks.
     pub fn locations(&self) -> Vec<Location> {
-        let Some(last) = self.attempts.last() else { return Vec::new() };
+        let Some(last) = self.attempts.last() else {
+            return Vec::new();
+        };
         let nodes = || last.nodes.all().map(|(node, _)| node);
         let is_foreign = |name: &str| nodes().any(|node| node.is_foreign && *node.id.name == *name);
         let mut all = Vec::new();
-        let Diagnosis { cause, bystanders, .. } = last.diagnosis();
+        let Diagnosis {
+            cause, bystanders, ..
+        } = last.diagnosis();
         let cause = cause.unwrap_or_default();
-        for counted in cause.proofs.iter().chain(&cause.paths).chain(&cause.candidates).chain(&bystanders) {
+        for counted in cause
+            .proofs
+            .iter()
+            .chain(&cause.paths)
+            .chain(&cause.candidates)
+            .chain(&bystanders)
+        {
             let ours = counted
                 .finding
                 .locations()
@@ -202,8 +220,10 @@ impl Report {
             all.extend(ours.map(|(_, location)| location.clone()));
         }
         if let Some(problem) = &last.problem {
-            let quotes_foreign = nodes()
-                .any(|node| node.is_foreign && (node.crash.is_some() || problem.message().contains(&*node.id.name)));
+            let quotes_foreign = nodes().any(|node| {
+                node.is_foreign
+                    && (node.crash.is_some() || problem.message().contains(&*node.id.name))
+            });
             all.extend(if quotes_foreign {
                 problem.location().cloned().into_iter().collect()
             } else {
@@ -211,13 +231,31 @@ impl Report {
             });
         }
         all.extend(
-            self.test().map(|test| &test.location).into_iter().chain(self.hooks.iter().map(|it| &it.1)).cloned(),
+            self.test()
+                .map(|test| &test.location)
+                .into_iter()
+                .chain(self.hooks.iter().map(|it| &it.1))
+                .cloned(),
         );
         for node in nodes().filter(|node| !node.is_foreign) {
-            all.extend(node.crash_location.iter().chain(&node.crash_frames).cloned());
+            all.extend(
+                node.crash_location
+                    .iter()
+                    .chain(&node.crash_frames)
+                    .cloned(),
+            );
         }
-        let stacks = last.bundle.stacks.iter().filter(|node| !is_foreign(&node.node)).flat_map(|node| &node.stacks);
-        all.extend(stacks.flat_map(|stack| &stack.frames).filter_map(|frame| frame.location.clone()));
+        let stacks = last
+            .bundle
+            .stacks
+            .iter()
+            .filter(|node| !is_foreign(&node.node))
+            .flat_map(|node| &node.stacks);
+        all.extend(
+            stacks
+                .flat_map(|stack| &stack.frames)
+                .filter_map(|frame| frame.location.clone()),
+        );
         all
     }
 }
@@ -225,23 +263,49 @@ impl Report {
 impl Attempt {
     /// Describes the shrunk schedule, and lets the command that reruns the test play it.
     pub fn add_shrunk(&mut self, shrunk: &Shrunk) {
-        self.comments.push(shrunk.faults.iter().fold(shrunk.summary(), |text, fault| text + "\n  " + fault));
-        for replay in self.bundle.replay.iter_mut().filter(|replay| replay.variable == NEMESIS) {
+        self.comments.push(
+            shrunk
+                .faults
+                .iter()
+                .fold(shrunk.summary(), |text, fault| text + "\n  " + fault),
+        );
+        for replay in self
+            .bundle
+            .replay
+            .iter_mut()
+            .filter(|replay| replay.variable == NEMESIS)
+        {
             let can_shrink = !shrunk.is_complete || !shrunk.is_measured;
-            *replay =
-                Replay { file: SHRUNK_FILE, can_shrink, is_rerun: true, rate: Some(shrunk.rate()), ..replay.clone() };
+            *replay = Replay {
+                file: SHRUNK_FILE,
+                can_shrink,
+                is_rerun: true,
+                rate: Some(shrunk.rate()),
+                ..replay.clone()
+            };
         }
     }
 
     /// Ranks the evidence.
     pub fn diagnosis(&self) -> Diagnosis {
-        self.evidence.as_ref().map(ranking::rank).unwrap_or_default()
+        self.evidence
+            .as_ref()
+            .map(ranking::rank)
+            .unwrap_or_default()
     }
 
     /// Gives each of the nodes its label.
     pub fn label_nodes(&mut self) {
-        self.labels.complete(&Vec::from_iter(self.nodes.all().map(|(node, _)| (&node.id, &*node.nickname))));
-        let Nodes { own, of_groups, shared } = &mut self.nodes;
+        self.labels.complete(&Vec::from_iter(
+            self.nodes
+                .all()
+                .map(|(node, _)| (&node.id, &*node.nickname)),
+        ));
+        let Nodes {
+            own,
+            of_groups,
+            shared,
+        } = &mut self.nodes;
         for node in own.iter_mut().chain(of_groups).chain(shared) {
             node.id.label = self.labels.of(&node.id.name).map(Into::into);
         }
@@ -249,13 +313,17 @@ impl Attempt {
 
     /// If the attempt failed with an invalid history, the time from the last good replies to the wrong one.
     pub(crate) fn period_of_violation(&self) -> Option<RangeInclusive<Duration>> {
-        self.evidence.as_ref().filter(|evidence| evidence.symptom.is_invalid_history)?;
+        self.evidence
+            .as_ref()
+            .filter(|evidence| evidence.symptom.is_invalid_history)?;
         self.bundle.violation.period()
     }
 
     /// Whether the evidence proves that something was wrong on a node, regardless of what the test did.
     pub fn has_proof(&self) -> bool {
-        self.diagnosis().cause.is_some_and(|cause| cause.class() == Class::Proof)
+        self.diagnosis()
+            .cause
+            .is_some_and(|cause| cause.class() == Class::Proof)
     }
 
     /// Whether the test or an init hook called `peer::skip`.
@@ -265,7 +333,9 @@ impl Attempt {
 
     /// The verdict on this attempt, which has not passed.
     pub fn verdict(&self) -> TestVerdict {
-        self.problem.as_ref().map_or(TestVerdict::Failed, TestVerdict::of)
+        self.problem
+            .as_ref()
+            .map_or(TestVerdict::Failed, TestVerdict::of)
     }
 
     /// Removes each backtrace in a node's output that the failure message repeats. Such a backtrace has a heading that
@@ -273,15 +343,30 @@ impl Attempt {
     pub fn drop_repeated_output(&mut self) {
         let message = self.problem.as_ref().map_or("", Problem::message);
         let named: HashSet<Location> = places::all(message).collect();
-        let is_named = |line: &Line| places::all(&line.text).any(|location| named.contains(&location));
-        let is_heading = |line: &Line| line.text.ends_with(':') && !line.node.is_empty() && is_named(line);
+        let is_named =
+            |line: &Line| places::all(&line.text).any(|location| named.contains(&location));
+        let is_heading =
+            |line: &Line| line.text.ends_with(':') && !line.node.is_empty() && is_named(line);
         let mut is_dropped = vec![false; self.output.len()];
-        for (at, heading) in self.output.iter().enumerate().filter(|(_, line)| is_heading(line)) {
-            let later =
-                self.output.iter().enumerate().skip(at + 1).take(BLOCK).filter(|(_, line)| line.node == heading.node);
+        for (at, heading) in self
+            .output
+            .iter()
+            .enumerate()
+            .filter(|(_, line)| is_heading(line))
+        {
+            let later = self
+                .output
+                .iter()
+                .enumerate()
+                .skip(at + 1)
+                .take(BLOCK)
+                .filter(|(_, line)| line.node == heading.node);
             let frames = later.take_while(|(_, line)| line.text.starts_with(' '));
             if frames.clone().any(|(_, line)| is_named(line)) {
-                frames.map(|(at, _)| at).chain([at]).for_each(|at| is_dropped[at] = true);
+                frames
+                    .map(|(at, _)| at)
+                    .chain([at])
+                    .for_each(|at| is_dropped[at] = true);
             }
         }
         let mut is_dropped = is_dropped.into_iter();
@@ -293,6 +378,9 @@ impl Nodes {
     /// Iterates over all peers. The flag is true for a peer that is shared with other tests.
     pub fn all(&self) -> impl Iterator<Item = (&Description, bool)> {
         let shared = self.of_groups.iter().chain(&self.shared);
-        self.own.iter().map(|node| (node, false)).chain(shared.map(|node| (node, true)))
+        self.own
+            .iter()
+            .map(|node| (node, false))
+            .chain(shared.map(|node| (node, true)))
     }
 }

@@ -62,7 +62,9 @@ impl TestVerdict {
     pub fn of_attempt(should_panic: ShouldPanic, problem: Option<&Problem>) -> Self {
         match problem {
             problem if should_panic.accepts(problem) => Self::Passed,
-            Some(Problem::Init { hook, problem }) if !problem.is_skip() => Self::Skipped(SkippedBy::Init(hook.clone())),
+            Some(Problem::Init { hook, problem }) if !problem.is_skip() => {
+                Self::Skipped(SkippedBy::Init(hook.clone()))
+            }
             Some(problem) => Self::of(problem),
             None => Self::Failed,
         }

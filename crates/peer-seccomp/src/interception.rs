@@ -16,8 +16,8 @@ use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use rustix::net::{
-    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
-    recvmsg, sendmsg, sockopt,
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, recvmsg, sendmsg, sockopt,
 };
 use tokio::sync::oneshot;
 
@@ -41,7 +41,8 @@ pub trait Service: Send + Sync {
 /// The keeper's side of the handover. `request` is that of an `Interception`. The result runs in the new process, before
 /// that executes its program, and does not allocate.
 pub fn prepare_interception(request: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
-    let (name, rules): (String, Vec<Rule>) = postcard::from_bytes(request).map_err(io::Error::other)?;
+    let (name, rules): (String, Vec<Rule>) =
+        postcard::from_bytes(request).map_err(io::Error::other)?;
     let origin = UnixStream::connect_addr(&SocketAddr::from_abstract_name(name)?)?;
     let filter = Filter::new(&rules).except_tagged(UNINTERCEPTED);
     Ok(Box::new(move || hand_over(&filter, &origin)))
@@ -53,7 +54,12 @@ fn hand_over(filter: &Filter, origin: &UnixStream) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     control.push(SendAncillaryMessage::ScmRights(&descriptors));
-    sendmsg(origin, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
+    sendmsg(
+        origin,
+        &[IoSlice::new(&[0])],
+        &mut control,
+        SendFlags::NOSIGNAL,
+    )?;
     Ok(())
 }
 
@@ -72,13 +78,24 @@ impl Interception {
     /// for another architecture. The services are dropped when the last process with the filter has ended.
     pub fn open(services: Vec<Arc<dyn Service>>) -> io::Result<Self> {
         let name = format!("peer-calls-{:x}", UnwrapErr(SysRng).random::<u128>());
-        let rules: Vec<&Rule> = services.iter().flat_map(|service| service.rules()).collect();
+        let rules: Vec<&Rule> = services
+            .iter()
+            .flat_map(|service| service.rules())
+            .collect();
         let request = postcard::to_extend(&(&name, rules), Vec::new()).map_err(io::Error::other)?;
-        let owned = Arc::new(UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name)?)?);
+        let owned = Arc::new(UnixListener::bind_addr(&SocketAddr::from_abstract_name(
+            &name,
+        )?)?);
         let (socket, (accepted, outcome)) = (Arc::downgrade(&owned), oneshot::channel());
         // The send fails if the spawn has failed.
-        threads::spawn("peer-calls", move || drop(accepted.send(accept(owned, &services))))?;
-        Ok(Self { socket, outcome, request })
+        threads::spawn("peer-calls", move || {
+            drop(accepted.send(accept(owned, &services)))
+        })?;
+        Ok(Self {
+            socket,
+            outcome,
+            request,
+        })
     }
 
     /// Checks after the spawn that the listener has arrived.
@@ -90,7 +107,10 @@ impl Interception {
     /// Ends the accepting thread once that has taken the waiting connections.
     fn close(&self) {
         // Shutting down a Unix socket cannot fail.
-        let _ = self.socket.upgrade().map(|socket| rustix::net::shutdown(&*socket, rustix::net::Shutdown::Read));
+        let _ = self
+            .socket
+            .upgrade()
+            .map(|socket| rustix::net::shutdown(&*socket, rustix::net::Shutdown::Read));
     }
 }
 
@@ -120,7 +140,10 @@ fn serve(listener: &Arc<Listener>, services: &[Arc<dyn Service>]) {
             Err(error) => return services.iter().for_each(|service| service.fail(&error)),
         };
         let is_for_first = services.len() == 1 || call.call.is_none();
-        match services.iter().find(|service| is_for_first || service.rules().iter().any(|rule| rule.matches(&call))) {
+        match services
+            .iter()
+            .find(|service| is_for_first || service.rules().iter().any(|rule| rule.matches(&call)))
+        {
             Some(service) => service.receive(listener, call),
             None => _ = listener.answer(&call, Answer::Continue),
         }
@@ -128,13 +151,22 @@ fn serve(listener: &Arc<Listener>, services: &[Arc<dyn Service>]) {
 }
 
 fn receive(stream: UnixStream) -> Option<Listener> {
-    sockopt::socket_peercred(&stream).ok().filter(|sender| sender.uid == rustix::process::geteuid())?;
+    sockopt::socket_peercred(&stream)
+        .ok()
+        .filter(|sender| sender.uid == rustix::process::geteuid())?;
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     rustix::io::retry_on_intr(|| {
-        recvmsg(&stream, &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::CMSG_CLOEXEC)
+        recvmsg(
+            &stream,
+            &mut [IoSliceMut::new(&mut [0])],
+            &mut control,
+            RecvFlags::CMSG_CLOEXEC,
+        )
     })
     .ok()?;
-    let RecvAncillaryMessage::ScmRights(mut descriptors) = control.drain().next()? else { return None };
+    let RecvAncillaryMessage::ScmRights(mut descriptors) = control.drain().next()? else {
+        return None;
+    };
     descriptors.next().map(Listener::from)
 }

@@ -1,5 +1,8 @@
 //! Seccomp filters that suspend chosen system calls, and the listener that answers them.
-#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+#![allow(
+    unsafe_code,
+    reason = "this is the one place for it; each block says why it is sound"
+)]
 
 use std::ffi::c_long;
 use std::io;
@@ -46,7 +49,10 @@ struct Condition {
 
 impl Rule {
     pub const fn always(call: c_long) -> Self {
-        Self { call, conditions: [None; 2] }
+        Self {
+            call,
+            conditions: [None; 2],
+        }
     }
 
     pub const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
@@ -60,25 +66,49 @@ impl Rule {
 
     /// Limits the rule to calls in which the bits `mask` of an argument have this value.
     pub const fn when_bits(self, argument: usize, mask: u32, value: u32) -> Self {
-        self.and(Condition { word: 2 * argument, mask, value, is_equal: true })
+        self.and(Condition {
+            word: 2 * argument,
+            mask,
+            value,
+            is_equal: true,
+        })
     }
 
     /// Returns the rules that together limit this rule to calls in which a 64-bit argument is not zero.
     pub const fn unless_null(self, argument: usize) -> [Self; 2] {
-        [self.unless_zero(2 * argument, u32::MAX), self.unless_zero(2 * argument + 1, u32::MAX)]
+        [
+            self.unless_zero(2 * argument, u32::MAX),
+            self.unless_zero(2 * argument + 1, u32::MAX),
+        ]
     }
 
     const fn unless_zero(self, word: usize, mask: u32) -> Self {
-        self.and(Condition { word, mask, value: 0, is_equal: false })
+        self.and(Condition {
+            word,
+            mask,
+            value: 0,
+            is_equal: false,
+        })
     }
 
     const fn and(self, condition: Condition) -> Self {
-        assert!(self.conditions[0].is_none(), "a rule has at most two conditions");
-        Self { conditions: [self.conditions[1], Some(condition)], ..self }
+        assert!(
+            self.conditions[0].is_none(),
+            "a rule has at most two conditions"
+        );
+        Self {
+            conditions: [self.conditions[1], Some(condition)],
+            ..self
+        }
     }
 
     pub fn matches(&self, Notification { call, args, .. }: &Notification) -> bool {
-        let holds = |&Condition { word, mask, value, is_equal }: &Condition| {
+        let holds = |&Condition {
+                         word,
+                         mask,
+                         value,
+                         is_equal,
+                     }: &Condition| {
             ((args[word / 2] >> (32 * (word % 2))) as u32 & mask == value) == is_equal
         };
         *call == Some(self.call) && self.conditions.iter().flatten().all(holds)
@@ -92,22 +122,52 @@ impl Filter {
     /// Compiles a filter that suspends the system calls that match a rule. It also suspends all system calls of
     /// executables that were built for another CPU architecture.
     pub fn new(rules: &[Rule]) -> Self {
-        let instruction = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
-        let load = |offset: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
-        let skip = |value, if_equal, otherwise| instruction(libc::BPF_JMP | BPF_JEQ, value, if_equal, otherwise);
+        let instruction = |code: u32, k, jt, jf| sock_filter {
+            code: code as u16,
+            jt,
+            jf,
+            k,
+        };
+        let load = |offset: usize| {
+            instruction(
+                libc::BPF_LD | libc::BPF_W | libc::BPF_ABS,
+                offset as u32,
+                0,
+                0,
+            )
+        };
+        let skip = |value, if_equal, otherwise| {
+            instruction(libc::BPF_JMP | BPF_JEQ, value, if_equal, otherwise)
+        };
         let suspend = instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0, 0);
         let skip_if_native = skip(ARCHITECTURE.unwrap_or_default(), 1, 0);
-        let mut program = vec![load(offset_of!(seccomp_data, arch)), skip_if_native, suspend];
+        let mut program = vec![
+            load(offset_of!(seccomp_data, arch)),
+            skip_if_native,
+            suspend,
+        ];
         for Rule { call, conditions } in rules {
             // The number of instructions from here to the next rule.
             let mut rest = 3 * conditions.iter().flatten().count() as u8 + 1;
             program.push(load(offset_of!(seccomp_data, nr)));
             program.push(skip(*call as u32, 0, rest));
-            for &Condition { word, mask, value, is_equal } in conditions.iter().flatten() {
+            for &Condition {
+                word,
+                mask,
+                value,
+                is_equal,
+            } in conditions.iter().flatten()
+            {
                 rest -= 3;
-                program.push(load(offset_of!(seccomp_data, args) + word * size_of::<u32>()));
+                program.push(load(
+                    offset_of!(seccomp_data, args) + word * size_of::<u32>(),
+                ));
                 program.push(instruction(libc::BPF_ALU | libc::BPF_AND, mask, 0, 0));
-                program.push(if is_equal { skip(value, 0, rest) } else { skip(value, rest, 0) });
+                program.push(if is_equal {
+                    skip(value, 0, rest)
+                } else {
+                    skip(value, rest, 0)
+                });
             }
             program.push(suspend);
         }
@@ -117,7 +177,12 @@ impl Filter {
 
     /// Lets a system call run, despite the rules, if the high 32 bits of its first argument are `tag`.
     pub fn except_tagged(self, tag: u32) -> Self {
-        let instruction = |code: u32, k, jf| sock_filter { code: code as u16, jt: 0, jf, k };
+        let instruction = |code: u32, k, jf| sock_filter {
+            code: code as u16,
+            jt: 0,
+            jf,
+            k,
+        };
         let Self(mut program) = self;
         // Check the tag only after a rule has matched. The kernel skips the filter for the system calls that it allows
         // without reading an argument.
@@ -128,7 +193,11 @@ impl Filter {
         }
         let high_bits = offset_of!(seccomp_data, args) + size_of::<u32>();
         program.extend([
-            instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, high_bits as u32, 0),
+            instruction(
+                libc::BPF_LD | libc::BPF_W | libc::BPF_ABS,
+                high_bits as u32,
+                0,
+            ),
             instruction(libc::BPF_JMP | BPF_JEQ, tag, 1),
             instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
             instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0),
@@ -158,18 +227,34 @@ impl Filter {
 
     /// Whether a signal can interrupt a system call that the listener has received, as it can before Linux 5.19.
     pub fn is_interruptible() -> bool {
-        let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+        let flags =
+            libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
         // SAFETY: the program is a null pointer, so the call fails. The kernel checks the flags first.
-        unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, 0_usize) };
+        unsafe {
+            libc::syscall(
+                libc::SYS_seccomp,
+                libc::SECCOMP_SET_MODE_FILTER,
+                flags,
+                0_usize,
+            )
+        };
         last_errno() == Errno::INVAL
     }
 
     fn install_with(&self, flags: libc::c_ulong) -> Result<Listener, Errno> {
-        let program = libc::sock_fprog { len: self.0.len() as u16, filter: self.0.as_ptr().cast_mut() };
+        let program = libc::sock_fprog {
+            len: self.0.len() as u16,
+            filter: self.0.as_ptr().cast_mut(),
+        };
         let flags = flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
         // SAFETY: the kernel only reads the program, and returns a new descriptor that nothing else owns.
         unsafe {
-            match libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program) {
+            match libc::syscall(
+                libc::SYS_seccomp,
+                libc::SECCOMP_SET_MODE_FILTER,
+                flags,
+                &raw const program,
+            ) {
                 ..0 => Err(last_errno()),
                 listener => Ok(OwnedFd::from_raw_fd(listener as RawFd).into()),
             }
@@ -221,7 +306,8 @@ impl Listener {
     /// Whether no call is waiting to be received or answered.
     pub fn is_idle(&self) -> bool {
         let mut polled = [PollFd::new(&self.0, PollFlags::IN | PollFlags::OUT)];
-        poll(&mut polled, Some(&Default::default())).is_ok() && (polled[0].revents() - PollFlags::HUP).is_empty()
+        poll(&mut polled, Some(&Default::default())).is_ok()
+            && (polled[0].revents() - PollFlags::HUP).is_empty()
     }
 
     /// Receives a suspended system call. The listener must be readable. Returns `None` if a signal has interrupted the
@@ -232,8 +318,14 @@ impl Listener {
         // SAFETY: `RECEIVE` takes a `seccomp_notif`.
         match unsafe { self.control(RECEIVE, &mut received) } {
             Ok(()) => {
-                let call = (Some(received.data.arch) == ARCHITECTURE).then_some(received.data.nr.into());
-                Ok(Some(Notification { id: received.id, tid: received.pid, call, args: received.data.args }))
+                let call =
+                    (Some(received.data.arch) == ARCHITECTURE).then_some(received.data.nr.into());
+                Ok(Some(Notification {
+                    id: received.id,
+                    tid: received.pid,
+                    call,
+                    args: received.data.args,
+                }))
             }
             Err(Errno::NOENT) => Ok(None),
             Err(errno) => Err(errno.into()),
@@ -262,19 +354,39 @@ impl Listener {
             Answer::Error(errno) => (0, -errno.raw_os_error(), 0),
         };
         // SAFETY: `SEND` takes a `seccomp_notif_resp`.
-        unsafe { self.control(SEND, &mut libc::seccomp_notif_resp { id: notification.id, val, error, flags }) }.is_ok()
+        unsafe {
+            self.control(
+                SEND,
+                &mut libc::seccomp_notif_resp {
+                    id: notification.id,
+                    val,
+                    error,
+                    flags,
+                },
+            )
+        }
+        .is_ok()
     }
 
     /// Resumes the suspended thread, and makes its system call return a copy of `fd`. If the copy fails, for example
     /// with `EMFILE`, the system call returns that error. Returns whether the thread got the descriptor. Needs Linux
     /// 5.14.
-    pub fn answer_with_descriptor(&self, notification: &Notification, fd: impl AsFd, cloexec: bool) -> bool {
+    pub fn answer_with_descriptor(
+        &self,
+        notification: &Notification,
+        fd: impl AsFd,
+        cloexec: bool,
+    ) -> bool {
         let mut request = libc::seccomp_notif_addfd {
             id: notification.id,
             flags: libc::SECCOMP_ADDFD_FLAG_SEND as u32,
             srcfd: fd.as_fd().as_raw_fd().unsigned_abs(),
             newfd: 0,
-            newfd_flags: if cloexec { libc::O_CLOEXEC.unsigned_abs() } else { 0 },
+            newfd_flags: if cloexec {
+                libc::O_CLOEXEC.unsigned_abs()
+            } else {
+                0
+            },
         };
         // SAFETY: `ADD_DESCRIPTOR` takes a `seccomp_notif_addfd`, and both signal sets are valid locals. Signals are
         // blocked during the `ioctl`: if a signal interrupted it, the kernel would count the system call as answered,
@@ -306,7 +418,11 @@ impl Listener {
             flags: libc::SECCOMP_ADDFD_FLAG_SETFD as u32,
             srcfd: fd.as_fd().as_raw_fd().unsigned_abs(),
             newfd: number.unsigned_abs(),
-            newfd_flags: if cloexec { libc::O_CLOEXEC.unsigned_abs() } else { 0 },
+            newfd_flags: if cloexec {
+                libc::O_CLOEXEC.unsigned_abs()
+            } else {
+                0
+            },
         };
         // SAFETY: `ADD_DESCRIPTOR` takes a `seccomp_notif_addfd`.
         Ok(unsafe { self.control(ADD_DESCRIPTOR, &mut request) }?)
@@ -316,9 +432,11 @@ impl Listener {
     /// `T` must be the type that `request` takes.
     unsafe fn control<T>(&self, request: Opcode, argument: &mut T) -> Result<(), Errno> {
         // SAFETY: the caller guarantees that `T` is the argument type of `request`.
-        retry_on_intr(|| match unsafe { libc::ioctl(self.0.as_raw_fd(), request as _, &raw mut *argument) } {
-            ..0 => Err(last_errno()),
-            _ => Ok(()),
+        retry_on_intr(|| {
+            match unsafe { libc::ioctl(self.0.as_raw_fd(), request as _, &raw mut *argument) } {
+                ..0 => Err(last_errno()),
+                _ => Ok(()),
+            }
         })
     }
 }

@@ -31,19 +31,51 @@ impl Capture {
         if self.0.len() == PACKETS {
             self.0.pop_front();
         }
-        let (at, length) = (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(), packet.len());
-        self.0.push_back(Record { at, length, start: packet[..length.min(BYTES)].to_vec(), comment });
+        let (at, length) = (
+            SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(),
+            packet.len(),
+        );
+        self.0.push_back(Record {
+            at,
+            length,
+            start: packet[..length.min(BYTES)].to_vec(),
+            comment,
+        });
     }
 
     pub(crate) fn file(&self) -> Vec<u8> {
         // The section header declares format version 1.0 and an unknown section length.
-        let mut file = block(SECTION_BLOCK, &words(&[BYTE_ORDER_MAGIC, 1, u32::MAX, u32::MAX], &[]));
-        file.extend(block(INTERFACE_BLOCK, &words(&[LINKTYPE_RAW, BYTES as u32], &[])));
-        for Record { at, length, start, comment } in &self.0 {
+        let mut file = block(
+            SECTION_BLOCK,
+            &words(&[BYTE_ORDER_MAGIC, 1, u32::MAX, u32::MAX], &[]),
+        );
+        file.extend(block(
+            INTERFACE_BLOCK,
+            &words(&[LINKTYPE_RAW, BYTES as u32], &[]),
+        ));
+        for Record {
+            at,
+            length,
+            start,
+            comment,
+        } in &self.0
+        {
             let micros = at.as_micros();
-            let mut body = words(&[0, (micros >> 32) as u32, micros as u32, start.len() as u32, *length as u32], start);
+            let mut body = words(
+                &[
+                    0,
+                    (micros >> 32) as u32,
+                    micros as u32,
+                    start.len() as u32,
+                    *length as u32,
+                ],
+                start,
+            );
             if let Some(comment) = comment {
-                body.extend(words(&[COMMENT_OPTION | (comment.len() as u32) << 16], comment.as_bytes()));
+                body.extend(words(
+                    &[COMMENT_OPTION | (comment.len() as u32) << 16],
+                    comment.as_bytes(),
+                ));
                 body.extend([0; 4]); // The end of the options.
             }
             file.extend(block(PACKET_BLOCK, &body));
@@ -54,7 +86,10 @@ impl Capture {
 
 /// Encodes `numbers` as little-endian words, appends `bytes`, and pads the result to a multiple of 32 bits.
 fn words(numbers: &[u32], bytes: &[u8]) -> Vec<u8> {
-    let mut all: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
+    let mut all: Vec<u8> = numbers
+        .iter()
+        .flat_map(|number| number.to_le_bytes())
+        .collect();
     all.extend_from_slice(bytes);
     all.resize(all.len().next_multiple_of(4), 0);
     all

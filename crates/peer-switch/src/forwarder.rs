@@ -61,12 +61,27 @@ enum Fate {
 impl Forwarder {
     pub fn new(subnet: Subnet, seed: u64) -> Self {
         let (hosts, rules, links, held, reset, fragments, capture) = Default::default();
-        Self { subnet, seed, hosts, rules, links, held, held_bytes: 0, serial: 0, reset, fragments, capture }
+        Self {
+            subnet,
+            seed,
+            hosts,
+            rules,
+            links,
+            held,
+            held_bytes: 0,
+            serial: 0,
+            reset,
+            fragments,
+            capture,
+        }
     }
 
     /// Processes a frame that the host `from` has sent.
     pub fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
-        let Some(headers) = Headers::of(frame).map(|headers| self.fragments.with_ports(headers)) else { return };
+        let Some(headers) = Headers::of(frame).map(|headers| self.fragments.with_ports(headers))
+        else {
+            return;
+        };
         let ip = *headers.destination.ip();
         if let Some(to) = self.subnet.host(ip).filter(|to| self.hosts.contains(to)) {
             self.forward((from, to), headers, frame, now, transmit);
@@ -75,21 +90,40 @@ impl Forwarder {
                 self.forward((from, to), headers, frame, now, transmit);
             }
         } else {
-            self.capture.add(&frame[PACKET..], Some("dropped: no such host"));
+            self.capture
+                .add(&frame[PACKET..], Some("dropped: no such host"));
         }
     }
 
-    fn forward(&mut self, pair: Pair, headers: Headers, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
+    fn forward(
+        &mut self,
+        pair: Pair,
+        headers: Headers,
+        frame: &[u8],
+        now: Instant,
+        transmit: Transmit<'_>,
+    ) {
         if self.rejects(pair.0, &headers, transmit) {
             return self.record(pair, frame, Fate::Dropped("dropped: reset"));
         }
         let (effect, queues) = self.effect(pair, &headers, |_| true);
         let copies = self.link(pair).copies(&effect);
         if copies == 0 {
-            self.record(pair, frame, Fate::Dropped(if effect.is_cut { "dropped: cut" } else { "dropped: loss" }));
+            self.record(
+                pair,
+                frame,
+                Fate::Dropped(if effect.is_cut {
+                    "dropped: cut"
+                } else {
+                    "dropped: loss"
+                }),
+            );
         }
         for _ in 0..copies {
-            match self.link(pair).arrival(&effect, queues, frame.len() - PACKET, now) {
+            match self
+                .link(pair)
+                .arrival(&effect, queues, frame.len() - PACKET, now)
+            {
                 None => self.record(pair, frame, Fate::Dropped("dropped: rate")),
                 Some(at) if at <= now => {
                     self.release(now, transmit);
@@ -99,7 +133,15 @@ impl Forwarder {
                 Some(at) => {
                     self.serial += 1;
                     self.held_bytes += frame.len() + HELD_OVERHEAD;
-                    self.held.insert((at, self.serial), Held { pair, sent: now, headers, frame: frame.to_vec() });
+                    self.held.insert(
+                        (at, self.serial),
+                        Held {
+                            pair,
+                            sent: now,
+                            headers,
+                            frame: frame.to_vec(),
+                        },
+                    );
                 }
             }
         }
@@ -107,7 +149,12 @@ impl Forwarder {
 
     /// Finds the rules that match a frame and whose effect `chosen` accepts. Increments their hit counts, and returns
     /// their combined effect.
-    fn effect(&mut self, (from, to): Pair, headers: &Headers, chosen: fn(&Effect) -> bool) -> (Effect, Queues) {
+    fn effect(
+        &mut self,
+        (from, to): Pair,
+        headers: &Headers,
+        chosen: fn(&Effect) -> bool,
+    ) -> (Effect, Queues) {
         let (mut effect, mut queues) = (Effect::default(), Queues::default());
         for (number, (rule, hits)) in &mut self.rules {
             if chosen(&rule.effect) && rule.meets(from, to, headers.ports()) {
@@ -132,7 +179,16 @@ impl Forwarder {
     }
 
     /// Delivers a delayed frame, unless the link was cut or the connection was reset in the meantime.
-    fn arrive(&mut self, Held { pair, headers, frame, .. }: Held, transmit: Transmit<'_>) {
+    fn arrive(
+        &mut self,
+        Held {
+            pair,
+            headers,
+            frame,
+            ..
+        }: Held,
+        transmit: Transmit<'_>,
+    ) {
         self.held_bytes -= frame.len() + HELD_OVERHEAD;
         if self.effect(pair, &headers, |effect| effect.is_cut).0.is_cut {
             self.record(pair, &frame, Fate::Dropped("dropped: cut"));
@@ -144,7 +200,15 @@ impl Forwarder {
     }
 
     fn deliver(&mut self, pair: Pair, frame: &[u8], transmit: Transmit<'_>) {
-        self.record(pair, frame, if transmit(pair.1, frame) { Fate::Passed } else { Fate::Overload });
+        self.record(
+            pair,
+            frame,
+            if transmit(pair.1, frame) {
+                Fate::Passed
+            } else {
+                Fate::Overload
+            },
+        );
     }
 
     fn record(&mut self, pair: Pair, frame: &[u8], fate: Fate) {
@@ -159,7 +223,9 @@ impl Forwarder {
     }
 
     fn link(&mut self, pair: Pair) -> &mut Link {
-        self.links.entry(pair).or_insert_with(|| Link::new(self.seed, pair))
+        self.links
+            .entry(pair)
+            .or_insert_with(|| Link::new(self.seed, pair))
     }
 
     /// Activates a rule, and returns its number.
@@ -171,23 +237,39 @@ impl Forwarder {
 
     /// Removes rules. Frames that those rules were delaying are rescheduled according to the remaining rules.
     pub(crate) fn heal(&mut self, numbers: &[u64], now: Instant, transmit: Transmit<'_>) -> Hits {
-        let healed: Vec<_> = numbers.iter().filter_map(|number| self.rules.remove_entry(number)).collect();
-        let delays = |effect: &Effect| effect.delay.or(effect.jitter).is_some() || effect.rate.is_some();
-        let delaying: Vec<_> = healed.iter().map(|(_, (rule, _))| rule).filter(|rule| delays(&rule.effect)).collect();
+        let healed: Vec<_> = numbers
+            .iter()
+            .filter_map(|number| self.rules.remove_entry(number))
+            .collect();
+        let delays =
+            |effect: &Effect| effect.delay.or(effect.jitter).is_some() || effect.rate.is_some();
+        let delaying: Vec<_> = healed
+            .iter()
+            .map(|(_, (rule, _))| rule)
+            .filter(|rule| delays(&rule.effect))
+            .collect();
         let mut cleared = BTreeSet::new();
         for ((mut at, number), held) in std::mem::take(&mut self.held) {
-            if delaying.iter().any(|rule| rule.meets(held.pair.0, held.pair.1, held.headers.ports())) {
+            if delaying
+                .iter()
+                .any(|rule| rule.meets(held.pair.0, held.pair.1, held.headers.ports()))
+            {
                 let (effect, queues) = self.effect(held.pair, &held.headers, delays);
                 let link = self.link(held.pair);
                 if cleared.insert(held.pair) {
                     link.clear();
                 }
-                at = link.arrival(&effect, queues, held.frame.len() - PACKET, held.sent).unwrap_or(at);
+                at = link
+                    .arrival(&effect, queues, held.frame.len() - PACKET, held.sent)
+                    .unwrap_or(at);
             }
             self.held.insert((at, number), held);
         }
         self.release(now, transmit);
-        healed.into_iter().map(|(number, (_, hits))| (number, hits)).collect()
+        healed
+            .into_iter()
+            .map(|(number, (_, hits))| (number, hits))
+            .collect()
     }
 
     /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so this first sends one
@@ -210,7 +292,12 @@ impl Forwarder {
 
     /// Whether a frame belongs to a connection that was reset. If so, answers with a RST.
     fn rejects(&mut self, from: u8, headers: &Headers, transmit: Transmit<'_>) -> bool {
-        let Headers { source, destination, tcp, .. } = *headers;
+        let Headers {
+            source,
+            destination,
+            tcp,
+            ..
+        } = *headers;
         match tcp {
             Some(Tcp::Open) => {
                 // A new connection is reusing these ports, so stop treating them as reset.
@@ -220,7 +307,11 @@ impl Forwarder {
             }
             Some(Tcp::Acknowledge(expected)) if self.reset.contains_key(&(source, destination)) => {
                 self.reset.insert((source, destination), true);
-                self.forge(from, &frame::segment(destination, source, Segment::Rst(expected)), transmit);
+                self.forge(
+                    from,
+                    &frame::segment(destination, source, Segment::Rst(expected)),
+                    transmit,
+                );
                 true
             }
             _ => false,
@@ -235,12 +326,26 @@ impl Forwarder {
     }
 
     pub(crate) fn needs_small_frames(&self, host: u8) -> bool {
-        self.rules.values().any(|(rule, _)| rule.needs_small_frames(host))
+        self.rules
+            .values()
+            .any(|(rule, _)| rule.needs_small_frames(host))
     }
 
     pub(crate) fn traffic(&self) -> Traffic {
-        let pairs = self.links.iter().map(|(pair, link)| (*pair, link.counts)).collect();
-        let hits = self.rules.iter().map(|(number, (_, hits))| (*number, *hits)).collect();
-        Traffic { pairs, hits, ..Traffic::default() }
+        let pairs = self
+            .links
+            .iter()
+            .map(|(pair, link)| (*pair, link.counts))
+            .collect();
+        let hits = self
+            .rules
+            .iter()
+            .map(|(number, (_, hits))| (*number, *hits))
+            .collect();
+        Traffic {
+            pairs,
+            hits,
+            ..Traffic::default()
+        }
     }
 }

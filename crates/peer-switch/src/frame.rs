@@ -4,7 +4,9 @@
 use std::collections::VecDeque;
 use std::net::SocketAddrV4;
 
-use etherparse::{Ethernet2Header, IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpHeaderSlice, UdpHeaderSlice};
+use etherparse::{
+    Ethernet2Header, IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpHeaderSlice, UdpHeaderSlice,
+};
 
 /// The Ethernet address that all hosts share. The switch forwards by IP address, so hosts do not need ARP. This matters
 /// because all namespaces share one small kernel ARP table, which 33 connected nodes would fill.
@@ -56,7 +58,12 @@ impl Headers {
         };
         let datagram = ip.is_fragmenting_payload().then(|| ip.identification());
         let source = SocketAddrV4::new(ip.source_addr(), from);
-        Some(Self { source, destination: SocketAddrV4::new(ip.destination_addr(), to), tcp, datagram })
+        Some(Self {
+            source,
+            destination: SocketAddrV4::new(ip.destination_addr(), to),
+            tcp,
+            datagram,
+        })
     }
 
     pub(crate) fn ports(&self) -> [u16; 2] {
@@ -76,7 +83,12 @@ impl Fragments {
         let key = |it: &Headers| (it.datagram, *it.source.ip(), *it.destination.ip());
         match (headers.datagram, headers.ports()) {
             (None, _) => headers,
-            (Some(_), [0, 0]) => self.0.iter().copied().find(|first| key(first) == key(&headers)).unwrap_or(headers),
+            (Some(_), [0, 0]) => self
+                .0
+                .iter()
+                .copied()
+                .find(|first| key(first) == key(&headers))
+                .unwrap_or(headers),
             (Some(_), _) => {
                 self.0.truncate(Self::KEPT);
                 self.0.push_front(headers);
@@ -104,6 +116,7 @@ pub fn segment(from: SocketAddrV4, to: SocketAddrV4, kind: Segment) -> Vec<u8> {
         Segment::Ack(sequence) => tcp(sequence).ack(0),
         Segment::Rst(sequence) => tcp(sequence).rst(),
     };
-    tcp.write(&mut frame, &[]).expect("a vector takes a segment without data");
+    tcp.write(&mut frame, &[])
+        .expect("a vector takes a segment without data");
     frame
 }

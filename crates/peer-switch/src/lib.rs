@@ -5,7 +5,11 @@
 //! has the origin's handle to it. This crate also replaces `connect`, `bind` and the sending functions of the C library,
 //! so that the test's own sockets can reach the hosts. Use it only through `peer`: its own interface changes without
 //! notice.
-#![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+#![allow(
+    missing_docs,
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 
 mod capture;
 pub mod forward;

@@ -51,17 +51,33 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn new(seed: u64, (from, to): (u8, u8)) -> Self {
-        let random = Xoshiro256PlusPlus::seed_from_u64(seed ^ u64::from(from) << 56 ^ u64::from(to) << 48);
-        Self { counts: Counts::default(), random, busy_until: BTreeMap::new(), last_arrival: BTreeMap::new() }
+        let random =
+            Xoshiro256PlusPlus::seed_from_u64(seed ^ u64::from(from) << 56 ^ u64::from(to) << 48);
+        Self {
+            counts: Counts::default(),
+            random,
+            busy_until: BTreeMap::new(),
+            last_arrival: BTreeMap::new(),
+        }
     }
 
     /// How many copies of the next frame arrive.
     pub(crate) fn copies(&mut self, effect: &Effect) -> usize {
-        if effect.is_cut || self.happens(effect.loss) { 0 } else { 1 + usize::from(self.happens(effect.duplicate)) }
+        if effect.is_cut || self.happens(effect.loss) {
+            0
+        } else {
+            1 + usize::from(self.happens(effect.duplicate))
+        }
     }
 
     /// Returns the arrival time of a packet of `bytes` bytes, or `None` if the rate limit drops the packet.
-    pub(crate) fn arrival(&mut self, effect: &Effect, queues: Queues, bytes: usize, now: Instant) -> Option<Instant> {
+    pub(crate) fn arrival(
+        &mut self,
+        effect: &Effect,
+        queues: Queues,
+        bytes: usize,
+        now: Instant,
+    ) -> Option<Instant> {
         let mut at = now;
         if let Some(rate) = effect.rate {
             let time_for = |bytes: usize| Duration::from_secs_f64(bytes as f64 / rate as f64);
@@ -75,14 +91,22 @@ impl Link {
         let delay = effect.delay.unwrap_or_default();
         at += match effect.jitter {
             Some(jitter) => {
-                let drawn = (delay + jitter.mul_f64(self.random.random_range(0.0..2.0))).saturating_sub(jitter);
-                let last = self.last_arrival.entry((queues.delay, queues.jitter)).or_insert(at);
+                let drawn = (delay + jitter.mul_f64(self.random.random_range(0.0..2.0)))
+                    .saturating_sub(jitter);
+                let last = self
+                    .last_arrival
+                    .entry((queues.delay, queues.jitter))
+                    .or_insert(at);
                 *last = (at + drawn).max(*last);
                 *last - at
             }
             None => delay,
         };
-        Some(if self.happens(effect.reorder) { at + REORDERED } else { at })
+        Some(if self.happens(effect.reorder) {
+            at + REORDERED
+        } else {
+            at
+        })
     }
 
     /// Resets the link's queues, so that earlier frames no longer delay new frames.

@@ -53,7 +53,10 @@ struct Addresses {
 /// Calls `run` in the blocking thread pool. Use this for code that waits for the switch, which would otherwise stall an
 /// async runtime. `run` finishes even if the future is dropped.
 pub async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
-    io_thread::handle().spawn_blocking(run).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    io_thread::handle()
+        .spawn_blocking(run)
+        .await
+        .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 impl Network {
@@ -65,12 +68,29 @@ impl Network {
         socket.set_read_timeout(Some(ANSWER))?;
         let mut networks = NETWORKS.lock();
         let ids = (0..=u8::MAX).map(|_| NEXT.fetch_add(1, Ordering::Relaxed));
-        let is_free = |setup: &Setup| networks.get(&setup.subnet).is_none_or(|it| it.strong_count() == 0);
-        let setup = ids.map(|id| Setup { id, subnet: Subnet(id as u8), seed }).find(is_free);
+        let is_free = |setup: &Setup| {
+            networks
+                .get(&setup.subnet)
+                .is_none_or(|it| it.strong_count() == 0)
+        };
+        let setup = ids
+            .map(|id| Setup {
+                id,
+                subnet: Subnet(id as u8),
+                seed,
+            })
+            .find(is_free);
         let setup = setup.ok_or_else(|| {
-            io::Error::other("this process has 256 networks, which is the maximum: run fewer tests at once")
+            io::Error::other(
+                "this process has 256 networks, which is the maximum: run fewer tests at once",
+            )
         })?;
-        let network = Arc::new(Self { setup, switch, socket: Mutex::new(socket), addresses: Mutex::default() });
+        let network = Arc::new(Self {
+            setup,
+            switch,
+            socket: Mutex::new(socket),
+            addresses: Mutex::default(),
+        });
         networks.insert(setup.subnet, Arc::downgrade(&network));
         MARKS[usize::from(setup.subnet.0)].store(setup.id, Ordering::Release);
         Ok(network)
@@ -85,21 +105,30 @@ impl Network {
     /// Reserves a free host number. Returns `None` if all host numbers are reserved.
     pub fn reserve(&self) -> Option<u8> {
         let mut addresses = self.addresses.lock();
-        let host =
-            (addresses.latest + 1..NODES.end).chain(NODES).find(|host| !addresses.reserved.contains_key(host))?;
+        let host = (addresses.latest + 1..NODES.end)
+            .chain(NODES)
+            .find(|host| !addresses.reserved.contains_key(host))?;
         addresses.reserved.insert(host, BTreeSet::new());
         addresses.latest = host;
         Some(host)
     }
 
     pub fn give_back(&self, hosts: &Hosts) {
-        self.addresses.lock().reserved.retain(|host, _| !hosts.contains(host));
+        self.addresses
+            .lock()
+            .reserved
+            .retain(|host, _| !hosts.contains(host));
     }
 
     /// The names of the peers on these hosts.
     pub fn peers(&self, hosts: &Hosts) -> Vec<String> {
         let addresses = self.addresses.lock();
-        hosts.iter().filter_map(|host| addresses.reserved.get(host)).flatten().cloned().collect()
+        hosts
+            .iter()
+            .filter_map(|host| addresses.reserved.get(host))
+            .flatten()
+            .cloned()
+            .collect()
     }
 
     /// Returns the namespaces of `host`, which the peer `name` will join.
@@ -109,9 +138,14 @@ impl Network {
     pub fn namespaces(&self, host: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
         addresses.reserved.entry(host).or_default().extend(name);
-        let highest = addresses.reserved.range(NODES).next_back().map_or(0, |(host, _)| *host);
+        let highest = addresses
+            .reserved
+            .range(NODES)
+            .next_back()
+            .map_or(0, |(host, _)| *host);
         drop(addresses);
-        self.ask::<Result<_, String>>(&Request::Namespaces { host, highest })?.map_err(io::Error::other)
+        self.ask::<Result<_, String>>(&Request::Namespaces { host, highest })?
+            .map_err(io::Error::other)
     }
 
     /// Creates a socket in the namespace of `host`. `arguments` are the arguments of `socket(2)`.
@@ -127,7 +161,8 @@ impl Network {
     /// Connects to `to` from `host`. Call it on the I/O thread.
     pub async fn connect(self: Arc<Self>, host: u8, to: SocketAddr) -> io::Result<TcpStream> {
         let arguments = [Domain::for_address(to).into(), Type::STREAM.into(), 0];
-        let socket = std::net::TcpStream::from(unblocked(move || self.socket(host, arguments)).await?);
+        let socket =
+            std::net::TcpStream::from(unblocked(move || self.socket(host, arguments)).await?);
         socket.set_nonblocking(true)?;
         TcpSocket::from_std_stream(socket).connect(to).await
     }
@@ -137,15 +172,28 @@ impl Network {
         self.exchange(request, protocol::receive)
     }
 
-    fn exchange<A>(&self, request: &impl Serialize, receive: fn(&UnixStream) -> io::Result<A>) -> io::Result<A> {
+    fn exchange<A>(
+        &self,
+        request: &impl Serialize,
+        receive: fn(&UnixStream) -> io::Result<A>,
+    ) -> io::Result<A> {
         let socket = self.socket.lock();
-        protocol::send(&socket, request).and_then(|()| receive(&socket)).map_err(|error| {
-            // Close the socket, so that a late answer is not mistaken for the answer to the next request. The shutdown
-            // fails if the switch has already exited.
-            let _ = socket.shutdown(Shutdown::Both);
-            let what = if error.kind() == io::ErrorKind::WouldBlock { "does not answer" } else { "has ended" };
-            io::Error::other(format!("the switch of the network (os pid {}) {what}", self.switch))
-        })
+        protocol::send(&socket, request)
+            .and_then(|()| receive(&socket))
+            .map_err(|error| {
+                // Close the socket, so that a late answer is not mistaken for the answer to the next request. The shutdown
+                // fails if the switch has already exited.
+                let _ = socket.shutdown(Shutdown::Both);
+                let what = if error.kind() == io::ErrorKind::WouldBlock {
+                    "does not answer"
+                } else {
+                    "has ended"
+                };
+                io::Error::other(format!(
+                    "the switch of the network (os pid {}) {what}",
+                    self.switch
+                ))
+            })
     }
 
     /// Frees the subnet. The caller kills the switch.

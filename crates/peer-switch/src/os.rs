@@ -1,5 +1,8 @@
 //! Namespaces, and the sockets in them. This is the only unsafe code of this crate.
-#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+#![allow(
+    unsafe_code,
+    reason = "this is the one place for it; each block says why it is sound"
+)]
 
 #[cfg(linux_backend)]
 mod linux;

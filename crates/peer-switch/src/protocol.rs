@@ -72,6 +72,8 @@ pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Res
 pub(crate) fn receive<M: DeserializeOwned>(mut socket: &UnixStream) -> io::Result<M> {
     let (mut length, mut bytes) = ([0; size_of::<usize>()], Vec::new());
     socket.read_exact(&mut length)?;
-    socket.take(usize::from_ne_bytes(length) as u64).read_to_end(&mut bytes)?;
+    socket
+        .take(usize::from_ne_bytes(length) as u64)
+        .read_to_end(&mut bytes)?;
     postcard::from_bytes(&bytes).map_err(io::Error::other)
 }

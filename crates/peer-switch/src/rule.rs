@@ -34,17 +34,27 @@ impl Rule {
                 distance.min(self.sides.len() - distance) > self.ring_reach
             };
             let first = if self.is_one_way { side } else { 0 };
-            (first..self.sides.len()).filter(is_far).any(|other| self.sides[other].contains(&to))
+            (first..self.sides.len())
+                .filter(is_far)
+                .any(|other| self.sides[other].contains(&to))
         };
         self.port.is_none_or(|port| ports.contains(&port))
-            && (0..self.sides.len()).any(|side| self.sides[side].contains(&from) && leads_there(side))
+            && (0..self.sides.len())
+                .any(|side| self.sides[side].contains(&from) && leads_there(side))
     }
 
     /// Whether this rule needs `host` to send frames of normal size. A host can otherwise batch many packets into one
     /// 64 KiB frame, which the rule would treat as a single packet.
     pub(crate) fn needs_small_frames(&self, host: u8) -> bool {
-        let Effect { loss, duplicate, reorder, rate, .. } = self.effect;
-        (loss.or(duplicate).or(reorder).is_some() || rate.is_some()) && self.sides.iter().any(|it| it.contains(&host))
+        let Effect {
+            loss,
+            duplicate,
+            reorder,
+            rate,
+            ..
+        } = self.effect;
+        (loss.or(duplicate).or(reorder).is_some() || rate.is_some())
+            && self.sides.iter().any(|it| it.contains(&host))
     }
 }
 
@@ -62,7 +72,10 @@ pub struct Effect {
 
 impl Effect {
     pub fn cut() -> Self {
-        Self { is_cut: true, ..Self::default() }
+        Self {
+            is_cut: true,
+            ..Self::default()
+        }
     }
 
     /// Combines two effects. If both set the same property, the value in `newer` wins.
@@ -79,21 +92,35 @@ impl Effect {
     }
 
     fn times(&self) -> impl Iterator<Item = (&str, Duration)> {
-        [("delay", self.delay), ("jitter", self.jitter)].into_iter().filter_map(|(name, time)| Some((name, time?)))
+        [("delay", self.delay), ("jitter", self.jitter)]
+            .into_iter()
+            .filter_map(|(name, time)| Some((name, time?)))
     }
 
     fn shares(&self) -> impl Iterator<Item = (&str, f64)> {
-        let all = [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder)];
-        all.into_iter().filter_map(|(name, share)| Some((name, share?)))
+        let all = [
+            ("loss", self.loss),
+            ("duplicate", self.duplicate),
+            ("reorder", self.reorder),
+        ];
+        all.into_iter()
+            .filter_map(|(name, share)| Some((name, share?)))
     }
 
     /// Returns the reason why this effect is invalid, or `None` if it is valid.
     pub fn problem(&self) -> Option<String> {
-        if let Some((name, share)) = self.shares().find(|(_, share)| !(0.0..=1.0).contains(share)) {
-            return Some(format!("`{name}({share})` is not between 0 and 1: write 0.05 for 5 %"));
+        if let Some((name, share)) = self
+            .shares()
+            .find(|(_, share)| !(0.0..=1.0).contains(share))
+        {
+            return Some(format!(
+                "`{name}({share})` is not between 0 and 1: write 0.05 for 5 %"
+            ));
         }
         if let Some((name, _)) = self.times().find(|(_, time)| *time > LONGEST_DELAY) {
-            return Some(format!("`{name}` is longer than an hour: to block the traffic completely, use `cut`"));
+            return Some(format!(
+                "`{name}` is longer than an hour: to block the traffic completely, use `cut`"
+            ));
         }
         if self.rate == Some(0) {
             return Some("`rate(0)` lets nothing pass: use `cut`".to_owned());
@@ -108,8 +135,14 @@ impl Effect {
 impl fmt::Display for Effect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts: Vec<String> = self.is_cut.then(|| "cut".to_owned()).into_iter().collect();
-        parts.extend(self.times().map(|(name, time)| format!("{name} {}", timeouts::display(time))));
-        parts.extend(self.shares().map(|(name, share)| format!("{name} {} %", (share * 100.0) as f32)));
+        parts.extend(
+            self.times()
+                .map(|(name, time)| format!("{name} {}", timeouts::display(time))),
+        );
+        parts.extend(
+            self.shares()
+                .map(|(name, share)| format!("{name} {} %", (share * 100.0) as f32)),
+        );
         parts.extend(self.rate.map(|rate| format!("rate {rate} B/s")));
         f.write_str(&parts.join(", "))
     }

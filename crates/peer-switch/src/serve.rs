@@ -40,7 +40,12 @@ pub fn serve_if_asked(args: &[OsString]) {
 fn serve() -> io::Result<()> {
     let origin = UnixStream::from(rustix::io::dup(rustix::stdio::stdin())?);
     let switch = Switch::new(protocol::receive(&origin)?);
-    let problem = switch.as_ref().err().map(|error| (error.kind() == io::ErrorKind::Unsupported, error.to_string()));
+    let problem = switch.as_ref().err().map(|error| {
+        (
+            error.kind() == io::ErrorKind::Unsupported,
+            error.to_string(),
+        )
+    });
     protocol::send(&origin, &problem)?;
     let mut switch = switch?;
     loop {
@@ -70,17 +75,32 @@ fn transmit(fabric: &Fabric) -> impl FnMut(u8, &[u8]) -> bool {
 impl Switch {
     fn new(setup: Setup) -> io::Result<Self> {
         let line = |host| format!("{} {}\n", setup.subnet.ip(host), host_name(host));
-        let fabric = Fabric::new(&NODES.chain([CLIENT]).map(line).collect::<String>(), frame::MAC)?;
-        let (forwarder, buffer) = (Forwarder::new(setup.subnet, setup.seed), vec![0; frame::LONGEST]);
+        let fabric = Fabric::new(
+            &NODES.chain([CLIENT]).map(line).collect::<String>(),
+            frame::MAC,
+        )?;
+        let (forwarder, buffer) = (
+            Forwarder::new(setup.subnet, setup.seed),
+            vec![0; frame::LONGEST],
+        );
         let (with_small_frames, with_unreadable_batches, unread) = Default::default();
-        let mut switch = Self { setup, fabric, forwarder, with_small_frames, with_unreadable_batches, unread, buffer };
+        let mut switch = Self {
+            setup,
+            fabric,
+            forwarder,
+            with_small_frames,
+            with_unreadable_batches,
+            unread,
+            buffer,
+        };
         switch.add_hosts([CLIENT]).map(|()| switch)
     }
 
     fn add_hosts(&mut self, hosts: impl IntoIterator<Item = u8>) -> io::Result<()> {
         for host in hosts {
             if !self.forwarder.hosts.contains(&host) {
-                self.fabric.add(self.setup.subnet.ip(host), &host_name(host))?;
+                self.fabric
+                    .add(self.setup.subnet.ip(host), &host_name(host))?;
                 self.forwarder.hosts.insert(host);
             }
         }
@@ -90,14 +110,25 @@ impl Switch {
     /// Waits until a frame arrives, a delayed frame is due, or the origin sends a request, and forwards the frames.
     /// Returns whether the origin has sent a request.
     fn forward_until_event(&mut self, origin: &UnixStream) -> io::Result<bool> {
-        let mut polls = [origin.as_fd(), self.fabric.any_cable()].map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
-        let limit = self.forwarder.next_arrival().map(|at| LONGEST_WAIT.min(at - Instant::now()));
+        let mut polls = [origin.as_fd(), self.fabric.any_cable()]
+            .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
+        let limit = self
+            .forwarder
+            .next_arrival()
+            .map(|at| LONGEST_WAIT.min(at - Instant::now()));
         let limit = limit.and_then(|limit| Timespec::try_from(limit).ok());
         rustix::io::retry_on_intr(|| poll(&mut polls, limit.as_ref()))?;
         let has_request = !polls[0].revents().is_empty();
-        self.forwarder.release(Instant::now(), &mut transmit(&self.fabric));
-        self.fabric.senders()?.into_iter().for_each(|host| self.read(host, BATCH));
-        if !self.with_unreadable_batches.is_subset(&self.with_small_frames) {
+        self.forwarder
+            .release(Instant::now(), &mut transmit(&self.fabric));
+        self.fabric
+            .senders()?
+            .into_iter()
+            .for_each(|host| self.read(host, BATCH));
+        if !self
+            .with_unreadable_batches
+            .is_subset(&self.with_small_frames)
+        {
             self.size_frames()?;
         }
         Ok(has_request)
@@ -107,11 +138,17 @@ impl Switch {
         let (cable, mut transmit) = (self.fabric.cable(host), transmit(&self.fabric));
         for _ in 0..most {
             match rustix::io::read(cable, &mut self.buffer[..]) {
-                Ok(length) => self.forwarder.receive(host, &self.buffer[..length], Instant::now(), &mut transmit),
+                Ok(length) => self.forwarder.receive(
+                    host,
+                    &self.buffer[..length],
+                    Instant::now(),
+                    &mut transmit,
+                ),
                 Err(Errno::AGAIN) => return,
                 Err(errno) => {
                     *self.unread.entry(host).or_default() += 1;
-                    self.with_unreadable_batches.extend((errno == Errno::INVAL).then_some(host));
+                    self.with_unreadable_batches
+                        .extend((errno == Errno::INVAL).then_some(host));
                 }
             }
         }
@@ -120,7 +157,11 @@ impl Switch {
     /// Processes all frames that the hosts have sent so far. Call this before changing the rules, so that the change
     /// does not affect earlier frames.
     fn catch_up(&mut self) {
-        self.forwarder.hosts.clone().into_iter().for_each(|host| self.read(host, BACKLOG));
+        self.forwarder
+            .hosts
+            .clone()
+            .into_iter()
+            .for_each(|host| self.read(host, BACKLOG));
     }
 
     fn answer(&mut self, request: Request, origin: &UnixStream) -> io::Result<()> {
@@ -129,12 +170,20 @@ impl Switch {
         }
         match request {
             Request::Namespaces { host, highest } => {
-                let added = self.add_hosts(1..=highest).map_err(|error| error.to_string());
+                let added = self
+                    .add_hosts(1..=highest)
+                    .map_err(|error| error.to_string());
                 protocol::send(origin, &added.map(|()| self.fabric.namespaces(host)))
             }
             Request::Socket { host, arguments } => {
                 let socket = self.fabric.socket(host, arguments, self.setup.id);
-                protocol::send(origin, &socket.as_ref().map(drop).map_err(|it| it.raw_os_error().unwrap_or_default()))?;
+                protocol::send(
+                    origin,
+                    &socket
+                        .as_ref()
+                        .map(drop)
+                        .map_err(|it| it.raw_os_error().unwrap_or_default()),
+                )?;
                 socket.map_or(Ok(()), |socket| os::send_socket(origin, &socket))
             }
             Request::Inject(rule) => {
@@ -143,7 +192,9 @@ impl Switch {
                 protocol::send(origin, &number)
             }
             Request::Heal(numbers) => {
-                let hits = self.forwarder.heal(&numbers, Instant::now(), &mut transmit(&self.fabric));
+                let hits =
+                    self.forwarder
+                        .heal(&numbers, Instant::now(), &mut transmit(&self.fabric));
                 self.size_frames()?;
                 protocol::send(origin, &hits)
             }
@@ -154,7 +205,9 @@ impl Switch {
     }
 
     fn size_frames(&mut self) -> io::Result<()> {
-        let needs = |host: &u8| self.forwarder.needs_small_frames(*host) || self.with_unreadable_batches.contains(host);
+        let needs = |host: &u8| {
+            self.forwarder.needs_small_frames(*host) || self.with_unreadable_batches.contains(host)
+        };
         let needed: Hosts = self.forwarder.hosts.iter().copied().filter(needs).collect();
         for host in needed.symmetric_difference(&self.with_small_frames) {
             self.fabric.set_small_frames(*host, needed.contains(host))?;
@@ -166,10 +219,16 @@ impl Switch {
     /// Resets the connections that match the rule, and returns how many there were.
     fn reset(&mut self, rule: &Rule) -> io::Result<usize> {
         let mut connections = BTreeSet::new();
-        for host in &rule.sides.iter().flatten().copied().collect::<Hosts>() & &self.forwarder.hosts {
+        for host in &rule.sides.iter().flatten().copied().collect::<Hosts>() & &self.forwarder.hosts
+        {
             for (local, remote) in self.fabric.connections(host)? {
-                let other = self.setup.subnet.host(*remote.ip()).filter(|other| *other != host);
-                if other.is_some_and(|other| rule.meets(host, other, [local.port(), remote.port()])) {
+                let other = self
+                    .setup
+                    .subnet
+                    .host(*remote.ip())
+                    .filter(|other| *other != host);
+                if other.is_some_and(|other| rule.meets(host, other, [local.port(), remote.port()]))
+                {
                     connections.insert((local.min(remote), local.max(remote)));
                     self.reset_end(host, local, remote);
                 }
@@ -181,7 +240,8 @@ impl Switch {
 
     fn reset_end(&mut self, host: u8, local: SocketAddrV4, remote: SocketAddrV4) {
         for probe in PROBES {
-            self.forwarder.reset(host, local, remote, probe, &mut transmit(&self.fabric));
+            self.forwarder
+                .reset(host, local, remote, probe, &mut transmit(&self.fabric));
             self.read(host, BATCH);
             if self.forwarder.has_sent_reset(local, remote) {
                 return;
@@ -194,6 +254,9 @@ impl Switch {
             *self.unread.entry(*host).or_default() += self.fabric.take_overflow(*host);
         }
         self.unread.retain(|_, frames| *frames > 0);
-        Traffic { unread: self.unread.clone(), ..self.forwarder.traffic() }
+        Traffic {
+            unread: self.unread.clone(),
+            ..self.forwarder.traffic()
+        }
     }
 }

@@ -16,7 +16,9 @@ pub struct Subnet(pub u8);
 
 impl Subnet {
     pub(crate) fn of(ip: Ipv4Addr) -> Option<Self> {
-        let [198, 19, number, _] = ip.octets() else { return None };
+        let [198, 19, number, _] = ip.octets() else {
+            return None;
+        };
         Some(Self(number))
     }
 

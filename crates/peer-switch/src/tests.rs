@@ -24,13 +24,27 @@ fn run_with_ports(
     rules: impl IntoIterator<Item = (Option<u16>, Effect)>,
     packets: u16,
 ) -> (Vec<(u16, Duration)>, Counts) {
-    let (mut forwarder, start, mut arrived) = (Forwarder::new(SUBNET, seed), Instant::now(), Vec::new());
+    let (mut forwarder, start, mut arrived) =
+        (Forwarder::new(SUBNET, seed), Instant::now(), Vec::new());
     forwarder.hosts = [1, 2].into();
     for (port, effect) in rules {
-        forwarder.inject(Rule { sides: vec![[1].into(), [2].into()], port, effect, ..Rule::default() });
+        forwarder.inject(Rule {
+            sides: vec![[1].into(), [2].into()],
+            port,
+            effect,
+            ..Rule::default()
+        });
     }
-    let mut unsent = (0..packets).map(|number| (number, start + MS * number.into())).peekable();
-    while let Some(now) = unsent.peek().map(|(_, at)| *at).into_iter().chain(forwarder.next_arrival()).min() {
+    let mut unsent = (0..packets)
+        .map(|number| (number, start + MS * number.into()))
+        .peekable();
+    while let Some(now) = unsent
+        .peek()
+        .map(|(_, at)| *at)
+        .into_iter()
+        .chain(forwarder.next_arrival())
+        .min()
+    {
         let mut transmit = |_, frame: &[u8]| {
             arrived.push((Headers::of(frame).unwrap().source.port(), now - start));
             true
@@ -47,59 +61,132 @@ fn run_with_ports(
 }
 
 fn delay(delay: Duration) -> Effect {
-    Effect { delay: Some(delay), ..Effect::default() }
+    Effect {
+        delay: Some(delay),
+        ..Effect::default()
+    }
 }
 
 #[test]
 fn a_seed_repeats_the_losses() {
-    let loss = [Effect { loss: Some(0.3), ..Effect::default() }];
+    let loss = [Effect {
+        loss: Some(0.3),
+        ..Effect::default()
+    }];
     let (arrived, counts) = run(7, &loss, 10_000);
-    assert!(counts.dropped.abs_diff(3000) < 150 && counts.passed == arrived.len() as u64, "{counts:?}");
+    assert!(
+        counts.dropped.abs_diff(3000) < 150 && counts.passed == arrived.len() as u64,
+        "{counts:?}"
+    );
     assert_eq!(run(7, &loss, 10_000).0, arrived);
     assert_ne!(run(8, &loss, 10_000).0, arrived);
 }
 
 #[test]
 fn faults_add_up_and_the_newer_value_counts() {
-    let effects = [delay(MS * 90), Effect { duplicate: Some(1.0), ..Effect::default() }, delay(MS * 20)];
-    assert_eq!(run(0, &effects, 2).0, [(0, MS * 20), (0, MS * 20), (1, MS * 21), (1, MS * 21)]);
+    let effects = [
+        delay(MS * 90),
+        Effect {
+            duplicate: Some(1.0),
+            ..Effect::default()
+        },
+        delay(MS * 20),
+    ];
+    assert_eq!(
+        run(0, &effects, 2).0,
+        [(0, MS * 20), (0, MS * 20), (1, MS * 21), (1, MS * 21)]
+    );
 }
 
 #[test]
 fn jitter_stays_in_its_range_and_keeps_the_order() {
-    let (arrived, _) = run(1, &[Effect { jitter: Some(MS * 2), ..delay(MS * 20) }], 1000);
+    let (arrived, _) = run(
+        1,
+        &[Effect {
+            jitter: Some(MS * 2),
+            ..delay(MS * 20)
+        }],
+        1000,
+    );
     assert!(arrived.len() == 1000 && arrived.is_sorted());
-    let delays = || arrived.iter().map(|(number, at)| (*at - MS * u32::from(*number)).as_millis());
+    let delays = || {
+        arrived
+            .iter()
+            .map(|(number, at)| (*at - MS * u32::from(*number)).as_millis())
+    };
     assert_eq!((delays().min(), delays().max()), (Some(18), Some(21)));
 }
 
 #[test]
 fn reordered_frames_are_overtaken() {
-    let (arrived, _) = run(1, &[Effect { reorder: Some(0.1), ..Effect::default() }], 1000);
-    let overtaken = arrived.windows(2).filter(|pair| pair[0].0 > pair[1].0).count();
-    assert!(arrived.len() == 1000 && (70..130).contains(&overtaken), "{overtaken}");
+    let (arrived, _) = run(
+        1,
+        &[Effect {
+            reorder: Some(0.1),
+            ..Effect::default()
+        }],
+        1000,
+    );
+    let overtaken = arrived
+        .windows(2)
+        .filter(|pair| pair[0].0 > pair[1].0)
+        .count();
+    assert!(
+        arrived.len() == 1000 && (70..130).contains(&overtaken),
+        "{overtaken}"
+    );
 }
 
 #[test]
 fn a_rate_spaces_frames_and_drops_the_excess() {
-    let (arrived, counts) = run(0, &[Effect { rate: Some(500_000), ..Effect::default() }], 2000);
-    assert!(arrived.windows(2).all(|pair| pair[1].1 - pair[0].1 == MS * 2));
-    assert_eq!(counts, Counts { passed: 1100, dropped: 900, overload: 0 });
+    let (arrived, counts) = run(
+        0,
+        &[Effect {
+            rate: Some(500_000),
+            ..Effect::default()
+        }],
+        2000,
+    );
+    assert!(
+        arrived
+            .windows(2)
+            .all(|pair| pair[1].1 - pair[0].1 == MS * 2)
+    );
+    assert_eq!(
+        counts,
+        Counts {
+            passed: 1100,
+            dropped: 900,
+            overload: 0
+        }
+    );
 }
 
 #[test]
 fn a_flood_behind_a_delay_is_bounded_and_counted_apart() {
     let (arrived, counts) = run(0, &[delay(MS * 100_000)], 40_000);
     assert!(arrived.len() * SIZE < HELD_BYTES);
-    assert_eq!((counts.dropped, counts.overload as usize), (0, 40_000 - arrived.len()));
+    assert_eq!(
+        (counts.dropped, counts.overload as usize),
+        (0, 40_000 - arrived.len())
+    );
 }
 
 #[test]
 fn the_delay_or_rate_of_one_port_holds_back_no_other_port() {
-    let rate = |rate| Effect { rate: Some(rate), ..Effect::default() };
-    let jitter = Effect { jitter: Some(MS), ..Effect::default() };
+    let rate = |rate| Effect {
+        rate: Some(rate),
+        ..Effect::default()
+    };
+    let jitter = Effect {
+        jitter: Some(MS),
+        ..Effect::default()
+    };
     for (all, slow) in [(jitter, delay(MS * 5000)), (rate(10_000_000), rate(200))] {
         let (arrived, _) = run_with_ports(0, [(None, all), (Some(0), slow)], 3);
-        assert!(matches!(arrived[..], [(1, _), (2, second), (0, _)] if second < MS * 5), "{arrived:?}");
+        assert!(
+            matches!(arrived[..], [(1, _), (2, second), (0, _)] if second < MS * 5),
+            "{arrived:?}"
+        );
     }
 }

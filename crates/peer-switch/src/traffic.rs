@@ -12,18 +12,32 @@ const PAIRS: usize = 30;
 /// A function that returns the display name of a host.
 type Shown<'a> = &'a dyn Fn(u8) -> String;
 
-pub fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool, shown: Shown<'_>) -> String {
+pub fn summary(
+    traffic: &Traffic,
+    Setup { subnet, seed, .. }: Setup,
+    is_own: bool,
+    shown: Shown<'_>,
+) -> String {
     let since = if is_own { "" } else { " since its group began" };
     if traffic.pairs.is_empty() {
         return format!("the network {subnet} carried no frames{since}");
     }
-    format!("frames in the network {subnet}{since} (PEER_SEED={seed}):\n{}", table(traffic, PAIRS, shown).trim_end())
+    format!(
+        "frames in the network {subnet}{since} (PEER_SEED={seed}):\n{}",
+        table(traffic, PAIRS, shown).trim_end()
+    )
 }
 
 /// Formats a table of up to `most` host pairs. If there are more, pairs that have lost frames are preferred.
 pub fn table(traffic: &Traffic, most: usize, shown: Shown<'_>) -> String {
-    let hosts = traffic.pairs.keys().flat_map(|(from, to)| [from, to]).chain(traffic.unread.keys());
-    let width = hosts.map(|host| shown(*host).chars().count()).fold(5, usize::max);
+    let hosts = traffic
+        .pairs
+        .keys()
+        .flat_map(|(from, to)| [from, to])
+        .chain(traffic.unread.keys());
+    let width = hosts
+        .map(|host| shown(*host).chars().count())
+        .fold(5, usize::max);
     let row = |from: &str, to: &str, [passed, dropped, overload]: [&dyn Display; 3]| {
         format!("  {from:<width$} {to:<width$} {passed:>9} {dropped:>9} {overload:>9}\n")
     };
@@ -32,14 +46,25 @@ pub fn table(traffic: &Traffic, most: usize, shown: Shown<'_>) -> String {
     pairs.truncate(most);
     pairs.sort_by_key(|(pair, _)| **pair);
     let mut text = row("from", "to", [&"passed", &"dropped", &"overload"]);
-    for ((from, to), Counts { passed, dropped, overload }) in pairs {
+    for (
+        (from, to),
+        Counts {
+            passed,
+            dropped,
+            overload,
+        },
+    ) in pairs
+    {
         text += &row(&shown(*from), &shown(*to), [passed, dropped, overload]);
     }
     for (from, frames) in &traffic.unread {
         text += &row(&shown(*from), "any", [&"", &"", frames]);
     }
     if traffic.pairs.len() > most {
-        text += &format!("  {FILE} in the bundle has all {} pairs\n", traffic.pairs.len());
+        text += &format!(
+            "  {FILE} in the bundle has all {} pairs\n",
+            traffic.pairs.len()
+        );
     }
     text
 }

@@ -24,7 +24,10 @@ pub fn answer(line: &str) -> String {
             rows().insert(key.to_owned(), value.to_owned());
             "ok".to_owned()
         }
-        ["get", key] => rows().get(key).cloned().unwrap_or_else(|| "no such key".to_owned()),
+        ["get", key] => rows()
+            .get(key)
+            .cloned()
+            .unwrap_or_else(|| "no such key".to_owned()),
         _ => "usage: set KEY VALUE, or get KEY".to_owned(),
     }
 }
@@ -42,6 +45,9 @@ pub fn load(file: &Path) -> io::Result<()> {
 
 /// Writes all rows to a file.
 pub fn save(file: &Path) -> io::Result<()> {
-    let text: String = rows().iter().map(|(key, value)| format!("{key} {value}\n")).collect();
+    let text: String = rows()
+        .iter()
+        .map(|(key, value)| format!("{key} {value}\n"))
+        .collect();
     std::fs::write(file, text)
 }

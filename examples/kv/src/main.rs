@@ -50,7 +50,9 @@ async fn talk(mut client: TcpStream) -> io::Result<()> {
     let (reader, mut writer) = client.split();
     let mut lines = BufReader::new(reader).lines();
     while let Some(line) = lines.next_line().await? {
-        writer.write_all(format!("{}\n", kv::answer(&line)).as_bytes()).await?;
+        writer
+            .write_all(format!("{}\n", kv::answer(&line)).as_bytes())
+            .await?;
     }
     Ok(())
 }

@@ -18,7 +18,9 @@ fn ask(port: u16, line: &str) -> std::io::Result<String> {
 #[peer_test]
 async fn a_client_writes_a_row() -> peer::Result {
     let (port, file) = (peer::free_port()?, peer::priv_dir()?.join("rows.txt"));
-    let server = ct_peer!({ exec: env!("CARGO_BIN_EXE_kv"), args: ["--port", port, "--file", file] }).await?;
+    let server =
+        ct_peer!({ exec: env!("CARGO_BIN_EXE_kv"), args: ["--port", port, "--file", file] })
+            .await?;
     ask(port, "set colour blue")?;
     let rows: usize = server.apply("kv", "count", ()).await?;
     assert_eq!(rows, 1);
@@ -42,7 +44,9 @@ async fn a_value_survives_a_restart() -> peer::Result {
 
 #[peer_test]
 async fn a_missing_argument_is_refused() {
-    let error = ct_peer!({ exec: env!("CARGO_BIN_EXE_kv"), args: ["--port", 7000] }).await.unwrap_err();
+    let error = ct_peer!({ exec: env!("CARGO_BIN_EXE_kv"), args: ["--port", 7000] })
+        .await
+        .unwrap_err();
     assert_eq!(error.down_reason(), Some(&Reason::Exited(2)));
     assert!(error.to_string().contains("--file <FILE>"), "{error}");
 }

@@ -17,17 +17,19 @@ pub(crate) enum Bug {
 
 impl Bug {
     pub(crate) fn planted() -> Result<Option<Self>, String> {
-        Ok(Some(match &*std::env::var("RAFT_BUG").unwrap_or_default() {
-            "" => return Ok(None),
-            "stale_read" => Self::StaleRead,
-            "early_reply" => Self::EarlyReply,
-            "no_fsync" => Self::NoFsync,
-            "applied_twice" => Self::AppliedTwice,
-            "endless_lease" => Self::EndlessLease,
-            other => {
-                let all = "stale_read, early_reply, no_fsync, applied_twice or endless_lease";
-                return Err(format!("RAFT_BUG is `{other}`; use {all}"));
-            }
-        }))
+        Ok(Some(
+            match &*std::env::var("RAFT_BUG").unwrap_or_default() {
+                "" => return Ok(None),
+                "stale_read" => Self::StaleRead,
+                "early_reply" => Self::EarlyReply,
+                "no_fsync" => Self::NoFsync,
+                "applied_twice" => Self::AppliedTwice,
+                "endless_lease" => Self::EndlessLease,
+                other => {
+                    let all = "stale_read, early_reply, no_fsync, applied_twice or endless_lease";
+                    return Err(format!("RAFT_BUG is `{other}`; use {all}"));
+                }
+            },
+        ))
     }
 }

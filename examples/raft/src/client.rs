@@ -26,7 +26,11 @@ impl Cluster {
 
     /// Appends to the value of a key. After an error, it may or may not be appended.
     pub async fn append(&self, key: &str, value: &str) -> io::Result<()> {
-        let change = Change::Append { key: key.to_owned(), value: value.to_owned(), request: random() };
+        let change = Change::Append {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            request: random(),
+        };
         self.send(&Request::Change(change)).await.map(drop)
     }
 
@@ -38,7 +42,11 @@ impl Cluster {
     /// Asks the members in turn, from a random one. Returns the id of the first that answers, and its answer.
     async fn send(&self, request: &Request) -> io::Result<(usize, String)> {
         let (size, mut errors) = (self.0.len(), Vec::new());
-        for id in (0..size).cycle().skip(random() as usize % size.max(1)).take(size) {
+        for id in (0..size)
+            .cycle()
+            .skip(random() as usize % size.max(1))
+            .take(size)
+        {
             match ask(self.0[id], request).await {
                 Ok(value) => return Ok((id, value)),
                 Err(error) => errors.push(error.to_string()),
@@ -54,7 +62,9 @@ async fn ask(member: SocketAddr, request: &Request) -> io::Result<String> {
         let exchange = async {
             let mut stream = TcpStream::connect(member).await?;
             write_line(&mut stream, request).await?;
-            read_line::<Reply>(&mut stream).await?.map_err(io::Error::other)
+            read_line::<Reply>(&mut stream)
+                .await?
+                .map_err(io::Error::other)
         };
         if let Ok(reply) = tokio::time::timeout(limit, exchange).await {
             return reply;

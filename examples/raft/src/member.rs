@@ -28,7 +28,9 @@ pub struct Member {
 
 impl std::fmt::Debug for Member {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Member").field("id", &self.id).finish_non_exhaustive()
+        f.debug_struct("Member")
+            .field("id", &self.id)
+            .finish_non_exhaustive()
     }
 }
 
@@ -39,7 +41,11 @@ impl Member {
         Self::with_store(id, addresses, Store::default()).await
     }
 
-    pub(crate) async fn with_store(id: u64, addresses: &[SocketAddr], store: Store) -> Result<Self, Error> {
+    pub(crate) async fn with_store(
+        id: u64,
+        addresses: &[SocketAddr],
+        store: Store,
+    ) -> Result<Self, Error> {
         let config = Config {
             // Also the time limit for a batch of entries, with its sync.
             heartbeat_interval: 200,
@@ -49,18 +55,41 @@ impl Member {
             election_timeout_max: 1000,
             ..Config::default()
         };
-        let own = *addresses.get(usize::try_from(id)?).ok_or("the list of addresses is too short")?;
+        let own = *addresses
+            .get(usize::try_from(id)?)
+            .ok_or("the list of addresses is too short")?;
         let listener = TcpListener::bind(own).await?;
         let (log, state_machine) = Adaptor::new(store.clone());
-        let (network, copies) = (network::Network(addresses.into()), network::Copies::default());
-        let raft = Raft::new(id, Arc::new(config.validate()?), network.clone(), log, state_machine).await?;
+        let (network, copies) = (
+            network::Network(addresses.into()),
+            network::Copies::default(),
+        );
+        let raft = Raft::new(
+            id,
+            Arc::new(config.validate()?),
+            network.clone(),
+            log,
+            state_machine,
+        )
+        .await?;
         tokio::spawn(network::serve(listener, raft.clone(), Arc::clone(&copies)));
-        Ok(Self { raft, store, id, network, copies })
+        Ok(Self {
+            raft,
+            store,
+            id,
+            network,
+            copies,
+        })
     }
 
     /// Forms a cluster of the members 0 to `size - 1`. One member does this once.
-    pub async fn initialize(&self, size: u64) -> Result<(), RaftError<u64, InitializeError<u64, ()>>> {
-        self.raft.initialize((0..size).map(|id| (id, ())).collect::<BTreeMap<_, _>>()).await
+    pub async fn initialize(
+        &self,
+        size: u64,
+    ) -> Result<(), RaftError<u64, InitializeError<u64, ()>>> {
+        self.raft
+            .initialize((0..size).map(|id| (id, ())).collect::<BTreeMap<_, _>>())
+            .await
     }
 
     /// The member that this one takes for the leader.
@@ -69,8 +98,18 @@ impl Member {
     }
 
     /// Writes a value, and returns when a majority has it. Only the leader can write.
-    pub async fn write(&self, key: &str, value: &str) -> Result<(), RaftError<u64, ClientWriteError<u64, ()>>> {
-        self.raft.client_write(Change::Put { key: key.to_owned(), value: value.to_owned() }).await.map(drop)
+    pub async fn write(
+        &self,
+        key: &str,
+        value: &str,
+    ) -> Result<(), RaftError<u64, ClientWriteError<u64, ()>>> {
+        self.raft
+            .client_write(Change::Put {
+                key: key.to_owned(),
+                value: value.to_owned(),
+            })
+            .await
+            .map(drop)
     }
 
     /// The value that this member has stored, which may be older than that of the leader.

@@ -6,11 +6,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
+use openraft::error::{
+    InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable,
+};
 use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, Raft};
 use serde::de::DeserializeOwned;
@@ -49,12 +51,17 @@ pub(crate) struct Client {
 impl Network {
     fn client(&self, target: u64) -> Client {
         let index = usize::try_from(target).unwrap_or(usize::MAX);
-        Client { target, address: self.0[index] }
+        Client {
+            target,
+            address: self.0[index],
+        }
     }
 
     /// Sends the data of member `from` to another member, which stores it.
     pub(crate) async fn send_copy(&self, target: u64, from: u64, data: &Data) -> io::Result<()> {
-        self.client(target).exchange(&Request::Copy(from, data.clone())).await
+        self.client(target)
+            .exchange(&Request::Copy(from, data.clone()))
+            .await
     }
 }
 
@@ -96,15 +103,20 @@ impl Client {
         T: DeserializeOwned,
         E: DeserializeOwned + std::error::Error,
     {
-        let answer: Result<T, E> = match tokio::time::timeout(REQUEST, self.exchange(&request)).await {
-            Ok(Ok(answer)) => answer,
-            // `openraft` waits before it asks an unreachable member again.
-            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                return Err(Unreachable::new(&error).into());
-            }
-            Ok(Err(error)) => return Err(NetworkError::new(&error).into()),
-            Err(_) => return Err(NetworkError::new(&AnyError::error("the member does not answer")).into()),
-        };
+        let answer: Result<T, E> =
+            match tokio::time::timeout(REQUEST, self.exchange(&request)).await {
+                Ok(Ok(answer)) => answer,
+                // `openraft` waits before it asks an unreachable member again.
+                Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                    return Err(Unreachable::new(&error).into());
+                }
+                Ok(Err(error)) => return Err(NetworkError::new(&error).into()),
+                Err(_) => {
+                    return Err(
+                        NetworkError::new(&AnyError::error("the member does not answer")).into(),
+                    );
+                }
+            };
         answer.map_err(|error| RemoteError::new(self.target, error).into())
     }
 
@@ -125,13 +137,17 @@ pub(crate) async fn serve(listener: TcpListener, raft: Raft<TypeConfig>, copies:
 
 async fn answer(mut stream: TcpStream, raft: Raft<TypeConfig>, copies: Copies) -> io::Result<()> {
     match read_line(&mut stream).await? {
-        Request::Append(request) => write_line(&mut stream, &raft.append_entries(request).await).await,
+        Request::Append(request) => {
+            write_line(&mut stream, &raft.append_entries(request).await).await
+        }
         Request::Vote(request) => write_line(&mut stream, &raft.vote(request).await).await,
         Request::Copy(from, data) => {
             copies.lock().await.insert(from, data);
             write_line(&mut stream, &()).await
         }
-        Request::Snapshot(request) => write_line(&mut stream, &raft.install_snapshot(request).await).await,
+        Request::Snapshot(request) => {
+            write_line(&mut stream, &raft.install_snapshot(request).await).await
+        }
     }
 }
 

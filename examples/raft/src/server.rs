@@ -39,23 +39,31 @@ pub fn serve(arguments: &[String]) -> Result<(), Error> {
     let [id, address, members @ ..] = arguments else {
         return Err("usage: raft-store ID CLIENT_ADDRESS MEMBER_ADDRESS..".into());
     };
-    let members = members.iter().map(|member| member.parse()).collect::<Result<Vec<SocketAddr>, _>>()?;
+    let members = members
+        .iter()
+        .map(|member| member.parse())
+        .collect::<Result<Vec<SocketAddr>, _>>()?;
     let bug = Bug::planted()?;
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let member = Member::with_store(id.parse()?, &members, Store::open(Path::new("."), bug)?).await?;
-        match member.initialize(members.len() as u64).await {
-            // The cluster may exist already.
-            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-            Err(error) => return Err(error.into()),
-        }
-        let listener = TcpListener::bind(address).await?;
-        println!("listening on {address}");
-        tokio::spawn(announce_terms(member.clone(), bug));
-        loop {
-            // The client sends a failed request again.
-            tokio::spawn(talk(listener.accept().await?.0, member.clone(), bug));
-        }
-    })
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(async {
+            let member =
+                Member::with_store(id.parse()?, &members, Store::open(Path::new("."), bug)?)
+                    .await?;
+            match member.initialize(members.len() as u64).await {
+                // The cluster may exist already.
+                Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
+                Err(error) => return Err(error.into()),
+            }
+            let listener = TcpListener::bind(address).await?;
+            println!("listening on {address}");
+            tokio::spawn(announce_terms(member.clone(), bug));
+            loop {
+                // The client sends a failed request again.
+                tokio::spawn(talk(listener.accept().await?.0, member.clone(), bug));
+            }
+        })
 }
 
 /// Prints a line for each term in which this member leads, as soon as it can answer reads.
@@ -63,7 +71,10 @@ pub fn serve(arguments: &[String]) -> Result<(), Error> {
 async fn announce_terms(member: Member, bug: Option<Bug>) -> Result<(), Error> {
     let (mut metrics, mut term) = (member.raft.metrics(), 0);
     loop {
-        term = metrics.wait_for(|now| now.state.is_leader() && now.current_term > term).await?.current_term;
+        term = metrics
+            .wait_for(|now| now.state.is_leader() && now.current_term > term)
+            .await?
+            .current_term;
         if member.raft.ensure_linearizable().await.is_err() {
             continue;
         }
@@ -72,13 +83,18 @@ async fn announce_terms(member: Member, bug: Option<Bug>) -> Result<(), Error> {
         while HAS_LEASE.load(Ordering::Relaxed) {
             tokio::time::sleep_until(tokio::time::Instant::now() + RENEWAL).await;
             let is_unconfirmed = member.raft.ensure_linearizable().await.is_err();
-            HAS_LEASE.store(is_unconfirmed && member.leader().await == Some(member.id), Ordering::Relaxed);
+            HAS_LEASE.store(
+                is_unconfirmed && member.leader().await == Some(member.id),
+                Ordering::Relaxed,
+            );
         }
     }
 }
 
 async fn talk(mut stream: TcpStream, member: Member, bug: Option<Bug>) -> std::io::Result<()> {
-    let reply: Reply = answer(read_line(&mut stream).await?, &member, bug).await.map_err(|error| error.to_string());
+    let reply: Reply = answer(read_line(&mut stream).await?, &member, bug)
+        .await
+        .map_err(|error| error.to_string());
     write_line(&mut stream, &reply).await
 }
 
@@ -95,7 +111,10 @@ async fn answer(request: Request, member: &Member, bug: Option<Bug>) -> Result<S
             return Ok(member.read(&key).await.unwrap_or_default());
         }
         Request::Change(change) if bug == Some(Bug::EarlyReply) => {
-            tokio::time::timeout(PATIENCE, member.raft.client_write(change)).await.ok().transpose()?;
+            tokio::time::timeout(PATIENCE, member.raft.client_write(change))
+                .await
+                .ok()
+                .transpose()?;
         }
         Request::Change(change) => drop(member.raft.client_write(change).await?),
         Request::Leads => drop(member.raft.ensure_linearizable().await?),

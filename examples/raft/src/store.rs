@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use openraft::{
-    AnyError, EntryPayload, LogId, LogState, RaftLogReader, RaftSnapshotBuilder, RaftStorage, Snapshot, SnapshotMeta,
-    StorageError, StorageIOError, StoredMembership, Vote,
+    AnyError, EntryPayload, LogId, LogState, RaftLogReader, RaftSnapshotBuilder, RaftStorage,
+    Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership, Vote,
 };
 use serde::{Deserialize, Serialize};
 
@@ -60,10 +60,19 @@ pub(crate) struct State {
 impl Store {
     pub(crate) fn open(directory: &Path, bug: Option<Bug>) -> io::Result<Self> {
         let (journal, records) = Journal::open(directory)?;
-        let mut state = State { journal: Some(journal), bug, ..State::default() };
-        records.into_iter().for_each(|record| state.remember(record));
+        let mut state = State {
+            journal: Some(journal),
+            bug,
+            ..State::default()
+        };
+        records
+            .into_iter()
+            .for_each(|record| state.remember(record));
         // A restarted leader does not know what it had committed, so it must win an election before it answers reads.
-        state.vote = state.vote.map(|vote| Vote { committed: false, ..vote });
+        state.vote = state.vote.map(|vote| Vote {
+            committed: false,
+            ..vote
+        });
         Ok(Self(Arc::new(Mutex::new(state))))
     }
 
@@ -87,7 +96,9 @@ impl State {
     fn remember(&mut self, record: Record) {
         match record {
             Record::Vote(vote) => self.vote = Some(vote),
-            Record::Entries(entries) => self.log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry))),
+            Record::Entries(entries) => self
+                .log
+                .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry))),
             Record::TruncateFrom(index) => drop(self.log.split_off(&index)),
         }
     }
@@ -96,9 +107,15 @@ impl State {
         self.applied = Some(entry.log_id);
         match entry.payload.clone() {
             EntryPayload::Blank => {}
-            EntryPayload::Membership(members) => self.membership = StoredMembership::new(self.applied, members),
+            EntryPayload::Membership(members) => {
+                self.membership = StoredMembership::new(self.applied, members)
+            }
             EntryPayload::Normal(Change::Put { key, value }) => drop(self.data.insert(key, value)),
-            EntryPayload::Normal(Change::Append { key, value, request }) => {
+            EntryPayload::Normal(Change::Append {
+                key,
+                value,
+                request,
+            }) => {
                 if self.requests.insert(request) || self.bug == Some(Bug::AppliedTwice) {
                     self.data.entry(key).or_default().push_str(&value);
                 }
@@ -116,8 +133,16 @@ fn no_snapshots() -> StorageError<u64> {
 }
 
 impl RaftLogReader<TypeConfig> for Store {
-    async fn try_get_log_entries<R: RangeBounds<u64> + Send>(&mut self, range: R) -> Stored<Vec<Entry>> {
-        Ok(self.lock().log.range(range).map(|(_, entry)| entry.clone()).collect())
+    async fn try_get_log_entries<R: RangeBounds<u64> + Send>(
+        &mut self,
+        range: R,
+    ) -> Stored<Vec<Entry>> {
+        Ok(self
+            .lock()
+            .log
+            .range(range)
+            .map(|(_, entry)| entry.clone())
+            .collect())
     }
 }
 
@@ -136,15 +161,22 @@ impl RaftStorage<TypeConfig> for Store {
     }
 
     async fn append_to_log<I: IntoIterator<Item = Entry> + Send>(&mut self, entries: I) -> Stored {
-        self.lock().save(Record::Entries(entries.into_iter().collect())).map_err(failed)
+        self.lock()
+            .save(Record::Entries(entries.into_iter().collect()))
+            .map_err(failed)
     }
 
     async fn delete_conflict_logs_since(&mut self, first: LogId<u64>) -> Stored {
-        self.lock().save(Record::TruncateFrom(first.index)).map_err(failed)
+        self.lock()
+            .save(Record::TruncateFrom(first.index))
+            .map_err(failed)
     }
 
     async fn apply_to_state_machine(&mut self, entries: &[Entry]) -> Stored<Vec<()>> {
-        Ok(entries.iter().map(|entry| self.lock().apply(entry)).collect())
+        Ok(entries
+            .iter()
+            .map(|entry| self.lock().apply(entry))
+            .collect())
     }
 
     async fn read_vote(&mut self) -> Stored<Option<Vote<u64>>> {
@@ -152,11 +184,20 @@ impl RaftStorage<TypeConfig> for Store {
     }
 
     async fn get_log_state(&mut self) -> Stored<LogState<TypeConfig>> {
-        let last_log_id = self.lock().log.last_key_value().map(|(_, entry)| entry.log_id);
-        Ok(LogState { last_purged_log_id: None, last_log_id })
+        let last_log_id = self
+            .lock()
+            .log
+            .last_key_value()
+            .map(|(_, entry)| entry.log_id);
+        Ok(LogState {
+            last_purged_log_id: None,
+            last_log_id,
+        })
     }
 
-    async fn last_applied_state(&mut self) -> Stored<(Option<LogId<u64>>, StoredMembership<u64, ()>)> {
+    async fn last_applied_state(
+        &mut self,
+    ) -> Stored<(Option<LogId<u64>>, StoredMembership<u64, ()>)> {
         let state = self.lock();
         Ok((state.applied, state.membership.clone()))
     }
@@ -181,7 +222,11 @@ impl RaftStorage<TypeConfig> for Store {
         Err(no_snapshots())
     }
 
-    async fn install_snapshot(&mut self, _: &SnapshotMeta<u64, ()>, _: Box<Cursor<Vec<u8>>>) -> Stored {
+    async fn install_snapshot(
+        &mut self,
+        _: &SnapshotMeta<u64, ()>,
+        _: Box<Cursor<Vec<u8>>>,
+    ) -> Stored {
         Err(no_snapshots())
     }
 }

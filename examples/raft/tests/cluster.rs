@@ -48,7 +48,10 @@ async fn read(key: String) -> Option<String> {
 
 /// Makes a cluster of the nodes of a test, and returns its leader.
 async fn form_cluster(nodes: &Nodes) -> peer::Result<usize> {
-    let addresses = nodes.iter().map(|node| Ok(node.addr(free_port()?))).collect::<peer::Result<Vec<_>>>()?;
+    let addresses = nodes
+        .iter()
+        .map(|node| Ok(node.addr(free_port()?)))
+        .collect::<peer::Result<Vec<_>>>()?;
     for (id, node) in (0..).zip(nodes.iter()) {
         node.call(join, (id, addresses.clone())).await?;
     }
@@ -60,7 +63,10 @@ async fn form_cluster(nodes: &Nodes) -> peer::Result<usize> {
 async fn wait_for_leader(nodes: &Nodes) -> peer::Result<usize> {
     let agreed = peer::eventually(DEADLINE, || async {
         let mut leaders = Vec::new();
-        for node in nodes.iter().filter(|node| matches!(node.state(), PeerState::Running)) {
+        for node in nodes
+            .iter()
+            .filter(|node| matches!(node.state(), PeerState::Running))
+        {
             leaders.push(node.call(leader, ()).await.ok().flatten());
         }
         match leaders[..] {
@@ -79,13 +85,23 @@ async fn wait_for_leader(nodes: &Nodes) -> peer::Result<usize> {
 #[peer_test(nodes = 3)]
 async fn a_killed_leader_is_replaced_and_no_write_is_lost(nodes: Nodes) -> peer::Result {
     let first = form_cluster(&nodes).await?;
-    nodes[first].call(write, ("colour".into(), "blue".into())).await?;
+    nodes[first]
+        .call(write, ("colour".into(), "blue".into()))
+        .await?;
 
     nodes[first].kill().await?;
     let second = wait_for_leader(&nodes).await?;
 
-    assert_eq!(nodes[second].call(read, ("colour".into(),)).await?.as_deref(), Some("blue"));
-    nodes[second].call(write, ("colour".into(), "green".into())).await?;
+    assert_eq!(
+        nodes[second]
+            .call(read, ("colour".into(),))
+            .await?
+            .as_deref(),
+        Some("blue")
+    );
+    nodes[second]
+        .call(write, ("colour".into(), "green".into()))
+        .await?;
     Ok(())
 }
 
@@ -96,7 +112,9 @@ async fn a_paused_follower_catches_up(nodes: Nodes) -> peer::Result {
 
     follower.pause().await?;
     for n in 1..=100 {
-        nodes[leader].call(write, ("count".into(), n.to_string())).await?;
+        nodes[leader]
+            .call(write, ("count".into(), n.to_string()))
+            .await?;
     }
     follower.resume().await?;
 

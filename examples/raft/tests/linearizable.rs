@@ -12,7 +12,10 @@ const READY: &str = "listening";
 
 fn arguments(node: &peer::Member) -> Vec<String> {
     let members = node.all().map(|member| member.addr(7000).to_string());
-    [node.rank().to_string(), node.addr(8000).to_string()].into_iter().chain(members).collect()
+    [node.rank().to_string(), node.addr(8000).to_string()]
+        .into_iter()
+        .chain(members)
+        .collect()
 }
 
 fn store(nodes: &Nodes) -> Cluster {
@@ -27,7 +30,9 @@ async fn workload(history: &History<KeyValue>, store: Cluster) -> peer::Result {
     let clients = history.clients(5, async |client| {
         let (key, value) = (client.key(), format!("[{}]", client.unique()));
         if client.random(2) == 0 {
-            client.append(&key, &value, store.append(&key, &value)).await;
+            client
+                .append(&key, &value, store.append(&key, &value))
+                .await;
         } else {
             client.get(&key, store.get(&key)).await;
         }
@@ -44,14 +49,23 @@ async fn the_store_is_linearizable(nodes: Nodes) -> peer::Result {
         .role("leader", || leader(&nodes))
         .faults([
             // Longer than an election, and shorter than one.
-            Fault::isolate().of("leader").lasting(Duration::from_secs(3)..Duration::from_secs(4)),
-            Fault::pause().of("leader").lasting(Duration::from_millis(500)..Duration::from_secs(1)),
-            Fault::isolate().when("leading in term").lasting(Duration::from_secs(2)..Duration::from_secs(3)),
+            Fault::isolate()
+                .of("leader")
+                .lasting(Duration::from_secs(3)..Duration::from_secs(4)),
+            Fault::pause()
+                .of("leader")
+                .lasting(Duration::from_millis(500)..Duration::from_secs(1)),
+            Fault::isolate()
+                .when("leading in term")
+                .lasting(Duration::from_secs(2)..Duration::from_secs(3)),
             Fault::partition(),
             Fault::kill(),
             Fault::power_off().of_all(),
         ])
-        .run(Duration::from_secs(seconds), workload(&history, store(&nodes)))
+        .run(
+            Duration::from_secs(seconds),
+            workload(&history, store(&nodes)),
+        )
         .await?;
     history.check().await
 }
@@ -67,8 +81,11 @@ async fn find_bug(nodes: &Nodes, fault: &str) -> peer::Result<String> {
         }
     };
     let schedule = format!("peer schedule 4\n{}end", format!("{fault}\n").repeat(25));
-    let ran =
-        Nemesis::new(nodes).role("leader", || leader(nodes)).schedule(schedule).run(Duration::ZERO, until_found).await;
+    let ran = Nemesis::new(nodes)
+        .role("leader", || leader(nodes))
+        .schedule(schedule)
+        .run(Duration::ZERO, until_found)
+        .await;
     match history.verdict() {
         // On a slow machine, some bugs show before the first fault.
         Verdict::Invalid(why) => Ok(why),
@@ -97,7 +114,11 @@ planted!(early_reply, "isolate leader for 3s", READ);
 planted!(no_fsync, "power_off all for 100ms", READ);
 planted!(applied_twice, "pause leader for 600ms", " times");
 // The wait arms the trigger again only after its fault. Otherwise it would cut off the successor, whose write shows the bug.
-planted!(endless_lease, "isolate it for 6s when \"leading in term\"\nisolate leader for 3s\nwait 1ms", READ);
+planted!(
+    endless_lease,
+    "isolate it for 6s when \"leading in term\"\nisolate leader for 3s\nwait 1ms",
+    READ
+);
 
 #[init_per_suite]
 async fn needs_networks() -> peer::Result {

@@ -64,15 +64,30 @@ pub struct Broken {
 
 impl Broken {
     pub fn new(why: Break, text: impl Into<String>) -> Self {
-        Self { why, text: text.into(), hint: None, node: None, output: String::new() }
+        Self {
+            why,
+            text: text.into(),
+            hint: None,
+            node: None,
+            output: String::new(),
+        }
     }
 
     pub fn hint(self, hint: impl Into<String>) -> Self {
-        Self { hint: Some(hint.into()), ..self }
+        Self {
+            hint: Some(hint.into()),
+            ..self
+        }
     }
 
     fn error(self, name: &str) -> Error {
-        let Self { why, text, hint, node, output } = self;
+        let Self {
+            why,
+            text,
+            hint,
+            node,
+            output,
+        } = self;
         let mut error = Error::new(ErrorKind::Barrier(why), operation(name), text).output(output);
         if let Some(hint) = hint {
             error = error.hint(hint);
@@ -154,7 +169,11 @@ pub struct Barrier {
 enum WaitState {
     Failed(Option<Error>),
     Before(Arc<dyn BarrierGate>),
-    Waiting { gate: Arc<dyn BarrierGate>, id: u64, verdict: oneshot::Receiver<BarrierOutcome> },
+    Waiting {
+        gate: Arc<dyn BarrierGate>,
+        id: u64,
+        verdict: oneshot::Receiver<BarrierOutcome>,
+    },
     Done,
 }
 
@@ -165,7 +184,12 @@ impl Barrier {
             Ok(gate) => WaitState::Before(gate),
             Err(error) => WaitState::Failed(Some(error)),
         };
-        Self { name: name.to_owned(), members: Members::All, timeout: BARRIER, state }
+        Self {
+            name: name.to_owned(),
+            members: Members::All,
+            timeout: BARRIER,
+            state,
+        }
     }
 
     /// Sets the time limit, measured from the arrival. It can be [`UNLIMITED`](crate::UNLIMITED). As soon as one
@@ -195,7 +219,11 @@ impl Barrier {
         self.members = Members::Count(u32::try_from(parties).unwrap_or(u32::MAX));
         if parties == 0 {
             let what = "`.parties(0)`: no participant would ever arrive";
-            self.state = WaitState::Failed(Some(Error::new(ErrorKind::BadOption, operation(&self.name), what)));
+            self.state = WaitState::Failed(Some(Error::new(
+                ErrorKind::BadOption,
+                operation(&self.name),
+                what,
+            )));
         }
         self
     }
@@ -219,12 +247,27 @@ impl Barrier {
     /// Registers the arrival with the `BarrierGate`. Returns that gate and the arrival's id.
     fn arrive(&mut self, answer: AnswerFn) -> Result<(Arc<dyn BarrierGate>, u64), Error> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
-        let again = || Error::new(ErrorKind::Io, operation(&self.name), "it was polled after completion");
+        let again = || {
+            Error::new(
+                ErrorKind::Io,
+                operation(&self.name),
+                "it was polled after completion",
+            )
+        };
         match std::mem::replace(&mut self.state, WaitState::Done) {
             WaitState::Before(gate) => {
                 let id = NEXT.fetch_add(1, Ordering::Relaxed);
                 let (name, members, timeout) = (self.name.clone(), self.members, self.timeout);
-                gate.arrive(Who::Origin, Arrival { id, name, members, timeout, answer });
+                gate.arrive(
+                    Who::Origin,
+                    Arrival {
+                        id,
+                        name,
+                        members,
+                        timeout,
+                        answer,
+                    },
+                );
                 Ok((gate, id))
             }
             WaitState::Failed(error) => Err(error.unwrap_or_else(again)),
@@ -267,8 +310,12 @@ impl Future for Barrier {
             let (gate, id) = this.arrive(Box::new(move |passed| drop(answer.send(passed))))?;
             this.state = WaitState::Waiting { gate, id, verdict };
         }
-        let WaitState::Waiting { verdict, .. } = &mut this.state else { return Poll::Pending };
-        let Poll::Ready(verdict) = Pin::new(verdict).poll(cx) else { return Poll::Pending };
+        let WaitState::Waiting { verdict, .. } = &mut this.state else {
+            return Poll::Pending;
+        };
+        let Poll::Ready(verdict) = Pin::new(verdict).poll(cx) else {
+            return Poll::Pending;
+        };
         this.state = WaitState::Done;
         Poll::Ready(this.finish(verdict.ok()))
     }
@@ -284,7 +331,12 @@ impl Drop for Barrier {
 
 impl fmt::Debug for Barrier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, members, timeout, .. } = self;
+        let Self {
+            name,
+            members,
+            timeout,
+            ..
+        } = self;
         f.debug_struct("Barrier")
             .field("name", name)
             .field("members", members)

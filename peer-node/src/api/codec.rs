@@ -56,7 +56,11 @@ impl Encoding {
     }
 
     /// Appends `value` to `out`; an error leaves `out` unchanged.
-    pub fn append<T: Serialize + ?Sized>(self, value: &T, out: &mut Vec<u8>) -> Result<(), CodecError> {
+    pub fn append<T: Serialize + ?Sized>(
+        self,
+        value: &T,
+        out: &mut Vec<u8>,
+    ) -> Result<(), CodecError> {
         match self {
             Self::Postcard => to_postcard(value, out),
             Self::MessagePack => to_message_pack(value, out),
@@ -91,11 +95,15 @@ pub fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Resul
 pub fn encoded<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     let mut out = Vec::new();
     // Encoding our own types into memory cannot fail.
-    to_postcard(value, &mut out).unwrap_or_else(|error| unreachable!("a type of this crate: {error}"));
+    to_postcard(value, &mut out)
+        .unwrap_or_else(|error| unreachable!("a type of this crate: {error}"));
     out
 }
 
-pub fn to_message_pack<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), CodecError> {
+pub fn to_message_pack<T: Serialize + ?Sized>(
+    value: &T,
+    out: &mut Vec<u8>,
+) -> Result<(), CodecError> {
     let before = out.len();
     value
         .serialize(&mut rmp_serde::Serializer::new(&mut *out).with_struct_map())
@@ -125,7 +133,11 @@ pub fn is_err<T>(bytes: &[u8]) -> bool {
 }
 
 fn whole<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
-    if rest.is_empty() { Ok(value) } else { Err(CodecError::ExtraBytes(rest.len())) }
+    if rest.is_empty() {
+        Ok(value)
+    } else {
+        Err(CodecError::ExtraBytes(rest.len()))
+    }
 }
 
 /// Makes postcard append to a borrowed buffer. Postcard's own flavors own the buffer, and drop it on an error.

@@ -12,7 +12,9 @@ pub const VARIABLE: &str = "PEER_IP";
 pub const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 pub fn parse(text: &str) -> Result<IpAddr, setting::Expected> {
-    text.trim().parse().map_err(|_| setting::Expected::IpAddress)
+    text.trim()
+        .parse()
+        .map_err(|_| setting::Expected::IpAddress)
 }
 
 pub fn of_variable() -> Result<Option<IpAddr>, setting::InvalidVariable> {

@@ -46,25 +46,37 @@ pub struct Message {
 
 impl Message {
     /// Encodes `message` for the target `to`. The error says why the message cannot be encoded.
-    pub fn new<M: Serialize + ?Sized>(to: Target, encoding: Encoding, message: &M) -> Result<Self, CodecError> {
+    pub fn new<M: Serialize + ?Sized>(
+        to: Target,
+        encoding: Encoding,
+        message: &M,
+    ) -> Result<Self, CodecError> {
         let mut payload = Vec::new();
         encoding.append(message, &mut payload)?;
         let type_name = owned_name(std::any::type_name::<M>());
-        Ok(Self { to, type_name, encoding, payload })
+        Ok(Self {
+            to,
+            type_name,
+            encoding,
+            payload,
+        })
     }
 
     /// The error says why the message is no `T`.
     fn decode<T: DeserializeOwned>(&self) -> Result<T, String> {
         let sent = &self.type_name;
         let wanted = std::any::type_name::<T>();
-        let mismatch = |problem: &str| format!("the message is a `{sent}`, not a `{wanted}` ({problem})");
+        let mismatch =
+            |problem: &str| format!("the message is a `{sent}`, not a `{wanted}` ({problem})");
         if matches!(self.encoding, Encoding::Postcard | Encoding::TypedValue) && sent != wanted {
             return Err(mismatch("it was sent as another type"));
         }
 
         match self.encoding.decode(&self.payload) {
             Ok(message) => Ok(message),
-            Err(problem) if sent == wanted => Err(format!("cannot decode the message as `{wanted}`: {problem}")),
+            Err(problem) if sent == wanted => Err(format!(
+                "cannot decode the message as `{wanted}`: {problem}"
+            )),
             Err(problem) => Err(mismatch(&problem.to_string())),
         }
     }
@@ -83,7 +95,9 @@ pub enum DeliveryProblem {
     ScopeEnded(String),
     #[error("dropped a message for mailbox `{name}`: {why}")]
     Closed { name: String, why: String },
-    #[error("mailbox `{name}` is full: {waits} messages wait in it; from now on, each new message replaces the oldest")]
+    #[error(
+        "mailbox `{name}` is full: {waits} messages wait in it; from now on, each new message replaces the oldest"
+    )]
     Full { name: String, waits: usize },
     #[error("a message waits in mailbox `{0}`, which is not open yet")]
     NotOpen(String),
@@ -109,7 +123,10 @@ impl DeliveryProblem {
 /// as owned types.
 fn owned_name(name: &str) -> String {
     let name = name.trim_start_matches('&');
-    match name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+    match name
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'))
+    {
         Some(item) if !item.contains(';') => format!("alloc::vec::Vec<{item}>"),
         None if name == "str" => "alloc::string::String".to_owned(),
         _ => name.to_owned(),
@@ -184,7 +201,11 @@ impl Queue {
 impl Mailboxes {
     pub fn new(build: u128) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(ROOT + 1);
-        Self { id: NEXT.fetch_add(1, Ordering::Relaxed), build, table: Mutex::default() }
+        Self {
+            id: NEXT.fetch_add(1, Ordering::Relaxed),
+            build,
+            table: Mutex::default(),
+        }
     }
 
     pub fn id(&self) -> u64 {
@@ -225,7 +246,10 @@ impl Mailboxes {
         let queue = self.queue(&name);
         let mut waiting = queue.waiting.lock();
         if let Some(why) = &waiting.closed {
-            return Err(DeliveryProblem::Closed { name, why: why.clone() });
+            return Err(DeliveryProblem::Closed {
+                name,
+                why: why.clone(),
+            });
         }
         waiting.bytes += message.payload.len();
         let before = waiting.dropped;
@@ -323,13 +347,17 @@ impl<T: DeserializeOwned> Mailbox<T> {
         match self.queue.next(timeout).await {
             None => Err(Error::timeout(operation, timeout, "message")),
             Some(Err(why)) => Err(Error::new(ErrorKind::NoConnection(None), operation, why)),
-            Some(Ok(message)) => message.decode().map_err(|what| Error::new(ErrorKind::Codec, operation, what)),
+            Some(Ok(message)) => message
+                .decode()
+                .map_err(|what| Error::new(ErrorKind::Codec, operation, what)),
         }
     }
 }
 
 impl<T> fmt::Debug for Mailbox<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Mailbox").field("name", &self.address.name).finish_non_exhaustive()
+        f.debug_struct("Mailbox")
+            .field("name", &self.address.name)
+            .finish_non_exhaustive()
     }
 }

@@ -29,8 +29,12 @@ pub use token::MAX_DEPTH;
 use writer::Writer;
 
 /// The presentations to try after the usual one. Those that can lose a `Some` come last.
-const OTHERS_BY_NAME: [Presentation; 4] =
-    [Presentation::Json, Presentation::Exact, Presentation::UsualWithoutSome, Presentation::JsonWithoutSome];
+const OTHERS_BY_NAME: [Presentation; 4] = [
+    Presentation::Json,
+    Presentation::Exact,
+    Presentation::UsualWithoutSome,
+    Presentation::JsonWithoutSome,
+];
 
 /// Appends `value` to `out`. An error leaves `out` unchanged.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), ValueError> {
@@ -51,12 +55,16 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, ValueError> {
 /// Decodes a value. In case of doubt, it takes the presentation whose result encodes to those bytes again, in any order.
 pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
     let mut fallback = match read(bytes, Presentation::Usual) {
-        Ok(first) if first.doubts == Doubts::NONE || encodes_to(&first.value, bytes) => return Ok(first.value),
+        Ok(first) if first.doubts == Doubts::NONE || encodes_to(&first.value, bytes) => {
+            return Ok(first.value);
+        }
         first => first.map(|first| first.value),
     };
 
     for presentation in OTHERS_BY_NAME.into_iter().chain([Presentation::ByPosition]) {
-        let Ok(other) = read(bytes, presentation) else { continue };
+        let Ok(other) = read(bytes, presentation) else {
+            continue;
+        };
         if encodes_to(&other.value, bytes) {
             return Ok(other.value);
         }
@@ -93,24 +101,37 @@ struct Decoded<T> {
 /// Returns the first success, or else the first error.
 fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, ValueError> {
     read(bytes, Presentation::Usual).or_else(|first_error| {
-        OTHERS_BY_NAME.into_iter().find_map(|presentation| read(bytes, presentation).ok()).ok_or(first_error)
+        OTHERS_BY_NAME
+            .into_iter()
+            .find_map(|presentation| read(bytes, presentation).ok())
+            .ok_or(first_error)
     })
 }
 
-fn read<T: DeserializeOwned>(bytes: &[u8], presentation: Presentation) -> Result<Decoded<T>, ValueError> {
+fn read<T: DeserializeOwned>(
+    bytes: &[u8],
+    presentation: Presentation,
+) -> Result<Decoded<T>, ValueError> {
     let mut reader = Reader::new(bytes, presentation);
     loop {
         let result = T::deserialize(&mut reader);
         match reader.retry(bytes) {
             Some(next) => reader = next,
-            None => return Ok(Decoded { value: result?, doubts: reader.finish()? }),
+            None => {
+                return Ok(Decoded {
+                    value: result?,
+                    doubts: reader.finish()?,
+                });
+            }
         }
     }
 }
 
 /// Whether `value` encodes to `bytes`. The order of the bytes may differ, because that of a `HashMap` does.
 fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
-    encode(value).is_ok_and(|again| again == bytes || again.len() == bytes.len() && counts(&again) == counts(bytes))
+    encode(value).is_ok_and(|again| {
+        again == bytes || again.len() == bytes.len() && counts(&again) == counts(bytes)
+    })
 }
 
 /// How often each value of a byte occurs.

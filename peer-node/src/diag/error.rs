@@ -125,7 +125,17 @@ impl Error {
     pub fn new(kind: ErrorKind, operation: impl Into<Operation>, what: impl Into<String>) -> Self {
         let (operation, what) = (operation.into(), what.into());
         let (node, timeout_hint, hint, output, context) = Default::default();
-        Self(Box::new(Repr { kind, operation, node, what, timeout_hint, hint, output, context, watchers: Vec::new() }))
+        Self(Box::new(Repr {
+            kind,
+            operation,
+            node,
+            what,
+            timeout_hint,
+            hint,
+            output,
+            context,
+            watchers: Vec::new(),
+        }))
     }
 
     /// Creates the error of an invalid start option. `problem` says what is wrong with `value`.
@@ -182,7 +192,13 @@ impl Error {
     /// Whether a boot failed because of a resource shortage or a time-out. In that case, a retry may succeed.
     #[doc(hidden)]
     pub fn is_infrastructure(&self) -> bool {
-        matches!(&self.read().kind, ErrorKind::BootFailed { is_infrastructure: true, .. })
+        matches!(
+            &self.read().kind,
+            ErrorKind::BootFailed {
+                is_infrastructure: true,
+                ..
+            }
+        )
     }
 
     /// Removes the node's last output from the error. A failure report does this if it shows that output elsewhere.
@@ -417,9 +433,9 @@ impl Error {
     /// See [`is_boot_failed`](Self::is_boot_failed) for an example.
     pub fn down_reason(&self) -> Option<&Reason> {
         match &self.read().kind {
-            ErrorKind::NoConnection(reason) | ErrorKind::NoProcess(reason) | ErrorKind::BootFailed { reason, .. } => {
-                reason.as_ref()
-            }
+            ErrorKind::NoConnection(reason)
+            | ErrorKind::NoProcess(reason)
+            | ErrorKind::BootFailed { reason, .. } => reason.as_ref(),
             ErrorKind::Barrier(Break::Down(reason)) | ErrorKind::ToolFailed(reason) => Some(reason),
             _ => None,
         }
@@ -433,7 +449,17 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Repr { kind, operation, node, what, timeout_hint, hint, output, context, .. } = self.read();
+        let Repr {
+            kind,
+            operation,
+            node,
+            what,
+            timeout_hint,
+            hint,
+            output,
+            context,
+            ..
+        } = self.read();
         let what = match kind {
             ErrorKind::Panic(panic) => &format!("{panic}{what}"),
             ErrorKind::Raised(exception) => &exception.to_string(),
@@ -445,11 +471,21 @@ impl fmt::Display for Error {
         match (operation, node) {
             (Operation::Start, Some(node)) => write!(f, "starting peer `{node}`")?,
             (Operation::Start, None) => f.write_str("starting a peer")?,
-            (Operation::Named(name), Some(node)) => write!(f, "{} on node `{node}`", sanitize::text(name))?,
+            (Operation::Named(name), Some(node)) => {
+                write!(f, "{} on node `{node}`", sanitize::text(name))?
+            }
             (Operation::Named(name), None) => f.write_str(&sanitize::text(name))?,
         }
-        write!(f, " failed: {}", sanitize::for_job(&sanitize::text(what)).replace('\n', "\n  "))?;
-        let hints: Vec<&str> = timeout_hint.iter().copied().chain(hint.as_deref()).collect();
+        write!(
+            f,
+            " failed: {}",
+            sanitize::for_job(&sanitize::text(what)).replace('\n', "\n  ")
+        )?;
+        let hints: Vec<&str> = timeout_hint
+            .iter()
+            .copied()
+            .chain(hint.as_deref())
+            .collect();
         if !hints.is_empty() {
             write!(f, "\n  help: {}", hints.join("\n"))?;
         }
@@ -478,18 +514,41 @@ mod tests {
 
     #[test]
     fn only_a_start_names_its_node_as_the_peer() {
-        let text = |operation: Operation| Error::new(ErrorKind::Io, operation, "no").on("kv@host").to_string();
+        let text = |operation: Operation| {
+            Error::new(ErrorKind::Io, operation, "no")
+                .on("kv@host")
+                .to_string()
+        };
         assert_eq!(text(Operation::Start), "starting peer `kv@host` failed: no");
-        assert_eq!(text("waiting for a peer".into()), "waiting for a peer on node `kv@host` failed: no");
-        assert_eq!(Error::bad_option("no".to_owned()).to_string(), "starting a peer failed: no");
+        assert_eq!(
+            text("waiting for a peer".into()),
+            "waiting for a peer on node `kv@host` failed: no"
+        );
+        assert_eq!(
+            Error::bad_option("no".to_owned()).to_string(),
+            "starting a peer failed: no"
+        );
     }
 
     #[test]
     fn a_time_out_can_lose_its_hint() {
-        let error = Error::timeout("a call", Duration::from_secs(5), "reply").timeout_hint("wait longer");
-        assert_eq!(error.clone().without_timeout_hint().to_string(), "a call failed: no reply within 5s");
+        let error =
+            Error::timeout("a call", Duration::from_secs(5), "reply").timeout_hint("wait longer");
+        assert_eq!(
+            error.clone().without_timeout_hint().to_string(),
+            "a call failed: no reply within 5s"
+        );
         let error = error.hint("check the address");
-        assert!(error.to_string().ends_with("5s\n  help: wait longer\ncheck the address"));
-        assert!(error.without_timeout_hint().to_string().ends_with("5s\n  help: check the address"));
+        assert!(
+            error
+                .to_string()
+                .ends_with("5s\n  help: wait longer\ncheck the address")
+        );
+        assert!(
+            error
+                .without_timeout_hint()
+                .to_string()
+                .ends_with("5s\n  help: check the address")
+        );
     }
 }

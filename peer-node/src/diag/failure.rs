@@ -108,7 +108,11 @@ impl<E: Into<Box<dyn StdError + Send + Sync>>> From<E> for Failure {
     fn from(error: E) -> Self {
         MADE.store(true, Ordering::Relaxed);
         met();
-        Self { error: error.into(), location: Location::caller(), at: true_time() }
+        Self {
+            error: error.into(),
+            location: Location::caller(),
+            at: true_time(),
+        }
     }
 }
 
@@ -123,6 +127,11 @@ impl fmt::Display for Failure {
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let report = READER.get().and_then(|reader| reader(self));
-        write!(f, "{self}\n  at {}{}", self.location, report.unwrap_or_default())
+        write!(
+            f,
+            "{self}\n  at {}{}",
+            self.location,
+            report.unwrap_or_default()
+        )
     }
 }

@@ -13,8 +13,8 @@ mod remote;
 pub use frames::Frames;
 pub(crate) use hook::finish_printing;
 pub use hook::{
-    ABORTING, BACKTRACE_OF, IN_CLEANUP, PanicOutput, Record, after_printing, backtrace, have_happened, is_caught, last,
-    record_panics, when_and_where,
+    ABORTING, BACKTRACE_OF, IN_CLEANUP, PanicOutput, Record, after_printing, backtrace,
+    have_happened, is_caught, last, record_panics, when_and_where,
 };
 pub use list::{LIST, Listed};
 pub(crate) use payload::quietly;

@@ -23,7 +23,9 @@ pub(super) struct BuiltIn {
 
 impl Functions for BuiltIn {
     fn run(&self, call: Invocation, done: Done) {
-        let Some(cluster) = self.cluster.upgrade() else { return };
+        let Some(cluster) = self.cluster.upgrade() else {
+            return;
+        };
         // Do not decode the arguments of calls to other modules. The arguments may be large, and this code may run on
         // the I/O thread.
         if !["erlang", "net_adm", "net_kernel"].contains(&call.module.as_str()) {
@@ -33,7 +35,12 @@ impl Functions for BuiltIn {
             Ok(Term::List(arguments)) => arguments,
             _ => return done.send(Outcome::error("badarg")),
         };
-        if let Some(answer) = about_nodes(&cluster, call.module.as_str(), call.function.as_str(), &arguments) {
+        if let Some(answer) = about_nodes(
+            &cluster,
+            call.module.as_str(),
+            call.function.as_str(),
+            &arguments,
+        ) {
             io_thread::spawn(async move { done.send(Outcome::Returned(answer.await)) });
         } else {
             self.others.run(call, done);
@@ -54,7 +61,9 @@ pub(super) fn about_nodes(
         ("erlang", "node", []) => atom(cluster.own.name.as_str()),
         ("erlang", "is_alive", []) => is(true),
         ("erlang", "get_cookie", []) => atom(&cluster.own.cookie),
-        ("net_kernel", "get_net_ticktime", []) => term(&Term::new(&cluster.ticktime.as_secs()).ok()?),
+        ("net_kernel", "get_net_ticktime", []) => {
+            term(&Term::new(&cluster.ticktime.as_secs()).ok()?)
+        }
         ("erlang", "nodes", []) => term(&Term::new(&cluster.nodes()).ok()?),
         ("erlang", "nodes", [kinds]) => term(&nodes(kinds, &cluster.own.name, cluster.nodes())?),
         ("erlang", "disconnect_node", [Term::Atom(node)]) => {
@@ -62,13 +71,19 @@ pub(super) fn about_nodes(
         }
         ("net_kernel", "connect_node", [Term::Atom(node)]) => {
             let (cluster, node) = (Arc::clone(cluster), node.clone());
-            return Some(Box::pin(async move { is(cluster.connect(&node).await.is_ok()) }));
+            return Some(Box::pin(
+                async move { is(cluster.connect(&node).await.is_ok()) },
+            ));
         }
         ("net_adm", "ping", [Term::Atom(node)]) => {
             let (cluster, node) = (Arc::clone(cluster), node.clone());
-            return Some(Box::pin(
-                async move { atom(if cluster.connect(&node).await.is_ok() { "pong" } else { "pang" }) },
-            ));
+            return Some(Box::pin(async move {
+                atom(if cluster.connect(&node).await.is_ok() {
+                    "pong"
+                } else {
+                    "pang"
+                })
+            }));
         }
         _ => return None,
     };
@@ -77,7 +92,11 @@ pub(super) fn about_nodes(
 
 /// Computes the result of `erlang:nodes/1` for a hidden node. Returns `None` if `kinds` is invalid.
 pub fn nodes(kinds: &Term, own: &Atom, connected: Vec<Atom>) -> Option<Term> {
-    let kinds = if let Term::List(kinds) = kinds { kinds } else { std::slice::from_ref(kinds) };
+    let kinds = if let Term::List(kinds) = kinds {
+        kinds
+    } else {
+        std::slice::from_ref(kinds)
+    };
     let (mut has_own, mut has_others) = (false, false);
     for kind in kinds {
         match kind.get::<Atom>().ok()?.as_str() {
@@ -89,7 +108,14 @@ pub fn nodes(kinds: &Term, own: &Atom, connected: Vec<Atom>) -> Option<Term> {
         }
     }
     let others = connected.into_iter().filter(|_| has_others);
-    Some(Term::List(has_own.then(|| own.clone()).into_iter().chain(others).map(Term::Atom).collect()))
+    Some(Term::List(
+        has_own
+            .then(|| own.clone())
+            .into_iter()
+            .chain(others)
+            .map(Term::Atom)
+            .collect(),
+    ))
 }
 
 /// Starts two servers: `rex`, which answers `rpc`, and `net_kernel`, which answers `net_adm:ping/1`.
@@ -115,7 +141,9 @@ pub(super) fn serve(cluster: &Arc<Cluster>) {
 fn handle(cluster: &Arc<Cluster>, message: &[u8]) -> Result<(), Problem> {
     match Request::read(message) {
         Request::Call { from, tag, request } => {
-            let Some((name, mut parts)) = tagged(request) else { return Ok(()) };
+            let Some((name, mut parts)) = tagged(request) else {
+                return Ok(());
+            };
             let answer = answer(cluster, Caller(from, Term::decode(tag)?));
             match name.as_str() {
                 "is_auth" => answer(&atom("yes")),
@@ -142,7 +170,11 @@ fn handle(cluster: &Arc<Cluster>, message: &[u8]) -> Result<(), Problem> {
             {
                 let own = atom(cluster.own.name.as_str());
                 let features = tuple(&[&atom("features_reply"), &own, &list(&[&atom("erpc")])]);
-                cluster.route(vec![Sent::new(&from, Control::Send { to: from.clone() }, features)]);
+                cluster.route(vec![Sent::new(
+                    &from,
+                    Control::Send { to: from.clone() },
+                    features,
+                )]);
             }
         }
     }
@@ -163,6 +195,13 @@ fn answer(cluster: &Arc<Cluster>, caller: Caller) -> impl FnOnce(&[u8]) + Send +
     let cluster = cluster.clone();
     move |reply| {
         // The reply needs a sender pid, and any process of this node will do.
-        cluster.route(cluster.user.get().map(|sender| caller.reply(sender, reply)).into_iter().collect());
+        cluster.route(
+            cluster
+                .user
+                .get()
+                .map(|sender| caller.reply(sender, reply))
+                .into_iter()
+                .collect(),
+        );
     }
 }

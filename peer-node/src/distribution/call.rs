@@ -57,7 +57,15 @@ impl<T> RemoteCall<T> {
     ) -> Self {
         let (module, function) = (module.to_owned(), function.to_owned());
         let node = Atom::new(node.to_owned());
-        Self { cluster, node, module, function, arguments, timeout: CALL, result: PhantomData }
+        Self {
+            cluster,
+            node,
+            module,
+            function,
+            arguments,
+            timeout: CALL,
+            result: PhantomData,
+        }
     }
 
     /// Sets the time limit of the call, which includes the time to connect to the node. The limit can be
@@ -74,21 +82,53 @@ impl<T: DeserializeOwned + 'static> IntoFuture for RemoteCall<T> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let Self { cluster, node, module, function, arguments, timeout, .. } = self;
+            let Self {
+                cluster,
+                node,
+                module,
+                function,
+                arguments,
+                timeout,
+                ..
+            } = self;
             let operation = format!("call to `{module}:{function}`");
             let failed = |kind, what: String| Error::new(kind, &*operation, what).on(node.as_str());
-            match run(cluster, None, &node, [&module, &function], &arguments?, timeout).await? {
+            match run(
+                cluster,
+                None,
+                &node,
+                [&module, &function],
+                &arguments?,
+                timeout,
+            )
+            .await?
+            {
                 Outcome::Returned(value) => term::decode(&value).map_err(|problem| {
                     let wanted = std::any::type_name::<T>();
                     failed(
                         ErrorKind::Codec,
-                        format!("cannot decode the reply `{}` as `{wanted}`: {problem}", shown(&value)),
+                        format!(
+                            "cannot decode the reply `{}` as `{wanted}`: {problem}",
+                            shown(&value)
+                        ),
                     )
                 }),
-                Outcome::Raised { class, reason, stack } => {
+                Outcome::Raised {
+                    class,
+                    reason,
+                    stack,
+                } => {
                     let term = |bytes: Vec<u8>| Term::decode(&bytes).unwrap_or(Term::Binary(bytes));
-                    let exception = Exception { class, reason: term(reason), stack: term(stack), text: None };
-                    Err(failed(ErrorKind::Raised(Box::new(exception)), String::new()))
+                    let exception = Exception {
+                        class,
+                        reason: term(reason),
+                        stack: term(stack),
+                        text: None,
+                    };
+                    Err(failed(
+                        ErrorKind::Raised(Box::new(exception)),
+                        String::new(),
+                    ))
                 }
             }
         })
@@ -97,8 +137,17 @@ impl<T: DeserializeOwned + 'static> IntoFuture for RemoteCall<T> {
 
 impl<T> fmt::Debug for RemoteCall<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { node, module, function, .. } = self;
-        f.debug_struct("RemoteCall").field("node", node).field("module", module).field("function", function).finish()
+        let Self {
+            node,
+            module,
+            function,
+            ..
+        } = self;
+        f.debug_struct("RemoteCall")
+            .field("node", node)
+            .field("module", module)
+            .field("function", function)
+            .finish()
     }
 }
 
@@ -119,11 +168,23 @@ pub(crate) async fn run(
     let deadline = Deadline::of_user(timeout);
     let operation = || format!("call to `{module}:{function}`");
     let late = || Error::timeout(operation(), timeout, "reply").on(node.as_str());
-    io_thread::within(deadline, cluster.reach(node)).await.ok_or_else(late)??;
+    io_thread::within(deadline, cluster.reach(node))
+        .await
+        .ok_or_else(late)??;
     let mut process = Process::new(cluster.clone());
     let arguments = (4, execute_call(module, function, arguments));
-    cluster.spawn(process.pid(), node, ["erpc", "execute_call"], arguments, true, leader);
-    match process.next(deadline, |event| matches!(event, Event::Down { .. })).await {
+    cluster.spawn(
+        process.pid(),
+        node,
+        ["erpc", "execute_call"],
+        arguments,
+        true,
+        leader,
+    );
+    match process
+        .next(deadline, |event| matches!(event, Event::Down { .. }))
+        .await
+    {
         Some(Event::Down { reason, .. }) if reason == atom("noconnection") => {
             let what = "the connection to the node is lost";
             Err(Error::new(ErrorKind::NoConnection(None), operation(), what).on(node.as_str()))
@@ -134,12 +195,16 @@ pub(crate) async fn run(
 }
 
 /// Encodes `arguments` as an Erlang list. Also checks that the module and function names in `function` fit in an atom.
-pub(super) fn arguments<T: Serialize + ?Sized>(function: [&str; 2], arguments: &T) -> Result<Vec<u8>, Error> {
+pub(super) fn arguments<T: Serialize + ?Sized>(
+    function: [&str; 2],
+    arguments: &T,
+) -> Result<Vec<u8>, Error> {
     let mut list = Vec::new();
     let failed = |kind, problem| Error::new(kind, "calling an Erlang function", problem);
     if let Some(problem) = function.into_iter().find_map(term::too_long) {
         return Err(failed(ErrorKind::BadArg, problem));
     }
-    term::append_arguments(arguments, &mut list).map_err(|problem| failed(ErrorKind::Codec, problem.to_string()))?;
+    term::append_arguments(arguments, &mut list)
+        .map_err(|problem| failed(ErrorKind::Codec, problem.to_string()))?;
     Ok(list)
 }

@@ -103,7 +103,16 @@ impl Cluster {
             let table = Mutex::new(Table::new(own.name.clone(), own.creation));
             let (peers, monitors) = Default::default();
             let user = OnceLock::new();
-            Self { own, lookup, ticktime, table, user, peers, functions: functions(this.clone()), monitors }
+            Self {
+                own,
+                lookup,
+                ticktime,
+                table,
+                user,
+                peers,
+                functions: functions(this.clone()),
+                monitors,
+            }
         })
     }
 
@@ -142,7 +151,13 @@ impl Cluster {
                 waiter
             }
         };
-        let stopped = || Err(failed(node, ErrorKind::NoConnection(None), "this process has stopped its own node"));
+        let stopped = || {
+            Err(failed(
+                node,
+                ErrorKind::NoConnection(None),
+                "this process has stopped its own node",
+            ))
+        };
         waiter.await.unwrap_or_else(|_| stopped())
     }
 
@@ -150,7 +165,9 @@ impl Cluster {
         let deadline = Deadline::after(HANDSHAKE);
         let dialled = connect::dial(&self.own, &self.peers, node, attempt, self.lookup);
         let error = match io_thread::within(deadline, dialled).await {
-            Some(Ok(Some((stream, capabilities)))) => return self.serve(node, attempt, stream, capabilities).await,
+            Some(Ok(Some((stream, capabilities)))) => {
+                return self.serve(node, attempt, stream, capabilities).await;
+            }
             Some(Err(error)) => error,
             // The other node is connecting to this node at the same time, and its attempt has priority.
             Some(Ok(None)) => {
@@ -162,7 +179,10 @@ impl Cluster {
                 )
             }
             None => {
-                let what = format!("the handshake took longer than {}", timeouts::display(HANDSHAKE));
+                let what = format!(
+                    "the handshake took longer than {}",
+                    timeouts::display(HANDSHAKE)
+                );
                 failed(node, ErrorKind::Timeout, what)
             }
         };
@@ -171,21 +191,40 @@ impl Cluster {
 
     /// Accepts the connection of another node.
     pub(super) async fn accept(self: Arc<Self>, stream: TcpStream) {
-        let accepted = io_thread::within(Deadline::after(HANDSHAKE), connect::accept(&self.own, &self.peers, stream));
+        let accepted = io_thread::within(
+            Deadline::after(HANDSHAKE),
+            connect::accept(&self.own, &self.peers, stream),
+        );
         // Ignore incoming connections that do not complete the handshake.
         if let Some(Ok(Some(accepted))) = accepted.await {
             // Ignore a write error: the next read from the connection fails, too.
             let _ = socket::write(&accepted.stream, &accepted.acknowledgement).await;
-            self.serve(&accepted.node, accepted.attempt, accepted.stream, accepted.capabilities).await;
+            self.serve(
+                &accepted.node,
+                accepted.attempt,
+                accepted.stream,
+                accepted.capabilities,
+            )
+            .await;
         }
     }
 
     /// Runs a connection until it ends.
-    async fn serve(self: Arc<Self>, node: &Atom, attempt: u64, stream: TcpStream, capabilities: Capabilities) {
+    async fn serve(
+        self: Arc<Self>,
+        node: &Atom,
+        attempt: u64,
+        stream: TcpStream,
+        capabilities: Capabilities,
+    ) {
         let connection = match stream.into_std() {
             Ok(stream) => Arc::new(Connection::new(stream, capabilities)),
             Err(error) => {
-                return self.peers.lock().fail(node, attempt, &failed(node, ErrorKind::Io, error.to_string()));
+                return self.peers.lock().fail(
+                    node,
+                    attempt,
+                    &failed(node, ErrorKind::Io, error.to_string()),
+                );
             }
         };
         if self.peers.lock().is_current(node, attempt) {
@@ -198,7 +237,10 @@ impl Cluster {
             if !peers.up(node, attempt, &connection) {
                 return;
             }
-            self.report(&NodeChange { event: NodeEvent::Up(node.clone()), was_silent: false });
+            self.report(&NodeChange {
+                event: NodeEvent::Up(node.clone()),
+                was_silent: false,
+            });
         }
         let this = Arc::clone(&self);
         let receive = move |frame: &[u8]| {
@@ -209,17 +251,32 @@ impl Cluster {
             }
             received.is_ok()
         };
-        let reason = connection.serve(self.ticktime, || self.probe(node), receive).await;
+        let reason = connection
+            .serve(self.ticktime, || self.probe(node), receive)
+            .await;
         self.lose(node, Some(&connection), &reason);
     }
 
     /// Checks that `node` is alive by monitoring a name that is not registered there. A live node answers such a
     /// monitor request at once.
     fn probe(self: &Arc<Self>, node: &Atom) {
-        let Some(from) = self.user.get().cloned() else { return };
-        let (item, reference) = (Item::Name(Atom::new("$peer_probe")), self.table.lock().reference());
-        let control = Control::Monitor { from, item, reference };
-        self.route(vec![Sent { node: node.clone(), control, payload: Vec::new() }]);
+        let Some(from) = self.user.get().cloned() else {
+            return;
+        };
+        let (item, reference) = (
+            Item::Name(Atom::new("$peer_probe")),
+            self.table.lock().reference(),
+        );
+        let control = Control::Monitor {
+            from,
+            item,
+            reference,
+        };
+        self.route(vec![Sent {
+            node: node.clone(),
+            control,
+            payload: Vec::new(),
+        }]);
     }
 
     /// Closes the connection to a node. Returns whether there was one.
@@ -232,9 +289,17 @@ impl Cluster {
     fn lose(&self, node: &Atom, only: Option<&Arc<Connection>>, reason: &DisconnectReason) -> bool {
         let connection = {
             let mut peers = self.peers.lock();
-            let Some(connection) = peers.take(node, only) else { return false };
-            let event = NodeEvent::Down { node: node.clone(), reason: reason.to_string() };
-            self.report(&NodeChange { event, was_silent: matches!(reason, DisconnectReason::Silent(_)) });
+            let Some(connection) = peers.take(node, only) else {
+                return false;
+            };
+            let event = NodeEvent::Down {
+                node: node.clone(),
+                reason: reason.to_string(),
+            };
+            self.report(&NodeChange {
+                event,
+                was_silent: matches!(reason, DisconnectReason::Silent(_)),
+            });
             connection
         };
         // Close the connection before notifying the processes. Otherwise a signal that they send in response could be
@@ -251,13 +316,20 @@ impl Cluster {
     /// Sends an event to all node monitors. The caller must hold the `peers` lock, so that each monitor sees every
     /// change exactly once.
     fn report(&self, change: &NodeChange) {
-        self.monitors.lock().retain(|monitor| monitor.send(change.clone()).is_ok());
+        self.monitors
+            .lock()
+            .retain(|monitor| monitor.send(change.clone()).is_ok());
     }
 
     /// Delivers each message to its destination node, and also routes any replies that this node generates.
     pub(super) fn route(self: &Arc<Self>, sent: Vec<Sent>) {
         let mut left = VecDeque::from(sent);
-        while let Some(Sent { node, control, payload }) = left.pop_front() {
+        while let Some(Sent {
+            node,
+            control,
+            payload,
+        }) = left.pop_front()
+        {
             if node == self.own.name {
                 left.extend(self.receive(control, payload));
                 continue;
@@ -266,9 +338,15 @@ impl Cluster {
             // Hold back the spawn reply (`Spawned`), and send it together with the next frame. The result of the
             // spawned function often follows within microseconds.
             let is_start = matches!(control, Control::Spawned { .. });
-            let send = if is_start { Connection::send_with_next } else { Connection::send };
+            let send = if is_start {
+                Connection::send_with_next
+            } else {
+                Connection::send
+            };
             let is_supported = !matches!(control, Control::Spawn(_))
-                || connection.as_ref().is_none_or(|connection| connection.capabilities.has(Capabilities::SPAWN));
+                || connection
+                    .as_ref()
+                    .is_none_or(|connection| connection.capabilities.has(Capabilities::SPAWN));
             let is_sent = is_supported
                 && connection.is_some_and(|connection| {
                     control
@@ -277,7 +355,14 @@ impl Cluster {
                 });
             buffers::recycle(payload);
             if !is_sent && let Some(answer) = control.unreachable() {
-                left.extend(self.receive(answer, atom(if is_supported { "noconnection" } else { "notsup" })));
+                left.extend(self.receive(
+                    answer,
+                    atom(if is_supported {
+                        "noconnection"
+                    } else {
+                        "notsup"
+                    }),
+                ));
             }
         }
     }
@@ -296,22 +381,48 @@ impl Cluster {
     fn run_process(self: &Arc<Self>, spawn: Spawn, arguments: Vec<u8>) {
         let task = Task::new(&spawn, arguments);
         let flags = spawn.flags();
-        let Spawn { request, from, is_linked, is_monitored, .. } = spawn;
+        let Spawn {
+            request,
+            from,
+            is_linked,
+            is_monitored,
+            ..
+        } = spawn;
         let pid = {
             let mut table = self.table.lock();
             let pid = table.create(unbounded_channel().0);
             if is_linked {
-                table.receive(Control::Link { from: from.clone(), to: pid.clone() }, Vec::new());
+                table.receive(
+                    Control::Link {
+                        from: from.clone(),
+                        to: pid.clone(),
+                    },
+                    Vec::new(),
+                );
             }
             if is_monitored {
                 let (item, reference) = (Item::Pid(pid.clone()), request.clone());
-                table.receive(Control::Monitor { from: from.clone(), item, reference }, Vec::new());
+                table.receive(
+                    Control::Monitor {
+                        from: from.clone(),
+                        item,
+                        reference,
+                    },
+                    Vec::new(),
+                );
             }
             pid
         };
-        let spawned = Control::Spawned { request, to: from.clone(), flags, result: Ok(pid.clone()) };
+        let spawned = Control::Spawned {
+            request,
+            to: from.clone(),
+            flags,
+            result: Ok(pid.clone()),
+        };
         self.route(vec![Sent::new(&from, spawned, Vec::new())]);
-        let Ok(task) = task else { return self.end(&pid, &atom("badarg")) };
+        let Ok(task) = task else {
+            return self.end(&pid, &atom("badarg"));
+        };
         let (call, tag) = task.split();
         let this = self.clone();
         let done = Done::new(move |outcome| {
@@ -350,19 +461,29 @@ impl Cluster {
     ) -> Reference {
         let request = {
             let mut table = self.table.lock();
-            if is_monitored { table.watch(pid, node, Item::Name(Atom::new(""))) } else { table.reference() }
+            if is_monitored {
+                table.watch(pid, node, Item::Name(Atom::new("")))
+            } else {
+                table.reference()
+            }
         };
         let spawn = Spawn {
             request: request.clone(),
             from: pid.clone(),
-            leader: leader.or_else(|| self.user.get().cloned()).unwrap_or_else(|| pid.clone()),
+            leader: leader
+                .or_else(|| self.user.get().cloned())
+                .unwrap_or_else(|| pid.clone()),
             module: Atom::new(module),
             function: Atom::new(function),
             arity,
             is_linked: false,
             is_monitored,
         };
-        self.route(vec![Sent { node: node.clone(), control: Control::Spawn(spawn), payload: arguments }]);
+        self.route(vec![Sent {
+            node: node.clone(),
+            control: Control::Spawn(spawn),
+            payload: arguments,
+        }]);
         request
     }
 
@@ -370,9 +491,14 @@ impl Cluster {
     pub(super) async fn reach(self: &Arc<Self>, node: &Atom) -> Result<(), Error> {
         self.connect(node).await?;
         if let Some(connection) = self.connection(node)
-            && io_thread::within(Deadline::after(QUEUE_SPACE), connection.has_room()).await.is_none()
+            && io_thread::within(Deadline::after(QUEUE_SPACE), connection.has_room())
+                .await
+                .is_none()
         {
-            let what = format!("the node has read no message from this process for {}", timeouts::display(QUEUE_SPACE));
+            let what = format!(
+                "the node has read no message from this process for {}",
+                timeouts::display(QUEUE_SPACE)
+            );
             return Err(Error::new(ErrorKind::Timeout, "sending a message", what).on(node.as_str()));
         }
         Ok(())
@@ -382,8 +508,16 @@ impl Cluster {
     pub(super) async fn names(&self) -> Result<Vec<String>, Error> {
         let address = SocketAddr::from(([127, 0, 0, 1], self.lookup.epmd_port));
         let names = io_thread::run(async move { epmd::names(address).await }).await;
-        let failed = |error| Error::new(ErrorKind::Io, "asking EPMD for its names", format!("{address}: {error}"));
-        names.unwrap_or_else(|| Err(std::io::ErrorKind::BrokenPipe.into())).map_err(failed)
+        let failed = |error| {
+            Error::new(
+                ErrorKind::Io,
+                "asking EPMD for its names",
+                format!("{address}: {error}"),
+            )
+        };
+        names
+            .unwrap_or_else(|| Err(std::io::ErrorKind::BrokenPipe.into()))
+            .map_err(failed)
     }
 
     /// Creates a monitor for all nodes, or only for the node `only`. If `only` is not connected, the monitor reports it
@@ -393,9 +527,15 @@ impl Cluster {
         let peers = self.peers.lock();
         self.monitors.lock().push(monitor.clone());
         if let Some(node) = only.clone().filter(|node| peers.connection(node).is_none()) {
-            let event = NodeEvent::Down { node, reason: "the node is not connected".to_owned() };
+            let event = NodeEvent::Down {
+                node,
+                reason: "the node is not connected".to_owned(),
+            };
             // Cannot fail: the receiver `events` still exists.
-            let _ = monitor.send(NodeChange { event, was_silent: false });
+            let _ = monitor.send(NodeChange {
+                event,
+                was_silent: false,
+            });
         }
         NodeMonitor { only, events }
     }
@@ -403,7 +543,9 @@ impl Cluster {
 
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Cluster").field("name", &self.own.name).finish_non_exhaustive()
+        f.debug_struct("Cluster")
+            .field("name", &self.own.name)
+            .finish_non_exhaustive()
     }
 }
 
@@ -445,9 +587,15 @@ impl NodeMonitor {
         let waited_for = "node event";
         loop {
             let event = io_thread::within(deadline, self.events.recv()).await;
-            let event = event.ok_or_else(|| Error::timeout("monitoring nodes", timeout, waited_for))?;
-            let stopped =
-                || Error::new(ErrorKind::NoConnection(None), "monitoring nodes", "the local node has stopped");
+            let event =
+                event.ok_or_else(|| Error::timeout("monitoring nodes", timeout, waited_for))?;
+            let stopped = || {
+                Error::new(
+                    ErrorKind::NoConnection(None),
+                    "monitoring nodes",
+                    "the local node has stopped",
+                )
+            };
             let change = event.ok_or_else(stopped)?;
             let (NodeEvent::Up(node) | NodeEvent::Down { node, .. }) = &change.event;
             if self.only.as_ref().is_none_or(|only| only == node) {

@@ -44,7 +44,11 @@ impl fmt::Display for DisconnectReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Silent(ticktime) => {
-                write!(f, "it was silent for {}, the `net_ticktime`", timeouts::display(*ticktime))
+                write!(
+                    f,
+                    "it was silent for {}, the `net_ticktime`",
+                    timeouts::display(*ticktime)
+                )
             }
             Self::Other(why) => f.write_str(why),
         }
@@ -79,14 +83,29 @@ struct SendQueue {
 
 impl Connection {
     pub(super) fn new(stream: TcpStream, capabilities: Capabilities) -> Self {
-        let queue = SendQueue { bytes: Vec::new(), written: 0, is_closed: false, last_sent: timeouts::now() };
+        let queue = SendQueue {
+            bytes: Vec::new(),
+            written: 0,
+            is_closed: false,
+            last_sent: timeouts::now(),
+        };
         let (left, waits, room, heard) = Default::default();
-        Self { stream: Arc::new(stream), capabilities, queue: Mutex::new(queue), left, waits, room, heard }
+        Self {
+            stream: Arc::new(stream),
+            capabilities,
+            queue: Mutex::new(queue),
+            left,
+            waits,
+            room,
+            heard,
+        }
     }
 
     /// Sends a frame after all earlier ones. Returns false if the connection is closed.
     pub(super) fn send(&self, head: &[u8], payload: &[u8]) -> bool {
-        let Some(mut queue) = self.queued(head, payload) else { return false };
+        let Some(mut queue) = self.queued(head, payload) else {
+            return false;
+        };
         // Ignore the result: the I/O thread writes any remaining bytes, and detects errors.
         let _ = queue.write(&self.stream);
         if !queue.bytes.is_empty() {
@@ -176,7 +195,10 @@ impl Connection {
         why
     }
 
-    async fn read(self: &Arc<Self>, mut handle: impl FnMut(&[u8]) -> bool + Send + 'static) -> String {
+    async fn read(
+        self: &Arc<Self>,
+        mut handle: impl FnMut(&[u8]) -> bool + Send + 'static,
+    ) -> String {
         let (this, mut frames) = (Arc::clone(self), FrameSplitter::default());
         let consume = move |bytes: &[u8]| {
             this.heard.fetch_add(bytes.len(), Ordering::Relaxed);
@@ -186,7 +208,11 @@ impl Connection {
                 }
                 frame.is_empty() || handle(frame)
             };
-            if frames.add(bytes, &mut take) { Ok(()) } else { Err("it sent an invalid message".to_owned()) }
+            if frames.add(bytes, &mut take) {
+                Ok(())
+            } else {
+                Err("it sent an invalid message".to_owned())
+            }
         };
         let ended = readers::read(Arc::clone(&self.stream), Box::new(consume)).await;
         ended.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))
@@ -207,7 +233,9 @@ impl Connection {
             while !self.queue.lock().bytes.is_empty() {
                 match write() {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        tokio::net::TcpStream::from_std(self.stream.try_clone()?)?.writable().await?;
+                        tokio::net::TcpStream::from_std(self.stream.try_clone()?)?
+                            .writable()
+                            .await?;
                     }
                     written => written?,
                 }
@@ -234,7 +262,11 @@ impl Connection {
             Deadline::after(ticktime / 4).passed().await;
             // Count loop iterations instead of elapsed time. If this process was suspended, much time has passed, but
             // data from the other node may be waiting unread.
-            silent = if self.heard.swap(0, Ordering::Relaxed) == 0 { silent + 1 } else { 0 };
+            silent = if self.heard.swap(0, Ordering::Relaxed) == 0 {
+                silent + 1
+            } else {
+                0
+            };
             self.send_tick();
             if silent == SILENT / 2 && self.capabilities.has(Capabilities::MONITOR_NAME) {
                 probe();
@@ -291,7 +323,10 @@ impl FrameSplitter {
     /// too long. Allocates memory only for bytes that have arrived.
     fn add(&mut self, mut bytes: &[u8], take: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         loop {
-            let length = self.partial.first_chunk().map(|length| u32::from_be_bytes(*length) as usize);
+            let length = self
+                .partial
+                .first_chunk()
+                .map(|length| u32::from_be_bytes(*length) as usize);
             if length.is_some_and(|length| length > LARGEST) {
                 return false;
             }

@@ -133,7 +133,9 @@ fn item(parts: &mut Reader<'_>) -> Result<Item, Problem> {
 /// Decodes a frame that is not a tick. Returns its control message and its payload, which is a term without the version
 /// byte. Returns `None` for a message that concerns no local process, such as a message to an alias.
 pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem> {
-    let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else { return Err(Problem::Other("a control message")) };
+    let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else {
+        return Err(Problem::Other("a control message"));
+    };
     let mut rest = Reader::new(rest);
     let mut parts = Reader::new(rest.skip()?);
     let payload = match rest.rest() {
@@ -146,10 +148,15 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
     // Several operation numbers share a match arm. For example, the traced variant of an operation differs only by a
     // trace token at the end.
     let control = match operation {
-        1 => Control::Link { from: pid(&mut parts)?, to: pid(&mut parts)? },
+        1 => Control::Link {
+            from: pid(&mut parts)?,
+            to: pid(&mut parts)?,
+        },
         2 | 12 | 22 | 23 => {
             parts.skip()?;
-            Control::Send { to: pid(&mut parts)? }
+            Control::Send {
+                to: pid(&mut parts)?,
+            }
         }
         // These older exit operations carry the reason inside the control tuple, not in the payload.
         3 | 8 | 13 | 18 => {
@@ -157,24 +164,56 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
             if matches!(operation, 13 | 18) {
                 let _trace_token = parts.skip()?;
             }
-            let control =
-                if matches!(operation, 3 | 13) { Control::LinkExit { from, to } } else { Control::Exit { from, to } };
+            let control = if matches!(operation, 3 | 13) {
+                Control::LinkExit { from, to }
+            } else {
+                Control::Exit { from, to }
+            };
             return Ok(Some((control, parts.skip()?.to_vec())));
         }
         21 => {
-            let (item, to, reference) = (item(&mut parts)?, pid(&mut parts)?, reference(&mut parts)?);
-            return Ok(Some((Control::Down { item, to, reference }, parts.skip()?.to_vec())));
+            let (item, to, reference) =
+                (item(&mut parts)?, pid(&mut parts)?, reference(&mut parts)?);
+            return Ok(Some((
+                Control::Down {
+                    item,
+                    to,
+                    reference,
+                },
+                parts.skip()?.to_vec(),
+            )));
         }
         6 | 16 => {
             let from = pid(&mut parts)?;
             parts.skip()?;
-            Control::SendToName { from, name: atom(&mut parts)? }
+            Control::SendToName {
+                from,
+                name: atom(&mut parts)?,
+            }
         }
-        19 => Control::Monitor { from: pid(&mut parts)?, item: item(&mut parts)?, reference: reference(&mut parts)? },
-        20 => Control::Demonitor { from: pid(&mut parts)?, item: item(&mut parts)?, reference: reference(&mut parts)? },
-        24 | 25 => Control::LinkExit { from: pid(&mut parts)?, to: pid(&mut parts)? },
-        26 | 27 => Control::Exit { from: pid(&mut parts)?, to: pid(&mut parts)? },
-        28 => Control::Down { item: item(&mut parts)?, to: pid(&mut parts)?, reference: reference(&mut parts)? },
+        19 => Control::Monitor {
+            from: pid(&mut parts)?,
+            item: item(&mut parts)?,
+            reference: reference(&mut parts)?,
+        },
+        20 => Control::Demonitor {
+            from: pid(&mut parts)?,
+            item: item(&mut parts)?,
+            reference: reference(&mut parts)?,
+        },
+        24 | 25 => Control::LinkExit {
+            from: pid(&mut parts)?,
+            to: pid(&mut parts)?,
+        },
+        26 | 27 => Control::Exit {
+            from: pid(&mut parts)?,
+            to: pid(&mut parts)?,
+        },
+        28 => Control::Down {
+            item: item(&mut parts)?,
+            to: pid(&mut parts)?,
+            reference: reference(&mut parts)?,
+        },
         29 | 30 => Control::Spawn(spawn(&mut parts)?),
         31 | 32 => {
             let (request, to) = (reference(&mut parts)?, pid(&mut parts)?);
@@ -183,10 +222,23 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
                 Item::Pid(pid) => Ok(pid),
                 Item::Name(reason) => Err(reason),
             };
-            Control::Spawned { request, to, flags, result }
+            Control::Spawned {
+                request,
+                to,
+                flags,
+                result,
+            }
         }
-        35 => Control::Unlink { id: parts.unsigned()?, from: pid(&mut parts)?, to: pid(&mut parts)? },
-        36 => Control::Unlinked { id: parts.unsigned()?, from: pid(&mut parts)?, to: pid(&mut parts)? },
+        35 => Control::Unlink {
+            id: parts.unsigned()?,
+            from: pid(&mut parts)?,
+            to: pid(&mut parts)?,
+        },
+        36 => Control::Unlinked {
+            id: parts.unsigned()?,
+            from: pid(&mut parts)?,
+            to: pid(&mut parts)?,
+        },
         _ => return Ok(None),
     };
     Ok(Some((control, buffers::copy(payload))))
@@ -196,7 +248,16 @@ fn spawn(parts: &mut Reader<'_>) -> Result<Spawn, Problem> {
     let (request, from, leader) = (reference(parts)?, pid(parts)?, pid(parts)?);
     parts.tuple()?;
     let (module, function, arity) = (atom(parts)?, atom(parts)?, parts.unsigned()?);
-    let mut spawn = Spawn { request, from, leader, module, function, arity, is_linked: false, is_monitored: false };
+    let mut spawn = Spawn {
+        request,
+        from,
+        leader,
+        module,
+        function,
+        arity,
+        is_linked: false,
+        is_monitored: false,
+    };
     let mut options = Reader::new(parts.skip()?);
     if let Token::List(items) = options.next()? {
         for _ in 0..items {
@@ -231,8 +292,10 @@ impl Control {
     pub(crate) fn frame(&self, payload: &[u8], receiver: Capabilities) -> Option<Vec<u8>> {
         let mut out = vec![0, 0, 0, 0, PASS_THROUGH, tag::VERSION];
         // In the older form of an exit, the reason is the last item of the tuple.
-        let has_reason = matches!(self, Self::LinkExit { .. } | Self::Exit { .. } | Self::Down { .. })
-            && !receiver.has(Capabilities::EXIT_PAYLOAD);
+        let has_reason = matches!(
+            self,
+            Self::LinkExit { .. } | Self::Exit { .. } | Self::Down { .. }
+        ) && !receiver.has(Capabilities::EXIT_PAYLOAD);
         self.append(&mut out, has_reason);
         if !payload.is_empty() && !has_reason {
             out.push(tag::VERSION);
@@ -275,19 +338,52 @@ impl Control {
                 alias.append(out);
             }
             Self::Unlink { id, from, to } | Self::Unlinked { id, from, to } => {
-                begin(out, if matches!(self, Self::Unlink { .. }) { 35 } else { 36 }, 3);
+                begin(
+                    out,
+                    if matches!(self, Self::Unlink { .. }) {
+                        35
+                    } else {
+                        36
+                    },
+                    3,
+                );
                 writer::integer(out, (*id).into());
                 from.append(out);
                 to.append(out);
             }
-            Self::Monitor { from, item, reference } | Self::Demonitor { from, item, reference } => {
-                begin(out, if matches!(self, Self::Monitor { .. }) { 19 } else { 20 }, 3);
+            Self::Monitor {
+                from,
+                item,
+                reference,
+            }
+            | Self::Demonitor {
+                from,
+                item,
+                reference,
+            } => {
+                begin(
+                    out,
+                    if matches!(self, Self::Monitor { .. }) {
+                        19
+                    } else {
+                        20
+                    },
+                    3,
+                );
                 from.append(out);
                 item.append(out);
                 reference.append(out);
             }
-            Self::Down { item, to, reference } => {
-                begin(out, if has_reason { 21 } else { 28 }, 3 + usize::from(has_reason));
+            Self::Down {
+                item,
+                to,
+                reference,
+            } => {
+                begin(
+                    out,
+                    if has_reason { 21 } else { 28 },
+                    3 + usize::from(has_reason),
+                );
                 item.append(out);
                 to.append(out);
                 reference.append(out);
@@ -309,7 +405,12 @@ impl Control {
                 }
                 writer::nil(out);
             }
-            Self::Spawned { request, to, flags, result } => {
+            Self::Spawned {
+                request,
+                to,
+                flags,
+                result,
+            } => {
                 begin(out, 31, 4);
                 request.append(out);
                 to.append(out);
@@ -327,10 +428,20 @@ impl Control {
     pub(crate) fn unreachable(self) -> Option<Self> {
         match self {
             Self::Link { from, to } => Some(Self::LinkExit { from: to, to: from }),
-            Self::Monitor { from, item, reference } => Some(Self::Down { item, to: from, reference }),
-            Self::Spawn(Spawn { request, from, .. }) => {
-                Some(Self::Down { item: Item::Name(Atom::new("")), to: from, reference: request })
-            }
+            Self::Monitor {
+                from,
+                item,
+                reference,
+            } => Some(Self::Down {
+                item,
+                to: from,
+                reference,
+            }),
+            Self::Spawn(Spawn { request, from, .. }) => Some(Self::Down {
+                item: Item::Name(Atom::new("")),
+                to: from,
+                reference: request,
+            }),
             _ => None,
         }
     }
@@ -341,13 +452,22 @@ mod tests {
     use super::*;
 
     fn some_pid(id: u32) -> Pid {
-        Pid { node: Atom::new("a@localhost"), id, serial: 7, creation: 9 }
+        Pid {
+            node: Atom::new("a@localhost"),
+            id,
+            serial: 7,
+            creation: 9,
+        }
     }
 
     #[test]
     fn messages_survive_the_wire() {
         let (from, to) = (some_pid(1), some_pid(u32::MAX));
-        let reference = Reference { node: Atom::new("b@localhost"), creation: 5, numbers: vec![1, 2, 3] };
+        let reference = Reference {
+            node: Atom::new("b@localhost"),
+            creation: 5,
+            numbers: vec![1, 2, 3],
+        };
         let by_name = Item::Name(Atom::new("rex"));
         let spawn = |is_linked, is_monitored| {
             Control::Spawn(Spawn {
@@ -361,18 +481,55 @@ mod tests {
                 is_monitored,
             })
         };
-        let spawned = |result| Control::Spawned { request: reference.clone(), to: to.clone(), flags: 2, result };
+        let spawned = |result| Control::Spawned {
+            request: reference.clone(),
+            to: to.clone(),
+            flags: 2,
+            result,
+        };
         for control in [
-            Control::Link { from: from.clone(), to: to.clone() },
-            Control::Unlink { id: u64::MAX, from: from.clone(), to: to.clone() },
-            Control::Unlinked { id: 1, from: from.clone(), to: to.clone() },
-            Control::LinkExit { from: from.clone(), to: to.clone() },
-            Control::Exit { from: from.clone(), to: to.clone() },
+            Control::Link {
+                from: from.clone(),
+                to: to.clone(),
+            },
+            Control::Unlink {
+                id: u64::MAX,
+                from: from.clone(),
+                to: to.clone(),
+            },
+            Control::Unlinked {
+                id: 1,
+                from: from.clone(),
+                to: to.clone(),
+            },
+            Control::LinkExit {
+                from: from.clone(),
+                to: to.clone(),
+            },
+            Control::Exit {
+                from: from.clone(),
+                to: to.clone(),
+            },
             Control::Send { to: to.clone() },
-            Control::SendToName { from: from.clone(), name: Atom::new("größe") },
-            Control::Monitor { from: from.clone(), item: by_name.clone(), reference: reference.clone() },
-            Control::Demonitor { from: from.clone(), item: Item::Pid(to.clone()), reference: reference.clone() },
-            Control::Down { item: by_name, to: to.clone(), reference: reference.clone() },
+            Control::SendToName {
+                from: from.clone(),
+                name: Atom::new("größe"),
+            },
+            Control::Monitor {
+                from: from.clone(),
+                item: by_name.clone(),
+                reference: reference.clone(),
+            },
+            Control::Demonitor {
+                from: from.clone(),
+                item: Item::Pid(to.clone()),
+                reference: reference.clone(),
+            },
+            Control::Down {
+                item: by_name,
+                to: to.clone(),
+                reference: reference.clone(),
+            },
             spawn(false, false),
             spawn(true, false),
             spawn(true, true),
@@ -383,8 +540,14 @@ mod tests {
             for (payload, receiver) in [(&[][..], new), (&[97, 5], new), (&[97, 5], old)] {
                 let mut frame = control.frame(payload, receiver).unwrap();
                 frame.extend_from_slice(payload);
-                assert_eq!(frame[..4], u32::try_from(frame.len() - 4).unwrap().to_be_bytes());
-                assert_eq!(decode(&frame[4..]).unwrap().unwrap(), (control.clone(), payload.to_vec()));
+                assert_eq!(
+                    frame[..4],
+                    u32::try_from(frame.len() - 4).unwrap().to_be_bytes()
+                );
+                assert_eq!(
+                    decode(&frame[4..]).unwrap().unwrap(),
+                    (control.clone(), payload.to_vec())
+                );
                 for at in 4..frame.len() {
                     // Check only that decoding does not panic. A truncated payload is detected later, by its receiver.
                     let _ = decode(&frame[4..at]);
@@ -401,17 +564,44 @@ mod tests {
     #[test]
     fn traced_exits_have_their_reason_behind_the_token() {
         let (from, to) = (some_pid(1), some_pid(2));
-        let linked = Control::LinkExit { from: from.clone(), to: to.clone() };
-        for (operation, control) in [(13, linked), (18, Control::Exit { from: from.clone(), to: to.clone() })] {
-            let message = Term::new(&(operation, &from, &to, "token", 5)).unwrap().to_binary();
-            assert_eq!(decode(&[&[PASS_THROUGH], &*message].concat()), Ok(Some((control, vec![97, 5]))));
+        let linked = Control::LinkExit {
+            from: from.clone(),
+            to: to.clone(),
+        };
+        for (operation, control) in [
+            (13, linked),
+            (
+                18,
+                Control::Exit {
+                    from: from.clone(),
+                    to: to.clone(),
+                },
+            ),
+        ] {
+            let message = Term::new(&(operation, &from, &to, "token", 5))
+                .unwrap()
+                .to_binary();
+            assert_eq!(
+                decode(&[&[PASS_THROUGH], &*message].concat()),
+                Ok(Some((control, vec![97, 5])))
+            );
         }
     }
 
     #[test]
     fn other_messages_are_ignored_and_other_bytes_refused() {
-        assert_eq!(decode(&[PASS_THROUGH, 131, 104, 2, 97, 99, 97, 0]), Ok(None));
-        for bytes in [&[][..], &[112], &[112, 131], &[112, 131, 97, 1], &[112, 131, 104, 1, 97, 1], &[131, 68, 0]] {
+        assert_eq!(
+            decode(&[PASS_THROUGH, 131, 104, 2, 97, 99, 97, 0]),
+            Ok(None)
+        );
+        for bytes in [
+            &[][..],
+            &[112],
+            &[112, 131],
+            &[112, 131, 97, 1],
+            &[112, 131, 104, 1, 97, 1],
+            &[131, 68, 0],
+        ] {
             assert!(decode(bytes).is_err(), "{bytes:?}");
         }
     }

@@ -13,7 +13,9 @@ pub fn atom(name: &str) -> Vec<u8> {
 pub fn tuple(parts: &[&[u8]]) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
     writer::tuple(&mut out, parts.len());
-    parts.iter().for_each(|part| buffers::extend(&mut out, part));
+    parts
+        .iter()
+        .for_each(|part| buffers::extend(&mut out, part));
     out
 }
 
@@ -21,7 +23,9 @@ pub fn list(parts: &[&[u8]]) -> Vec<u8> {
     let mut out = Vec::new();
     if !parts.is_empty() {
         writer::list(&mut out, parts.len());
-        parts.iter().for_each(|part| buffers::extend(&mut out, part));
+        parts
+            .iter()
+            .for_each(|part| buffers::extend(&mut out, part));
     }
     writer::nil(&mut out);
     out

@@ -54,13 +54,21 @@ async fn ask<T>(
         socket::write(&stream, &request).await?;
         read(stream).await
     });
-    let silent =
-        || Err(io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {}", timeouts::display(EPMD))));
+    let silent = || {
+        Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("no answer within {}", timeouts::display(EPMD)),
+        ))
+    };
     asked.await.unwrap_or_else(silent)
 }
 
 /// Registers a node. Returns `None` if another node has the name.
-pub(super) async fn register(epmd: SocketAddr, name: &str, port: u16) -> io::Result<Option<Registration>> {
+pub(super) async fn register(
+    epmd: SocketAddr,
+    name: &str,
+    port: u16,
+) -> io::Result<Option<Registration>> {
     let mut request = vec![REGISTER];
     request.extend(port.to_be_bytes());
     request.extend([HIDDEN, 0]);
@@ -86,7 +94,10 @@ pub(super) async fn register(epmd: SocketAddr, name: &str, port: u16) -> io::Res
                 ));
             }
         }
-        Ok(Some(Registration { creation: u32::from_be_bytes(creation), _connection: stream }))
+        Ok(Some(Registration {
+            creation: u32::from_be_bytes(creation),
+            _connection: stream,
+        }))
     })
     .await
 }
@@ -108,8 +119,13 @@ pub(super) async fn find(epmd: SocketAddr, name: &str) -> io::Result<Option<u16>
 
 /// The names of all nodes, without their host.
 pub(super) async fn names(epmd: SocketAddr) -> io::Result<Vec<String>> {
-    let answer = ask(epmd, vec![LIST], async |stream| socket::read_to_end(&stream, LIST_LIMIT).await).await?;
+    let answer = ask(epmd, vec![LIST], async |stream| {
+        socket::read_to_end(&stream, LIST_LIMIT).await
+    })
+    .await?;
     let text = String::from_utf8_lossy(answer.get(4..).unwrap_or_default()).into_owned();
-    let names = text.lines().filter_map(|line| line.strip_prefix("name ")?.split(" at port ").next());
+    let names = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("name ")?.split(" at port ").next());
     Ok(names.map(str::to_owned).collect())
 }

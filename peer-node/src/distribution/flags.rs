@@ -34,7 +34,10 @@ pub fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
     for word in words {
         match flags.last_mut() {
             Some(last) if !is_flag(&word) || last.name == "-extra" => last.values.push(word),
-            _ => flags.push(Flag { name: word, values: Vec::new() }),
+            _ => flags.push(Flag {
+                name: word,
+                values: Vec::new(),
+            }),
         }
     }
     flags
@@ -43,7 +46,9 @@ pub fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
 /// Parses the flags in the text of an environment variable or argument file. `source` names the variable or file in
 /// errors.
 pub fn parse(text: &str, source: &str) -> Result<Vec<Flag>, FlagsError> {
-    shlex::split(text).map(group).ok_or_else(|| FlagsError::OpenQuote(source.to_owned()))
+    shlex::split(text)
+        .map(group)
+        .ok_or_else(|| FlagsError::OpenQuote(source.to_owned()))
 }
 
 /// Replaces each `-args_file` by the flags in its file.
@@ -58,9 +63,15 @@ fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, FlagsError
             all.push(flag);
             continue;
         };
-        let depth = depth.checked_sub(1).ok_or_else(|| FlagsError::Cycle(path.clone()))?;
-        let text = std::fs::read(path).map_err(|error| FlagsError::Unreadable(path.clone(), error))?;
-        all.extend(expand_within(parse(&String::from_utf8_lossy(&text), path)?, depth)?);
+        let depth = depth
+            .checked_sub(1)
+            .ok_or_else(|| FlagsError::Cycle(path.clone()))?;
+        let text =
+            std::fs::read(path).map_err(|error| FlagsError::Unreadable(path.clone(), error))?;
+        all.extend(expand_within(
+            parse(&String::from_utf8_lossy(&text), path)?,
+            depth,
+        )?);
     }
     Ok(all)
 }
@@ -69,9 +80,22 @@ fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, FlagsError
 pub fn write(flags: &[Flag]) -> String {
     // `erl` reads single-quoted text as a shell does, except for backslashes. So treat a backslash like a quote
     // character: close the quotes, write the escaped character, and reopen the quotes.
-    let quoted = |char: char| if matches!(char, '\'' | '\\') { format!("'\\{char}'") } else { char.to_string() };
+    let quoted = |char: char| {
+        if matches!(char, '\'' | '\\') {
+            format!("'\\{char}'")
+        } else {
+            char.to_string()
+        }
+    };
     let word = |word: &String| format!("'{}'", word.chars().map(quoted).collect::<String>());
-    let line =
-        |flag: &Flag| [&flag.name].into_iter().chain(&flag.values).map(word).collect::<Vec<_>>().join(" ") + "\n";
+    let line = |flag: &Flag| {
+        [&flag.name]
+            .into_iter()
+            .chain(&flag.values)
+            .map(word)
+            .collect::<Vec<_>>()
+            .join(" ")
+            + "\n"
+    };
     flags.iter().map(line).collect()
 }

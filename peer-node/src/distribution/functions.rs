@@ -26,7 +26,10 @@ pub fn serve(functions: impl Functions + 'static) {
 }
 
 pub(super) fn of_this_process() -> Arc<dyn Functions> {
-    FUNCTIONS.get().cloned().unwrap_or_else(|| Arc::new(NoFunctions))
+    FUNCTIONS
+        .get()
+        .cloned()
+        .unwrap_or_else(|| Arc::new(NoFunctions))
 }
 
 /// The `Functions` of a node that serves no functions of its own: every call fails with `undef`.
@@ -53,20 +56,32 @@ pub struct Invocation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Returned(Vec<u8>),
-    Raised { class: Class, reason: Vec<u8>, stack: Vec<u8> },
+    Raised {
+        class: Class,
+        reason: Vec<u8>,
+        stack: Vec<u8>,
+    },
 }
 
 impl Outcome {
     /// Creates an `error` exception with an empty stack trace.
     pub fn error(reason: &str) -> Self {
-        Self::Raised { class: Class::Error, reason: atom(reason), stack: list(&[]) }
+        Self::Raised {
+            class: Class::Error,
+            reason: atom(reason),
+            stack: list(&[]),
+        }
     }
 
     /// Creates the `undef` error for a call to a function that this node does not have.
     pub(crate) fn undef(call: &Invocation) -> Self {
         let [module, function] = [&call.module, &call.function].map(|name| atom(name.as_str()));
         let frame = tuple(&[&module, &function, &call.arguments, &list(&[])]);
-        Self::Raised { class: Class::Error, reason: atom("undef"), stack: list(&[&frame]) }
+        Self::Raised {
+            class: Class::Error,
+            reason: atom("undef"),
+            stack: list(&[&frame]),
+        }
     }
 }
 
@@ -89,7 +104,11 @@ impl Done {
 impl Drop for Done {
     fn drop(&mut self) {
         if let Some(done) = self.0.take() {
-            done(Outcome::Raised { class: Class::Exit, reason: atom("killed"), stack: list(&[]) });
+            done(Outcome::Raised {
+                class: Class::Exit,
+                reason: atom("killed"),
+                stack: list(&[]),
+            });
         }
     }
 }
@@ -117,14 +136,26 @@ impl Task {
             ("erpc", "execute_cast", 3) => 3,
             _ => {
                 let (module, function) = (spawn.module.clone(), spawn.function.clone());
-                return Ok(Self { call: Invocation { module, function, arguments, leader }, tag: None });
+                return Ok(Self {
+                    call: Invocation {
+                        module,
+                        function,
+                        arguments,
+                        leader,
+                    },
+                    tag: None,
+                });
             }
         };
         let mut reader = Reader::new(&arguments);
         if reader.next()? != Token::List(parts) {
             return Err(Problem::Other("the list of arguments of `erpc`"));
         }
-        let tag = if parts == 4 { Some(reader.skip()?.to_vec()) } else { None };
+        let tag = if parts == 4 {
+            Some(reader.skip()?.to_vec())
+        } else {
+            None
+        };
         let call = invocation(&mut reader, leader)?;
         buffers::recycle(arguments);
         Ok(Self { call, tag })
@@ -138,14 +169,25 @@ impl Task {
                 buffers::recycle(value);
                 reason
             }
-            (Some(tag), Outcome::Raised { class: Class::Error, reason, stack }) => {
-                tuple(&[tag, &atom("error"), &reason, &stack])
+            (
+                Some(tag),
+                Outcome::Raised {
+                    class: Class::Error,
+                    reason,
+                    stack,
+                },
+            ) => tuple(&[tag, &atom("error"), &reason, &stack]),
+            (Some(tag), Outcome::Raised { class, reason, .. }) => {
+                tuple(&[tag, &atom(class.name()), &reason])
             }
-            (Some(tag), Outcome::Raised { class, reason, .. }) => tuple(&[tag, &atom(class.name()), &reason]),
             (None, outcome) => exit_reason(outcome),
         };
         // The other node could not read an oversized reason, so send `system_limit` instead.
-        if reason.len() < LARGEST / 2 { reason } else { atom("system_limit") }
+        if reason.len() < LARGEST / 2 {
+            reason
+        } else {
+            atom("system_limit")
+        }
     }
 
     pub(super) fn split(self) -> (Invocation, Option<Vec<u8>>) {
@@ -154,29 +196,55 @@ impl Task {
 }
 
 /// Reads a module, a function and a list of arguments.
-pub(super) fn invocation(reader: &mut Reader<'_>, leader: Option<Pid>) -> Result<Invocation, Problem> {
+pub(super) fn invocation(
+    reader: &mut Reader<'_>,
+    leader: Option<Pid>,
+) -> Result<Invocation, Problem> {
     let mut name = || Ok(Atom::new(reader.atom()?.into_owned()));
     let (module, function) = (name()?, name()?);
-    Ok(Invocation { module, function, arguments: buffers::copy(reader.skip()?), leader })
+    Ok(Invocation {
+        module,
+        function,
+        arguments: buffers::copy(reader.skip()?),
+        leader,
+    })
 }
 
 /// Converts the outcome of a function to the exit reason of the process that was spawned to run it, without `erpc`.
 fn exit_reason(outcome: Outcome) -> Vec<u8> {
     match outcome {
         Outcome::Returned(_) => atom("normal"),
-        Outcome::Raised { class: Class::Exit, reason, .. } => reason,
-        Outcome::Raised { class: Class::Error, reason, stack } => tuple(&[&reason, &stack]),
-        Outcome::Raised { class: Class::Throw, reason, stack } => {
-            tuple(&[&tuple(&[&atom("nocatch"), &reason]), &stack])
-        }
+        Outcome::Raised {
+            class: Class::Exit,
+            reason,
+            ..
+        } => reason,
+        Outcome::Raised {
+            class: Class::Error,
+            reason,
+            stack,
+        } => tuple(&[&reason, &stack]),
+        Outcome::Raised {
+            class: Class::Throw,
+            reason,
+            stack,
+        } => tuple(&[&tuple(&[&atom("nocatch"), &reason]), &stack]),
     }
 }
 
 /// Encodes an outcome as the value that `rpc` returns to its caller.
 pub(super) fn rpc_reply(outcome: Outcome) -> Vec<u8> {
     match outcome {
-        Outcome::Returned(value) | Outcome::Raised { class: Class::Throw, reason: value, .. } => value,
-        raised => tuple(&[&atom("badrpc"), &tuple(&[&atom("EXIT"), &exit_reason(raised)])]),
+        Outcome::Returned(value)
+        | Outcome::Raised {
+            class: Class::Throw,
+            reason: value,
+            ..
+        } => value,
+        raised => tuple(&[
+            &atom("badrpc"),
+            &tuple(&[&atom("EXIT"), &exit_reason(raised)]),
+        ]),
     }
 }
 
@@ -210,11 +278,23 @@ pub(super) fn outcome(reason: &[u8]) -> Outcome {
             "error" => Class::Error,
             _ => return Err(Problem::Other("an outcome")),
         };
-        let stack = if parts == 4 { reader.skip()?.to_vec() } else { list(&[]) };
-        Ok(Outcome::Raised { class, reason: value, stack })
+        let stack = if parts == 4 {
+            reader.skip()?.to_vec()
+        } else {
+            list(&[])
+        };
+        Ok(Outcome::Raised {
+            class,
+            reason: value,
+            stack,
+        })
     };
     // An exit reason of any other shape means that the process was killed.
-    read().unwrap_or_else(|_| Outcome::Raised { class: Class::Exit, reason: reason.to_vec(), stack: list(&[]) })
+    read().unwrap_or_else(|_| Outcome::Raised {
+        class: Class::Exit,
+        reason: reason.to_vec(),
+        stack: list(&[]),
+    })
 }
 
 #[cfg(test)]
@@ -224,18 +304,42 @@ mod tests {
     #[test]
     fn outcomes_survive_the_way_back() {
         let (reason, stack) = (atom("badarg"), list(&[]));
-        let raised = |class| Outcome::Raised { class, reason: reason.clone(), stack: stack.clone() };
-        for expected in [Outcome::Returned(atom("ok")), raised(Class::Throw), raised(Class::Exit), raised(Class::Error)]
-        {
-            assert_eq!(outcome(&Task::reason(Some(TAG.to_vec()), expected.clone())), expected);
+        let raised = |class| Outcome::Raised {
+            class,
+            reason: reason.clone(),
+            stack: stack.clone(),
+        };
+        for expected in [
+            Outcome::Returned(atom("ok")),
+            raised(Class::Throw),
+            raised(Class::Exit),
+            raised(Class::Error),
+        ] {
+            assert_eq!(
+                outcome(&Task::reason(Some(TAG.to_vec()), expected.clone())),
+                expected
+            );
         }
-        assert_eq!(outcome(&atom("killed")), Outcome::Raised { class: Class::Exit, reason: atom("killed"), stack });
+        assert_eq!(
+            outcome(&atom("killed")),
+            Outcome::Raised {
+                class: Class::Exit,
+                reason: atom("killed"),
+                stack
+            }
+        );
     }
 
     #[test]
     fn a_dropped_call_ends() {
         let (send, receive) = std::sync::mpsc::channel();
         drop(Done::new(move |outcome| send.send(outcome).unwrap()));
-        assert!(matches!(receive.recv().unwrap(), Outcome::Raised { class: Class::Exit, .. }));
+        assert!(matches!(
+            receive.recv().unwrap(),
+            Outcome::Raised {
+                class: Class::Exit,
+                ..
+            }
+        ));
     }
 }

@@ -38,7 +38,10 @@ impl Caller {
     pub(super) fn reply(&self, server: &Pid, answer: &[u8]) -> Sent {
         let Self(pid, tag) = self;
         let control = match alias(tag) {
-            Some(alias) => Control::SendToAlias { from: server.clone(), alias: alias.clone() },
+            Some(alias) => Control::SendToAlias {
+                from: server.clone(),
+                alias: alias.clone(),
+            },
             None => Control::Send { to: pid.clone() },
         };
         Sent::new(pid, control, reply(&term(tag), answer))
@@ -82,8 +85,14 @@ impl<'a> Request<'a> {
         match (parts, &*reader.atom()?) {
             (3, "$gen_call") => {
                 reader.tuple()?;
-                let Term::Pid(from) = Term::decode(reader.skip()?)? else { return Err(Problem::Other("a pid")) };
-                Ok(Self::Call { from, tag: reader.skip()?, request: reader.skip()? })
+                let Term::Pid(from) = Term::decode(reader.skip()?)? else {
+                    return Err(Problem::Other("a pid"));
+                };
+                Ok(Self::Call {
+                    from,
+                    tag: reader.skip()?,
+                    request: reader.skip()?,
+                })
             }
             (2, "$gen_cast") => Ok(Self::Cast(reader.skip()?)),
             _ => Err(Problem::Other("a request")),
@@ -110,7 +119,8 @@ pub fn answer<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [u8]> 
     if reader.next().ok()? != Token::Tuple(2) {
         return None;
     }
-    let is_ours = matches!(Term::decode(reader.skip().ok()?), Ok(Term::Reference(tag)) if tag == *reference);
+    let is_ours =
+        matches!(Term::decode(reader.skip().ok()?), Ok(Term::Reference(tag)) if tag == *reference);
     if is_ours { reader.skip().ok() } else { None }
 }
 
@@ -131,15 +141,43 @@ mod tests {
 
     #[test]
     fn a_call_is_answered() {
-        let from = Pid { node: Atom::new("a@b"), id: 1, serial: 2, creation: 3 };
-        let reference = Reference { node: Atom::new("a@b"), creation: 3, numbers: vec![4] };
+        let from = Pid {
+            node: Atom::new("a@b"),
+            id: 1,
+            serial: 2,
+            creation: 3,
+        };
+        let reference = Reference {
+            node: Atom::new("a@b"),
+            creation: 3,
+            numbers: vec![4],
+        };
         let message = call(&from, &reference, &atom("group_leader"));
-        let Request::Call { from: caller, tag, request } = Request::read(&message) else { panic!("{message:?}") };
-        assert_eq!((caller, tagged(request).unwrap().0), (from, Atom::new("group_leader")));
-        assert_eq!(answer(&reference, &reply(tag, &atom("yes"))), Some(&*atom("yes")));
-        assert_eq!(answer(&reference, &reply(&atom("other"), &atom("yes"))), None);
+        let Request::Call {
+            from: caller,
+            tag,
+            request,
+        } = Request::read(&message)
+        else {
+            panic!("{message:?}")
+        };
+        assert_eq!(
+            (caller, tagged(request).unwrap().0),
+            (from, Atom::new("group_leader"))
+        );
+        assert_eq!(
+            answer(&reference, &reply(tag, &atom("yes"))),
+            Some(&*atom("yes"))
+        );
+        assert_eq!(
+            answer(&reference, &reply(&atom("other"), &atom("yes"))),
+            None
+        );
         for cut in 0..message.len() {
-            assert_eq!(Request::read(&message[..cut]), Request::Message(&message[..cut]));
+            assert_eq!(
+                Request::read(&message[..cut]),
+                Request::Message(&message[..cut])
+            );
         }
     }
 }

@@ -47,7 +47,10 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub(crate) fn cookie_for(&self, node: &Atom) -> &str {
-        self.cookies.iter().find(|(name, _)| name == node.as_str()).map_or(&self.cookie, |(_, cookie)| cookie)
+        self.cookies
+            .iter()
+            .find(|(name, _)| name == node.as_str())
+            .map_or(&self.cookie, |(_, cookie)| cookie)
     }
 }
 
@@ -60,7 +63,13 @@ pub(crate) fn creation() -> u32 {
 /// Encodes the status message that accepts a connecting node and assigns it a name.
 pub(crate) fn named(name: &str) -> Vec<u8> {
     let length = u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes();
-    [b"snamed:", &length[..], name.as_bytes(), &creation().to_be_bytes()].concat()
+    [
+        b"snamed:",
+        &length[..],
+        name.as_bytes(),
+        &creation().to_be_bytes(),
+    ]
+    .concat()
 }
 
 /// The status that the accepting node sends in answer to the first handshake message of the connecting node.
@@ -86,13 +95,19 @@ const STATUSES: [(Status, &str); 5] = [
 
 impl Status {
     pub(crate) fn message(self) -> Vec<u8> {
-        let text = STATUSES.iter().find(|(status, _)| *status == self).map_or("", |(_, text)| text);
+        let text = STATUSES
+            .iter()
+            .find(|(status, _)| *status == self)
+            .map_or("", |(_, text)| text);
         [b"s", text.as_bytes()].concat()
     }
 
     pub(crate) fn read(message: &[u8]) -> Option<Self> {
         let text = message.strip_prefix(b"s")?;
-        STATUSES.iter().find(|(_, known)| known.as_bytes() == text).map(|(status, _)| *status)
+        STATUSES
+            .iter()
+            .find(|(_, known)| known.as_bytes() == text)
+            .map(|(status, _)| *status)
     }
 }
 
@@ -119,7 +134,11 @@ impl Introduction {
         // A connecting node accepts its assigned name only if the `NAME_ME` flag is echoed back.
         let echoed = challenge.map_or(0, |(_, caller)| caller.0 & Capabilities::NAME_ME.0);
         out.extend((MANDATORY | MANDATORY_DIGEST | UNDERSTOOD | echoed).to_be_bytes());
-        out.extend(challenge.iter().flat_map(|(challenge, _)| challenge.to_be_bytes()));
+        out.extend(
+            challenge
+                .iter()
+                .flat_map(|(challenge, _)| challenge.to_be_bytes()),
+        );
         out.extend(own.creation.to_be_bytes());
         let name = own.name.as_str().as_bytes();
         out.extend(u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes());
@@ -140,7 +159,12 @@ impl Introduction {
         let (length, rest) = rest.split_first_chunk()?;
         let name = std::str::from_utf8(rest.get(..u16::from_be_bytes(*length).into())?).ok()?;
         let is_complete = flags & MANDATORY_DIGEST != 0 || flags & MANDATORY == MANDATORY;
-        Some(Self { name: Atom::new(name.to_owned()), challenge, capabilities: Capabilities(flags), is_complete })
+        Some(Self {
+            name: Atom::new(name.to_owned()),
+            challenge,
+            capabilities: Capabilities(flags),
+            is_complete,
+        })
     }
 
     /// Returns the reason why this node cannot talk to the other node, if there is one.
@@ -162,7 +186,11 @@ pub(crate) fn challenge() -> u32 {
 
 /// Computes the digest that proves knowledge of the cookie.
 fn digest(cookie: &str, challenge: u32) -> [u8; 16] {
-    Md5::new().chain_update(cookie).chain_update(challenge.to_string()).finalize().into()
+    Md5::new()
+        .chain_update(cookie)
+        .chain_update(challenge.to_string())
+        .finalize()
+        .into()
 }
 
 /// Encodes the reply to the accepting node's challenge `theirs`. The reply also carries this node's challenge `ours`.
@@ -182,12 +210,17 @@ pub(crate) fn acknowledgement(cookie: &str, theirs: u32) -> Vec<u8> {
 }
 
 pub(crate) fn check_acknowledgement(cookie: &str, ours: u32, message: &[u8]) -> bool {
-    message.strip_prefix(b"a").is_some_and(|proof| is_same(proof, &digest(cookie, ours)))
+    message
+        .strip_prefix(b"a")
+        .is_some_and(|proof| is_same(proof, &digest(cookie, ours)))
 }
 
 /// Compares the received digest `proof` with the expected `digest`, in constant time.
 fn is_same(proof: &[u8], digest: &[u8; 16]) -> bool {
-    let differs = proof.iter().zip(digest).fold(0, |differs, (a, b)| differs | (a ^ b));
+    let differs = proof
+        .iter()
+        .zip(digest)
+        .fold(0, |differs, (a, b)| differs | (a ^ b));
     proof.len() == digest.len() && std::hint::black_box(differs) == 0
 }
 
@@ -197,18 +230,37 @@ mod tests {
 
     #[test]
     fn both_sides_agree() {
-        let own =
-            Identity { name: Atom::new("a@localhost"), creation: 9, cookie: "monster".to_owned(), cookies: Vec::new() };
+        let own = Identity {
+            name: Atom::new("a@localhost"),
+            creation: 9,
+            cookie: "monster".to_owned(),
+            cookies: Vec::new(),
+        };
         let read = Introduction::read(&Introduction::message(&own, None), false).unwrap();
-        assert_eq!((read.name.clone(), read.challenge, read.problem()), (own.name.clone(), None, None));
-        let read = Introduction::read(&Introduction::message(&own, Some((17, read.capabilities))), true).unwrap();
+        assert_eq!(
+            (read.name.clone(), read.challenge, read.problem()),
+            (own.name.clone(), None, None)
+        );
+        let read = Introduction::read(
+            &Introduction::message(&own, Some((17, read.capabilities))),
+            true,
+        )
+        .unwrap();
         assert_eq!((read.name, read.challenge), (own.name, Some(17)));
 
         let reply = reply("monster", 17, 18);
         assert_eq!(check_reply("monster", 17, &reply), Some(18));
         assert_eq!(check_reply("other", 17, &reply), None);
-        assert!(check_acknowledgement("monster", 18, &acknowledgement("monster", 18)));
-        assert!(!check_acknowledgement("monster", 18, &acknowledgement("other", 18)));
+        assert!(check_acknowledgement(
+            "monster",
+            18,
+            &acknowledgement("monster", 18)
+        ));
+        assert!(!check_acknowledgement(
+            "monster",
+            18,
+            &acknowledgement("other", 18)
+        ));
         for (status, _) in STATUSES {
             assert_eq!(Status::read(&status.message()), Some(status));
         }
@@ -223,7 +275,12 @@ mod tests {
 
     #[test]
     fn no_bytes_break_it() {
-        let own = Identity { name: Atom::new("a@b"), creation: 9, cookie: String::new(), cookies: Vec::new() };
+        let own = Identity {
+            name: Atom::new("a@b"),
+            creation: 9,
+            cookie: String::new(),
+            cookies: Vec::new(),
+        };
         let whole = Introduction::message(&own, Some((1, Capabilities::SPAWN)));
         for cut in 0..whole.len() {
             assert_eq!(Introduction::read(&whole[..cut], true), None);

@@ -26,15 +26,29 @@ impl Listen {
     /// by default.
     pub(super) async fn bind(&self, host: &str) -> io::Result<TcpListener> {
         // A failed lookup is not an error, because other machines may be able to resolve the host name.
-        let loopback = connect::address(host).await.ok().filter(IpAddr::is_loopback);
-        let ip = self.interface.or(loopback).unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-        let ports = self.node_port.map(|port| port..=port).or_else(|| self.ports.clone()).unwrap_or(0..=0);
+        let loopback = connect::address(host)
+            .await
+            .ok()
+            .filter(IpAddr::is_loopback);
+        let ip = self
+            .interface
+            .or(loopback)
+            .unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let ports = self
+            .node_port
+            .map(|port| port..=port)
+            .or_else(|| self.ports.clone())
+            .unwrap_or(0..=0);
         for port in ports.clone() {
             match TcpListener::bind((ip, port)).await {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
                 bound => return bound,
             }
         }
-        Err(io::Error::other(format!("{ip} has no free port from {} to {}", ports.start(), ports.end())))
+        Err(io::Error::other(format!(
+            "{ip} has no free port from {} to {}",
+            ports.start(),
+            ports.end()
+        )))
     }
 }

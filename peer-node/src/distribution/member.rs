@@ -81,23 +81,49 @@ impl Member {
         arguments: &[u8],
         timeout: Duration,
     ) -> Result<Outcome, Error> {
-        call::run(Arc::clone(&self.0), Some(leader), node, function, arguments, timeout).await
+        call::run(
+            Arc::clone(&self.0),
+            Some(leader),
+            node,
+            function,
+            arguments,
+            timeout,
+        )
+        .await
     }
 
     /// Calls a function of a connected node, and does not wait for it.
-    pub fn cast(&self, process: &Process, node: &Atom, [module, function]: [&str; 2], arguments: &[u8]) {
+    pub fn cast(
+        &self,
+        process: &Process,
+        node: &Atom,
+        [module, function]: [&str; 2],
+        arguments: &[u8],
+    ) {
         let arguments = (3, execute_cast(module, function, arguments));
-        self.0.spawn(process.pid(), node, ["erpc", "execute_cast"], arguments, false, Some(process.pid().clone()));
+        self.0.spawn(
+            process.pid(),
+            node,
+            ["erpc", "execute_cast"],
+            arguments,
+            false,
+            Some(process.pid().clone()),
+        );
     }
 
     /// Sends an encoded message. As in Erlang, the message is silently lost if its node is unreachable.
     pub async fn send(&self, to: &Pid, message: Vec<u8>) {
-        self.route(&to.node, Control::Send { to: to.clone() }, message).await;
+        self.route(&to.node, Control::Send { to: to.clone() }, message)
+            .await;
     }
 
     /// Sends an encoded message to a connected node, and waits until it is written or the connection has ended.
     pub(crate) async fn send_and_flush(&self, to: &Pid, message: Vec<u8>) {
-        self.0.route(vec![Sent::new(to, Control::Send { to: to.clone() }, message)]);
+        self.0.route(vec![Sent::new(
+            to,
+            Control::Send { to: to.clone() },
+            message,
+        )]);
         if let Some(connection) = self.0.connection(&to.node) {
             connection.is_written().await;
         }
@@ -105,12 +131,24 @@ impl Member {
 
     pub async fn send_to_name(&self, node: &Atom, name: &Atom, message: Vec<u8>) {
         let from = self.process().pid().clone();
-        self.route(node, Control::SendToName { from, name: name.clone() }, message).await;
+        self.route(
+            node,
+            Control::SendToName {
+                from,
+                name: name.clone(),
+            },
+            message,
+        )
+        .await;
     }
 
     async fn route(&self, node: &Atom, control: Control, payload: Vec<u8>) {
         if self.0.reach(node).await.is_ok() {
-            self.0.route(vec![Sent { node: node.clone(), control, payload }]);
+            self.0.route(vec![Sent {
+                node: node.clone(),
+                control,
+                payload,
+            }]);
         }
     }
 }

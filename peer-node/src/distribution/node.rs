@@ -5,7 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use peer_base::util::timeouts::{self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME};
+use peer_base::util::timeouts::{
+    self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME,
+};
 use peer_base::util::{io_thread, name};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
@@ -140,50 +142,111 @@ impl NodeOptions {
     /// - Another node has the name ([`is_name_in_use`](Error::is_name_in_use)).
     /// - EPMD does not answer.
     pub async fn start(self) -> Result<Node, Error> {
-        let stopped = || Err(Error::new(ErrorKind::Io, OPERATION, "the I/O thread has stopped"));
-        io_thread::run(self.start_here()).await.unwrap_or_else(stopped)
+        let stopped = || {
+            Err(Error::new(
+                ErrorKind::Io,
+                OPERATION,
+                "the I/O thread has stopped",
+            ))
+        };
+        io_thread::run(self.start_here())
+            .await
+            .unwrap_or_else(stopped)
     }
 
     /// Starts the node on the I/O thread.
     async fn start_here(self) -> Result<Node, Error> {
         let name = self.name.unwrap_or_else(|| name::random_name(None));
-        let full = if name.contains('@') { name } else { format!("{name}@localhost") };
-        let Some((name, host)) = full.split_once('@') else { return Err(invalid("name", &full, "it has no host")) };
+        let full = if name.contains('@') {
+            name
+        } else {
+            format!("{name}@localhost")
+        };
+        let Some((name, host)) = full.split_once('@') else {
+            return Err(invalid("name", &full, "it has no host"));
+        };
         if let Some(problem) = name::problem(name).or_else(|| name::problem(host)) {
             return Err(invalid("name", &full, problem));
         }
-        let cookie = self.cookie.unwrap_or_else(|| format!("{:032x}", UnwrapErr(SysRng).random::<u128>()));
-        if !(1..=255).contains(&cookie.len()) || !cookie.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-            return Err(invalid("cookie", "..", "a cookie has 1 to 255 printable ASCII characters"));
+        let cookie = self
+            .cookie
+            .unwrap_or_else(|| format!("{:032x}", UnwrapErr(SysRng).random::<u128>()));
+        if !(1..=255).contains(&cookie.len())
+            || !cookie.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+        {
+            return Err(invalid(
+                "cookie",
+                "..",
+                "a cookie has 1 to 255 printable ASCII characters",
+            ));
         }
         if self.ticktime < SHORTEST_TICKTIME {
-            return Err(invalid("ticktime", &format!("{:?}", self.ticktime), "the minimum is 4 s"));
+            return Err(invalid(
+                "ticktime",
+                &format!("{:?}", self.ticktime),
+                "the minimum is 4 s",
+            ));
         }
 
         let server = match self.epmd_port {
-            None => Some(server::shared().await.map_err(|error| failed("cannot start an EPMD", error))?),
+            None => Some(
+                server::shared()
+                    .await
+                    .map_err(|error| failed("cannot start an EPMD", error))?,
+            ),
             Some(_) => None,
         };
-        let epmd_port = self.epmd_port.or(server.as_ref().map(|server| server.port)).unwrap_or(epmd::EPMD_PORT);
-        let lookup = epmd::Lookup { epmd_port, node_port: self.listen.node_port };
+        let epmd_port = self
+            .epmd_port
+            .or(server.as_ref().map(|server| server.port))
+            .unwrap_or(epmd::EPMD_PORT);
+        let lookup = epmd::Lookup {
+            epmd_port,
+            node_port: self.listen.node_port,
+        };
         let (listener, registration) = if self.listen.is_off {
             (None, None)
         } else {
-            let listener = self.listen.bind(host).await.map_err(|error| failed("cannot listen", error))?;
-            let address = listener.local_addr().map_err(|error| failed("cannot listen", error))?;
+            let listener = self
+                .listen
+                .bind(host)
+                .await
+                .map_err(|error| failed("cannot listen", error))?;
+            let address = listener
+                .local_addr()
+                .map_err(|error| failed("cannot listen", error))?;
             (Some(listener), register(name, address, lookup).await?)
         };
 
-        let creation = registration.as_ref().map_or_else(handshake::creation, |registration| registration.creation);
-        let own = Identity { name: Atom::new(full.clone()), creation, cookie, cookies: self.cookies };
-        let functions = |cluster| Box::new(BuiltIn { cluster, others: self.functions }) as Box<dyn Functions>;
+        let creation = registration
+            .as_ref()
+            .map_or_else(handshake::creation, |registration| registration.creation);
+        let own = Identity {
+            name: Atom::new(full.clone()),
+            creation,
+            cookie,
+            cookies: self.cookies,
+        };
+        let functions = |cluster| {
+            Box::new(BuiltIn {
+                cluster,
+                others: self.functions,
+            }) as Box<dyn Functions>
+        };
         let cluster = Cluster::new(own, lookup, self.ticktime, functions);
         built_in::serve(&cluster);
         user::serve(&cluster);
-        let accepting = listener.map(|listener| io_thread::spawn(accept(listener, cluster.clone())).abort_handle());
+        let accepting = listener
+            .map(|listener| io_thread::spawn(accept(listener, cluster.clone())).abort_handle());
         // A message to a registered name needs a sender pid. The Erlang process `sender` exists to provide that pid.
         let sender = Process::new(cluster.clone());
-        Ok(Node { cluster, sender, accepting, _registration: registration, _epmd: server })
+        Ok(Node {
+            cluster,
+            sender,
+            accepting,
+            _registration: registration,
+            _epmd: server,
+        })
     }
 }
 
@@ -195,22 +258,40 @@ fn failed(step: &str, error: io::Error) -> Error {
 
 /// Registers a node with EPMD. A node with a fixed port needs no EPMD, so for such a node a failed registration returns
 /// `None` instead of an error.
-async fn register(name: &str, address: SocketAddr, lookup: epmd::Lookup) -> Result<Option<Registration>, Error> {
+async fn register(
+    name: &str,
+    address: SocketAddr,
+    lookup: epmd::Lookup,
+) -> Result<Option<Registration>, Error> {
     let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
     if address.ip().is_loopback() {
-        server::extend(epmd.port(), address.ip()).await.map_err(|error| failed("EPMD cannot listen", error))?;
+        server::extend(epmd.port(), address.ip())
+            .await
+            .map_err(|error| failed("EPMD cannot listen", error))?;
     }
     match epmd::register(epmd, name, address.port()).await {
         Ok(Some(registration)) => Ok(Some(registration)),
         _ if lookup.node_port.is_some() => Ok(None),
-        Ok(None) => Err(Error::new(ErrorKind::NameInUse, OPERATION, format!("another node has the name `{name}`"))),
-        Err(error) => Err(failed(&format!("EPMD at {epmd} did not answer"), error)
-            .hint(format!("start EPMD with `epmd -daemon -port {}`", epmd.port()))),
+        Ok(None) => Err(Error::new(
+            ErrorKind::NameInUse,
+            OPERATION,
+            format!("another node has the name `{name}`"),
+        )),
+        Err(error) => Err(
+            failed(&format!("EPMD at {epmd} did not answer"), error).hint(format!(
+                "start EPMD with `epmd -daemon -port {}`",
+                epmd.port()
+            )),
+        ),
     }
 }
 
 fn invalid(option: &str, value: &str, problem: &str) -> Error {
-    Error::new(ErrorKind::BadOption, OPERATION, format!("invalid option `{option}: {value}`: {problem}"))
+    Error::new(
+        ErrorKind::BadOption,
+        OPERATION,
+        format!("invalid option `{option}: {value}`: {problem}"),
+    )
 }
 
 async fn accept(listener: TcpListener, cluster: Arc<Cluster>) {
@@ -226,9 +307,18 @@ async fn accept(listener: TcpListener, cluster: Arc<Cluster>) {
 impl std::fmt::Debug for NodeOptions {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         // Omit the cookie, because it is a secret.
-        let Self { name, epmd_port, ticktime, .. } = self;
+        let Self {
+            name,
+            epmd_port,
+            ticktime,
+            ..
+        } = self;
         let mut shown = f.debug_struct("NodeOptions");
-        shown.field("name", name).field("epmd_port", epmd_port).field("ticktime", ticktime).finish_non_exhaustive()
+        shown
+            .field("name", name)
+            .field("epmd_port", epmd_port)
+            .field("ticktime", ticktime)
+            .finish_non_exhaustive()
     }
 }
 
@@ -323,7 +413,8 @@ impl Node {
     /// Closes the connection to a node. Returns whether there was one. OTP's `disconnect_node/1`.
     #[doc(alias = "disconnect_node")]
     pub fn disconnect(&self, node: &str) -> bool {
-        self.cluster.disconnect(&Atom::new(node.to_owned()), "this node has disconnected")
+        self.cluster
+            .disconnect(&Atom::new(node.to_owned()), "this node has disconnected")
     }
 
     /// The names of the connected nodes, in alphabetical order. OTP's `nodes(connected)`.
@@ -337,7 +428,10 @@ impl Node {
         let node = Atom::new(node.to_owned());
         let request = tuple(&[&atom("is_auth"), &atom(self.name().as_str())]);
         let mut process = self.process();
-        process.ask(&node, &Item::Name(Atom::new("net_kernel")), &request, CALL).await.is_ok()
+        process
+            .ask(&node, &Item::Name(Atom::new("net_kernel")), &request, CALL)
+            .await
+            .is_ok()
     }
 
     /// Returns a monitor that reports when `node` connects and disconnects. If the node is not connected now, the first
@@ -381,7 +475,12 @@ impl Node {
         arguments: &(impl Serialize + ?Sized),
     ) -> RemoteCall<T> {
         let (module, cluster) = (term::module(module), self.cluster.clone());
-        RemoteCall::new(cluster, node, [&module, function], call::arguments([&module, function], arguments))
+        RemoteCall::new(
+            cluster,
+            node,
+            [&module, function],
+            call::arguments([&module, function], arguments),
+        )
     }
 
     /// Calls a function on another node, and does not wait for it. OTP's `erpc:cast/4`.
@@ -396,10 +495,20 @@ impl Node {
         function: &str,
         arguments: &(impl Serialize + ?Sized),
     ) -> Result<(), Error> {
-        let (node, arguments) = (Atom::new(node.to_owned()), call::arguments([module, function], arguments)?);
+        let (node, arguments) = (
+            Atom::new(node.to_owned()),
+            call::arguments([module, function], arguments)?,
+        );
         self.cluster.reach(&node).await?;
         let arguments = (3, execute_cast(&term::module(module), function, &arguments));
-        self.cluster.spawn(self.sender.pid(), &node, ["erpc", "execute_cast"], arguments, false, None);
+        self.cluster.spawn(
+            self.sender.pid(),
+            &node,
+            ["erpc", "execute_cast"],
+            arguments,
+            false,
+            None,
+        );
         Ok(())
     }
 
@@ -408,7 +517,8 @@ impl Node {
     /// # Errors
     /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
     pub async fn send(&self, to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-        self.send_encoded(&to.node, &Item::Pid(to.clone()), encode(message)?).await
+        self.send_encoded(&to.node, &Item::Pid(to.clone()), encode(message)?)
+            .await
     }
 
     /// Sends a message to the process that is registered as `name`. It is not an error if there is no such process.
@@ -416,33 +526,62 @@ impl Node {
     ///
     /// # Errors
     /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
-    pub async fn send_to_name(&self, node: &str, name: &str, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+    pub async fn send_to_name(
+        &self,
+        node: &str,
+        name: &str,
+        message: &(impl Serialize + ?Sized),
+    ) -> Result<(), Error> {
         if let Some(problem) = term::too_long(name) {
             return Err(Error::new(ErrorKind::BadArg, "sending a message", problem));
         }
         let (node, name) = (Atom::new(node.to_owned()), Atom::new(name.to_owned()));
-        self.send_encoded(&node, &Item::Name(name), encode(message)?).await
+        self.send_encoded(&node, &Item::Name(name), encode(message)?)
+            .await
     }
 
     /// Sends a message to a process alias. The message is dropped if the alias is inactive. OTP's `Alias ! Message`.
     ///
     /// # Errors
     /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
-    pub async fn send_to_alias(&self, alias: &Reference, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+    pub async fn send_to_alias(
+        &self,
+        alias: &Reference,
+        message: &(impl Serialize + ?Sized),
+    ) -> Result<(), Error> {
         let payload = encode(message)?;
         self.cluster.reach(&alias.node).await?;
-        let control = Control::SendToAlias { from: self.sender.pid().clone(), alias: alias.clone() };
-        self.cluster.route(vec![Sent { node: alias.node.clone(), control, payload }]);
+        let control = Control::SendToAlias {
+            from: self.sender.pid().clone(),
+            alias: alias.clone(),
+        };
+        self.cluster.route(vec![Sent {
+            node: alias.node.clone(),
+            control,
+            payload,
+        }]);
         Ok(())
     }
 
-    pub(crate) async fn send_encoded(&self, node: &Atom, to: &Item, message: Vec<u8>) -> Result<(), Error> {
+    pub(crate) async fn send_encoded(
+        &self,
+        node: &Atom,
+        to: &Item,
+        message: Vec<u8>,
+    ) -> Result<(), Error> {
         self.cluster.reach(node).await?;
         let control = match to.clone() {
             Item::Pid(to) => Control::Send { to },
-            Item::Name(name) => Control::SendToName { from: self.sender.pid().clone(), name },
+            Item::Name(name) => Control::SendToName {
+                from: self.sender.pid().clone(),
+                name,
+            },
         };
-        self.cluster.route(vec![Sent { node: node.clone(), control, payload: message }]);
+        self.cluster.route(vec![Sent {
+            node: node.clone(),
+            control,
+            payload: message,
+        }]);
         Ok(())
     }
 
@@ -475,16 +614,22 @@ mod tests {
 
             // Use a second EPMD, so that both incarnations can have the same name at the same time.
             let server = server::start().await.unwrap();
-            let [own, other] =
-                [stays.epmd_port(), server.port].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+            let [own, other] = [stays.epmd_port(), server.port]
+                .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
             let (name, _) = stays.name().as_str().split_once('@').unwrap();
             let port = epmd::find(own, name).await.unwrap().unwrap();
             let _registration = epmd::register(other, name, port).await.unwrap().unwrap();
-            let again = node().name(first.name().as_str()).cookie(stays.cookie()).epmd_port(server.port);
+            let again = node()
+                .name(first.name().as_str())
+                .cookie(stays.cookie())
+                .epmd_port(server.port);
             let again = again.start().await.unwrap();
             again.connect(stays.name().as_str()).await.unwrap();
             assert!(again.ping(stays.name().as_str()).await);
-            assert!(matches!(events.next(CALL).await.unwrap(), NodeEvent::Down { .. }));
+            assert!(matches!(
+                events.next(CALL).await.unwrap(),
+                NodeEvent::Down { .. }
+            ));
             assert!(matches!(events.next(CALL).await.unwrap(), NodeEvent::Up(_)));
             assert_eq!(stays.nodes(), [first.name().clone()]);
             while !first.nodes().is_empty() {

@@ -49,7 +49,10 @@ pub(super) enum Next {
 impl Peers {
     fn next_attempt(&mut self, is_ours: bool) -> Attempt {
         self.last_attempt += 1;
-        Attempt { number: self.last_attempt, is_ours }
+        Attempt {
+            number: self.last_attempt,
+            is_ours,
+        }
     }
 
     /// Begins an attempt to connect, unless the node is connected or about to be.
@@ -85,7 +88,9 @@ impl Peers {
         let status = match &peer.attempt {
             _ if peer.connection.is_some() => Status::Alive,
             // Both nodes compare the two names, so they agree on which attempt wins.
-            Some(Attempt { is_ours: true, .. }) if own.as_str() > node.as_str() => return (Status::Nok, None),
+            Some(Attempt { is_ours: true, .. }) if own.as_str() > node.as_str() => {
+                return (Status::Nok, None);
+            }
             Some(Attempt { is_ours: true, .. }) => Status::OkSimultaneous,
             _ => Status::Ok,
         };
@@ -105,8 +110,13 @@ impl Peers {
     /// Call this when the other node has accepted attempt `number`. That node refuses all other attempts until the
     /// accepted attempt ends.
     pub(super) fn prefer(&mut self, node: &Atom, number: u64) -> bool {
-        let attempt = self.nodes.get_mut(node).and_then(|peer| peer.attempt.as_mut());
-        let Some(attempt) = attempt.filter(|attempt| attempt.is_ours) else { return false };
+        let attempt = self
+            .nodes
+            .get_mut(node)
+            .and_then(|peer| peer.attempt.as_mut());
+        let Some(attempt) = attempt.filter(|attempt| attempt.is_ours) else {
+            return false;
+        };
         attempt.number = number;
         true
     }
@@ -132,7 +142,9 @@ impl Peers {
         if !self.is_current(node, number) {
             return;
         }
-        let Some(peer) = self.nodes.get_mut(node) else { return };
+        let Some(peer) = self.nodes.get_mut(node) else {
+            return;
+        };
         peer.attempt = None;
         for waiter in peer.waiters.drain(..) {
             // The send fails if the waiter has given up, which is harmless.
@@ -143,16 +155,26 @@ impl Peers {
 
     /// Removes and returns the connection to `node`. If `only` holds a connection that is not the current one to
     /// `node`, removes nothing and returns `None`.
-    pub(super) fn take(&mut self, node: &Atom, only: Option<&Arc<Connection>>) -> Option<Arc<Connection>> {
+    pub(super) fn take(
+        &mut self,
+        node: &Atom,
+        only: Option<&Arc<Connection>>,
+    ) -> Option<Arc<Connection>> {
         let peer = self.nodes.get_mut(node)?;
-        let is_meant = |connection: &mut Arc<Connection>| only.is_none_or(|only| Arc::ptr_eq(only, connection));
+        let is_meant = |connection: &mut Arc<Connection>| {
+            only.is_none_or(|only| Arc::ptr_eq(only, connection))
+        };
         let taken = peer.connection.take_if(is_meant);
         self.forget(node);
         taken
     }
 
     fn forget(&mut self, node: &Atom) {
-        if self.nodes.get(node).is_some_and(|peer| peer.connection.is_none() && peer.attempt.is_none()) {
+        if self
+            .nodes
+            .get(node)
+            .is_some_and(|peer| peer.connection.is_none() && peer.attempt.is_none())
+        {
             self.nodes.remove(node);
         }
     }
@@ -162,12 +184,18 @@ impl Peers {
     }
 
     pub(super) fn connections(&self) -> Vec<Arc<Connection>> {
-        self.nodes.values().filter_map(|peer| peer.connection.clone()).collect()
+        self.nodes
+            .values()
+            .filter_map(|peer| peer.connection.clone())
+            .collect()
     }
 
     /// The names of the connected nodes, in alphabetical order.
     pub(super) fn names(&self) -> Vec<Atom> {
-        let connected = self.nodes.iter().filter(|(_, peer)| peer.connection.is_some());
+        let connected = self
+            .nodes
+            .iter()
+            .filter(|(_, peer)| peer.connection.is_some());
         let mut names: Vec<_> = connected.map(|(name, _)| name.clone()).collect();
         names.sort();
         names
@@ -203,7 +231,9 @@ mod tests {
         assert_eq!(large.admit(&large_name, &small_name), (Status::Nok, None));
         let (status, number) = small.admit(&small_name, &large_name);
         assert_eq!(status, Status::OkSimultaneous);
-        assert!(!small.is_current(&large_name, 1) && small.is_current(&large_name, number.unwrap()));
+        assert!(
+            !small.is_current(&large_name, 1) && small.is_current(&large_name, number.unwrap())
+        );
         assert!(large.is_current(&small_name, 1));
     }
 
@@ -226,12 +256,26 @@ mod tests {
     fn a_failure_reaches_all_who_wait() {
         let [_, name] = names();
         let mut peers = Peers::default();
-        let Next::Dial(number, first) = peers.connect(&name) else { panic!() };
-        let Next::Wait(second) = peers.connect(&name) else { panic!() };
-        peers.fail(&name, number + 1, &Error::new(ErrorKind::Io, "", "another attempt"));
-        peers.fail(&name, number, &Error::new(ErrorKind::Io, "", "this attempt"));
+        let Next::Dial(number, first) = peers.connect(&name) else {
+            panic!()
+        };
+        let Next::Wait(second) = peers.connect(&name) else {
+            panic!()
+        };
+        peers.fail(
+            &name,
+            number + 1,
+            &Error::new(ErrorKind::Io, "", "another attempt"),
+        );
+        peers.fail(
+            &name,
+            number,
+            &Error::new(ErrorKind::Io, "", "this attempt"),
+        );
         for waiter in [first, second] {
-            let error = peer_base::util::threads::block_on(waiter).unwrap().unwrap_err();
+            let error = peer_base::util::threads::block_on(waiter)
+                .unwrap()
+                .unwrap_err();
             assert!(error.to_string().contains("this attempt"));
         }
         assert!(peers.nodes.is_empty());

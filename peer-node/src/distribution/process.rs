@@ -88,7 +88,12 @@ impl Process {
     pub(super) fn new(cluster: Arc<Cluster>) -> Self {
         let (inbox, events) = unbounded_channel();
         let pid = cluster.create(inbox);
-        Self { cluster, pid, events, held: VecDeque::new() }
+        Self {
+            cluster,
+            pid,
+            events,
+            held: VecDeque::new(),
+        }
     }
 
     /// The identifier of the process.
@@ -102,11 +107,20 @@ impl Process {
     /// # Errors
     /// Fails if another process of this node has the name ([`is_name_in_use`](Error::is_name_in_use)).
     pub fn register(&self, name: &str) -> Result<(), Error> {
-        if self.cluster.table.lock().register(Atom::new(name.to_owned()), &self.pid) {
+        if self
+            .cluster
+            .table
+            .lock()
+            .register(Atom::new(name.to_owned()), &self.pid)
+        {
             return Ok(());
         }
         let operation = format!("registering the name `{name}`");
-        Err(Error::new(ErrorKind::NameInUse, operation, "the name is already in use, or the node has stopped"))
+        Err(Error::new(
+            ErrorKind::NameInUse,
+            operation,
+            "the name is already in use, or the node has stopped",
+        ))
     }
 
     /// Waits for the next message.
@@ -115,7 +129,10 @@ impl Process {
     /// Fails if no message arrives within `timeout`, or if the message is not a `T` ([`is_codec`](Error::is_codec)). A
     /// message that is not a `T` is lost, so receive a [`Term`] if messages can have several shapes.
     pub async fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, Error> {
-        let message = self.message(Deadline::of_user(timeout)).await.ok_or_else(|| self.silent(timeout, "message"))?;
+        let message = self
+            .message(Deadline::of_user(timeout))
+            .await
+            .ok_or_else(|| self.silent(timeout, "message"))?;
         self.decode(&message)
     }
 
@@ -125,15 +142,20 @@ impl Process {
     /// # Errors
     /// Fails if no call arrives within `timeout`, or if its request is not a `T` ([`is_codec`](Error::is_codec)).
     #[doc(alias = "handle_call", alias = "gen_server", alias = "GenServer")]
-    pub async fn receive_call<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<(Caller, T), Error> {
+    pub async fn receive_call<T: DeserializeOwned>(
+        &mut self,
+        timeout: Duration,
+    ) -> Result<(Caller, T), Error> {
         let is_call = |event: &Event| match event {
             Event::Message(message) => matches!(Request::read(message), Request::Call { .. }),
             _ => false,
         };
-        let Some(Event::Message(message)) = self.next(Deadline::of_user(timeout), is_call).await else {
+        let Some(Event::Message(message)) = self.next(Deadline::of_user(timeout), is_call).await
+        else {
             return Err(self.silent(timeout, "call"));
         };
-        self.decode(&message).map(|(_, caller, request): (Atom, _, _)| (caller, request))
+        self.decode(&message)
+            .map(|(_, caller, request): (Atom, _, _)| (caller, request))
     }
 
     /// Answers a call. A caller that has timed out receives nothing. OTP's `gen_server:reply/2`.
@@ -141,7 +163,11 @@ impl Process {
     /// # Errors
     /// Fails if the caller's node is unreachable, or if the answer cannot be encoded as an Erlang term.
     #[doc(alias = "gen_server", alias = "GenServer")]
-    pub async fn reply<T: Serialize + ?Sized>(&self, caller: &Caller, answer: &T) -> Result<(), Error> {
+    pub async fn reply<T: Serialize + ?Sized>(
+        &self,
+        caller: &Caller,
+        answer: &T,
+    ) -> Result<(), Error> {
         let reply = caller.reply(&self.pid, &encode(answer)?);
         self.cluster.reach(&reply.node).await?;
         self.cluster.route(vec![reply]);
@@ -151,8 +177,12 @@ impl Process {
     fn decode<T: DeserializeOwned>(&self, message: &[u8]) -> Result<T, Error> {
         let wanted = std::any::type_name::<T>();
         term::decode(message).map_err(|problem| {
-            let shown = Term::decode(message).map_or_else(|problem| problem.to_string(), |term| format!("`{term}`"));
-            self.error(ErrorKind::Codec, format!("cannot decode the message {shown} as `{wanted}`: {problem}"))
+            let shown = Term::decode(message)
+                .map_or_else(|problem| problem.to_string(), |term| format!("`{term}`"));
+            self.error(
+                ErrorKind::Codec,
+                format!("cannot decode the message {shown} as `{wanted}`: {problem}"),
+            )
         })
     }
 
@@ -166,8 +196,18 @@ impl Process {
         let event = self.next(Deadline::of_user(timeout), is_signal).await;
         let reason = |reason: Vec<u8>| Term::decode(&reason).unwrap_or(Term::Binary(reason));
         match event {
-            Some(Event::Exit { from, reason: why }) => Ok(Signal::Exit { from, reason: reason(why) }),
-            Some(Event::Down { reference, reason: why, .. }) => Ok(Signal::Down { reference, reason: reason(why) }),
+            Some(Event::Exit { from, reason: why }) => Ok(Signal::Exit {
+                from,
+                reason: reason(why),
+            }),
+            Some(Event::Down {
+                reference,
+                reason: why,
+                ..
+            }) => Ok(Signal::Down {
+                reference,
+                reason: reason(why),
+            }),
             _ => Err(self.silent(timeout, "exit")),
         }
     }
@@ -178,10 +218,14 @@ impl Process {
 
     fn silent(&self, timeout: Duration, what: &str) -> Error {
         if !self.cluster.table.lock().is_alive(&self.pid) {
-            let what = "the process has ended: its node has stopped, or another process has killed it";
+            let what =
+                "the process has ended: its node has stopped, or another process has killed it";
             return self.error(ErrorKind::NoProcess(None), what);
         }
-        self.error(ErrorKind::Timeout, format!("no {what} within {}", timeouts::display(timeout)))
+        self.error(
+            ErrorKind::Timeout,
+            format!("no {what} within {}", timeouts::display(timeout)),
+        )
     }
 
     /// Links this process to `other`, which can be on any node. If `other` exits, this process receives
@@ -216,7 +260,11 @@ impl Process {
     /// # Errors
     /// Fails if `node` is unreachable.
     pub async fn monitor_name(&self, node: &str, name: &str) -> Result<Reference, Error> {
-        self.watch(&Atom::new(node.to_owned()), Item::Name(Atom::new(name.to_owned()))).await
+        self.watch(
+            &Atom::new(node.to_owned()),
+            Item::Name(Atom::new(name.to_owned())),
+        )
+        .await
     }
 
     #[doc(hidden)]
@@ -229,9 +277,21 @@ impl Process {
     /// messages that have already arrived.
     #[doc(hidden)]
     pub fn watch_connected(&self, node: &Atom, item: Item) -> Reference {
-        let reference = self.cluster.table.lock().watch(&self.pid, node, item.clone());
-        let control = Control::Monitor { from: self.pid.clone(), item, reference: reference.clone() };
-        self.cluster.route(vec![Sent { node: node.clone(), control, payload: Vec::new() }]);
+        let reference = self
+            .cluster
+            .table
+            .lock()
+            .watch(&self.pid, node, item.clone());
+        let control = Control::Monitor {
+            from: self.pid.clone(),
+            item,
+            reference: reference.clone(),
+        };
+        self.cluster.route(vec![Sent {
+            node: node.clone(),
+            control,
+            payload: Vec::new(),
+        }]);
         reference
     }
 
@@ -249,7 +309,10 @@ impl Process {
     pub async fn exit<T: Serialize + ?Sized>(&self, other: &Pid, reason: &T) -> Result<(), Error> {
         let reason = encode(reason)?;
         self.cluster.reach(&other.node).await?;
-        let exit = Control::Exit { from: self.pid.clone(), to: other.clone() };
+        let exit = Control::Exit {
+            from: self.pid.clone(),
+            to: other.clone(),
+        };
         self.cluster.route(vec![Sent::new(other, exit, reason)]);
         Ok(())
     }
@@ -267,7 +330,10 @@ impl Process {
     /// Waits for the next encoded message.
     #[doc(hidden)]
     pub async fn message(&mut self, deadline: Deadline) -> Option<Vec<u8>> {
-        match self.next(deadline, |event| matches!(event, Event::Message(_))).await {
+        match self
+            .next(deadline, |event| matches!(event, Event::Message(_)))
+            .await
+        {
             Some(Event::Message(message)) => Some(message),
             _ => None,
         }
@@ -276,7 +342,11 @@ impl Process {
     /// Waits for the next event for which `wanted` returns true, and keeps other events for later calls. Returns `None`
     /// if the deadline passes or the process has ended.
     #[doc(hidden)]
-    pub async fn next(&mut self, deadline: Deadline, wanted: impl Fn(&Event) -> bool) -> Option<Event> {
+    pub async fn next(
+        &mut self,
+        deadline: Deadline,
+        wanted: impl Fn(&Event) -> bool,
+    ) -> Option<Event> {
         if let Some(at) = self.held.iter().position(&wanted) {
             return self.held.remove(at);
         }
@@ -300,15 +370,23 @@ impl Process {
         request: &[u8],
         timeout: Duration,
     ) -> Result<Vec<u8>, Error> {
-        let failed = |kind, what: String| Error::new(kind, "calling a server", what).on(node.as_str());
+        let failed =
+            |kind, what: String| Error::new(kind, "calling a server", what).on(node.as_str());
         let monitor = self.watch(node, server.clone()).await?;
         let from = self.pid.clone();
         let control = match server.clone() {
             Item::Pid(to) => Control::Send { to },
-            Item::Name(name) => Control::SendToName { from: from.clone(), name },
+            Item::Name(name) => Control::SendToName {
+                from: from.clone(),
+                name,
+            },
         };
         let payload = gen_server::call(&from, &monitor, request);
-        self.cluster.route(vec![Sent { node: node.clone(), control, payload }]);
+        self.cluster.route(vec![Sent {
+            node: node.clone(),
+            control,
+            payload,
+        }]);
         let is_answer = |event: &Event| match event {
             Event::Message(message) => gen_server::answer(&monitor, message).is_some(),
             Event::Down { reference, .. } => *reference == monitor,
@@ -317,12 +395,21 @@ impl Process {
         let answer = self.next(Deadline::of_user(timeout), is_answer).await;
         self.demonitor(&monitor);
         match answer {
-            Some(Event::Message(message)) => Ok(gen_server::answer(&monitor, &message).unwrap_or_default().to_vec()),
+            Some(Event::Message(message)) => Ok(gen_server::answer(&monitor, &message)
+                .unwrap_or_default()
+                .to_vec()),
             Some(Event::Down { reason, .. }) => {
-                let reason = Term::decode(&reason).map_or_else(|problem| problem.to_string(), |term| term.to_string());
-                Err(failed(ErrorKind::NoConnection(None), format!("the server is gone: {reason}")))
+                let reason = Term::decode(&reason)
+                    .map_or_else(|problem| problem.to_string(), |term| term.to_string());
+                Err(failed(
+                    ErrorKind::NoConnection(None),
+                    format!("the server is gone: {reason}"),
+                ))
             }
-            _ => Err(failed(ErrorKind::Timeout, format!("no reply within {}", timeouts::display(timeout)))),
+            _ => Err(failed(
+                ErrorKind::Timeout,
+                format!("no reply within {}", timeouts::display(timeout)),
+            )),
         }
     }
 }

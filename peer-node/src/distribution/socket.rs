@@ -27,7 +27,10 @@ pub(super) async fn read(stream: &TcpStream) -> io::Result<Vec<u8>> {
     fill(stream, &mut length).await?;
     let length = usize::from(u16::from_be_bytes(length));
     if length > LONGEST {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("it sent a message of {length} bytes")));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("it sent a message of {length} bytes"),
+        ));
     }
     let mut bytes = vec![0; length];
     fill(stream, &mut bytes).await?;
@@ -62,6 +65,7 @@ pub(super) async fn write_all(stream: &TcpStream, mut bytes: &[u8]) -> io::Resul
 
 /// Writes a message of at most [`LONGEST`] bytes, preceded by its length.
 pub(super) async fn write(stream: &TcpStream, message: &[u8]) -> io::Result<()> {
-    let length = u16::try_from(message.len()).map_err(|_| io::Error::other("the name is too long"))?;
+    let length =
+        u16::try_from(message.len()).map_err(|_| io::Error::other("the name is too long"))?;
     write_all(stream, &[&length.to_be_bytes()[..], message].concat()).await
 }

@@ -43,7 +43,11 @@ pub(super) struct Sent {
 impl Sent {
     /// Creates a message that is addressed to the node on which `pid` runs.
     pub(super) fn new(pid: &Pid, control: Control, payload: Vec<u8>) -> Self {
-        Self { node: pid.node.clone(), control, payload }
+        Self {
+            node: pid.node.clone(),
+            control,
+            payload,
+        }
     }
 }
 
@@ -76,7 +80,15 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn new(node: Atom, creation: u32) -> Self {
         let (processes, names) = Default::default();
-        Self { node, creation, last_process: 0, last_reference: 0, processes, names, is_closed: false }
+        Self {
+            node,
+            creation,
+            last_process: 0,
+            last_reference: 0,
+            processes,
+            names,
+            is_closed: false,
+        }
     }
 
     /// Creates a process, whose events arrive at `inbox`.
@@ -89,9 +101,23 @@ impl Table {
         let (id, serial) = (number as u32, (number >> 32) as u32);
         if !self.is_closed {
             let (links, unlinks, watchers, watched) = Default::default();
-            self.processes.insert((id, serial), ProcessEntry { inbox, links, unlinks, watchers, watched });
+            self.processes.insert(
+                (id, serial),
+                ProcessEntry {
+                    inbox,
+                    links,
+                    unlinks,
+                    watchers,
+                    watched,
+                },
+            );
         }
-        Pid { node: self.node.clone(), id, serial, creation: self.creation }
+        Pid {
+            node: self.node.clone(),
+            id,
+            serial,
+            creation: self.creation,
+        }
     }
 
     pub(super) fn reference(&mut self) -> Reference {
@@ -99,9 +125,20 @@ impl Table {
         let number = self.last_reference;
         // An Erlang reference consists of several numbers, and the first of them holds only 18 bits. So split the
         // counter across three numbers.
-        let parts = [number & 0x3_ffff, (number >> 18) & 0xffff_ffff, number >> 50];
-        let numbers = parts.iter().map(|part| u32::try_from(*part).unwrap_or_default()).collect();
-        Reference { node: self.node.clone(), creation: self.creation, numbers }
+        let parts = [
+            number & 0x3_ffff,
+            (number >> 18) & 0xffff_ffff,
+            number >> 50,
+        ];
+        let numbers = parts
+            .iter()
+            .map(|part| u32::try_from(*part).unwrap_or_default())
+            .collect();
+        Reference {
+            node: self.node.clone(),
+            creation: self.creation,
+            numbers,
+        }
     }
 
     /// Gives a process a name. Returns whether the name was free and the process exists.
@@ -115,7 +152,12 @@ impl Table {
 
     pub(super) fn whereis(&self, name: &Atom) -> Option<Pid> {
         let (id, serial) = *self.names.get(name)?;
-        Some(Pid { node: self.node.clone(), id, serial, creation: self.creation })
+        Some(Pid {
+            node: self.node.clone(),
+            id,
+            serial,
+            creation: self.creation,
+        })
     }
 
     pub(super) fn is_alive(&mut self, pid: &Pid) -> bool {
@@ -124,7 +166,9 @@ impl Table {
 
     fn find(&mut self, pid: &Pid) -> Option<&mut ProcessEntry> {
         let is_ours = pid.node == self.node && pid.creation == self.creation;
-        self.processes.get_mut(&(pid.id, pid.serial)).filter(|_| is_ours)
+        self.processes
+            .get_mut(&(pid.id, pid.serial))
+            .filter(|_| is_ours)
     }
 
     fn find_item(&mut self, item: &Item) -> Option<&mut ProcessEntry> {
@@ -153,7 +197,10 @@ impl Table {
             }
             Control::Link { from, to } => {
                 let Some(process) = self.find(&to) else {
-                    let exit = Control::LinkExit { from: to, to: from.clone() };
+                    let exit = Control::LinkExit {
+                        from: to,
+                        to: from.clone(),
+                    };
                     return vec![Sent::new(&from, exit, atom("noproc"))];
                 };
                 // Ignore the link request if the local process has sent an unlink request that is not acknowledged yet.
@@ -166,39 +213,84 @@ impl Table {
                 if let Some(process) = self.find(&to) {
                     process.links.remove(&from);
                 }
-                let answer = Control::Unlinked { id, from: to, to: from.clone() };
+                let answer = Control::Unlinked {
+                    id,
+                    from: to,
+                    to: from.clone(),
+                };
                 return vec![Sent::new(&from, answer, Vec::new())];
             }
             Control::LinkExit { from, to } => {
-                if self.find(&to).is_some_and(|process| process.links.remove(&from)) {
+                if self
+                    .find(&to)
+                    .is_some_and(|process| process.links.remove(&from))
+                {
                     return self.exit(from, &to, payload);
                 }
             }
             Control::Exit { from, to } if is_atom(&payload, "kill") => {
-                self.deliver(&to, Event::Exit { from, reason: atom("killed") });
+                self.deliver(
+                    &to,
+                    Event::Exit {
+                        from,
+                        reason: atom("killed"),
+                    },
+                );
                 return self.end(&to, &atom("killed"));
             }
             Control::Exit { from, to } => return self.exit(from, &to, payload),
-            Control::Monitor { from, item, reference } => {
+            Control::Monitor {
+                from,
+                item,
+                reference,
+            } => {
                 let Some(process) = self.find_item(&item) else {
-                    let down = Control::Down { item, to: from.clone(), reference };
+                    let down = Control::Down {
+                        item,
+                        to: from.clone(),
+                        reference,
+                    };
                     return vec![Sent::new(&from, down, atom("noproc"))];
                 };
                 process.watchers.insert(reference, (from, item));
             }
-            Control::Demonitor { item, reference, .. } => {
+            Control::Demonitor {
+                item, reference, ..
+            } => {
                 if let Some(process) = self.find_item(&item) {
                     process.watchers.remove(&reference);
                 }
             }
-            Control::Down { item, to, reference } => {
-                if self.find(&to).is_some_and(|process| process.watched.remove(&reference).is_some()) {
-                    self.deliver(&to, Event::Down { reference, item, reason: payload });
+            Control::Down {
+                item,
+                to,
+                reference,
+            } => {
+                if self
+                    .find(&to)
+                    .is_some_and(|process| process.watched.remove(&reference).is_some())
+                {
+                    self.deliver(
+                        &to,
+                        Event::Down {
+                            reference,
+                            item,
+                            reason: payload,
+                        },
+                    );
                 }
             }
-            Control::Spawned { request, to, result, .. } => return self.spawned(request, to, result),
+            Control::Spawned {
+                request,
+                to,
+                result,
+                ..
+            } => return self.spawned(request, to, result),
             Control::Unlinked { id, from, to } => {
-                if let Some(process) = self.find(&to).filter(|process| process.unlinks.get(&from) == Some(&id)) {
+                if let Some(process) = self
+                    .find(&to)
+                    .filter(|process| process.unlinks.get(&from) == Some(&id))
+                {
                     process.unlinks.remove(&from);
                 }
             }
@@ -211,7 +303,11 @@ impl Table {
     /// Delivers an exit signal to the inbox of the process `to`. A process that was spawned to run one function is an
     /// exception, because nothing reads its inbox. The signal ends such a process, unless the reason is `normal`.
     fn exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<Sent> {
-        if self.find(to).is_some_and(|process| process.inbox.is_closed()) && !is_atom(&reason, "normal") {
+        if self
+            .find(to)
+            .is_some_and(|process| process.inbox.is_closed())
+            && !is_atom(&reason, "normal")
+        {
             return self.end(to, &reason);
         }
         self.deliver(to, Event::Exit { from, reason });
@@ -219,7 +315,9 @@ impl Table {
     }
 
     fn spawned(&mut self, request: Reference, to: Pid, result: Result<Pid, Atom>) -> Vec<Sent> {
-        let watched = self.find(&to).and_then(|process| process.watched.get_mut(&request));
+        let watched = self
+            .find(&to)
+            .and_then(|process| process.watched.get_mut(&request));
         match (watched, result) {
             (Some((_, item)), Ok(pid)) => {
                 *item = Item::Pid(pid);
@@ -227,11 +325,19 @@ impl Table {
             }
             // The process that sent the spawn request has ended, so remove its monitor on the new process.
             (None, Ok(pid)) => {
-                let demonitor = Control::Demonitor { from: to, item: Item::Pid(pid.clone()), reference: request };
+                let demonitor = Control::Demonitor {
+                    from: to,
+                    item: Item::Pid(pid.clone()),
+                    reference: request,
+                };
                 return vec![Sent::new(&pid, demonitor, Vec::new())];
             }
             (_, Err(reason)) => {
-                let down = Control::Down { item: Item::Name(Atom::new("")), to, reference: request };
+                let down = Control::Down {
+                    item: Item::Name(Atom::new("")),
+                    to,
+                    reference: request,
+                };
                 return self.receive(down, atom(reason.as_str()));
             }
         }
@@ -240,22 +346,37 @@ impl Table {
 
     /// Links the local process `pid` to the process `other`.
     pub(super) fn link(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
-        let Some(process) = self.find(pid) else { return Vec::new() };
+        let Some(process) = self.find(pid) else {
+            return Vec::new();
+        };
         process.unlinks.remove(other);
         process.links.insert(other.clone());
-        vec![Sent::new(other, Control::Link { from: pid.clone(), to: other.clone() }, Vec::new())]
+        vec![Sent::new(
+            other,
+            Control::Link {
+                from: pid.clone(),
+                to: other.clone(),
+            },
+            Vec::new(),
+        )]
     }
 
     pub(super) fn unlink(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
         // The unlink ID only has to differ from the IDs of other pending unlinks between these processes.
         self.last_reference += 1;
         let id = self.last_reference;
-        let Some(process) = self.find(pid) else { return Vec::new() };
+        let Some(process) = self.find(pid) else {
+            return Vec::new();
+        };
         if !process.links.remove(other) {
             return Vec::new();
         }
         process.unlinks.insert(other.clone(), id);
-        let unlink = Control::Unlink { id, from: pid.clone(), to: other.clone() };
+        let unlink = Control::Unlink {
+            id,
+            from: pid.clone(),
+            to: other.clone(),
+        };
         vec![Sent::new(other, unlink, Vec::new())]
     }
 
@@ -263,14 +384,21 @@ impl Table {
     pub(super) fn watch(&mut self, pid: &Pid, node: &Atom, item: Item) -> Reference {
         let reference = self.reference();
         if let Some(process) = self.find(pid) {
-            process.watched.insert(reference.clone(), (node.clone(), item));
+            process
+                .watched
+                .insert(reference.clone(), (node.clone(), item));
         }
         reference
     }
 
     pub(super) fn demonitor(&mut self, pid: &Pid, reference: &Reference) -> Vec<Sent> {
-        let watched = self.find(pid).and_then(|process| process.watched.remove(reference));
-        watched.and_then(|watched| stop_watching(pid, reference.clone(), watched)).into_iter().collect()
+        let watched = self
+            .find(pid)
+            .and_then(|process| process.watched.remove(reference));
+        watched
+            .and_then(|watched| stop_watching(pid, reference.clone(), watched))
+            .into_iter()
+            .collect()
     }
 
     /// Ends a process: its links and monitors receive the reason.
@@ -278,18 +406,28 @@ impl Table {
         if self.find(pid).is_none() {
             return Vec::new();
         }
-        let Some(process) = self.processes.remove(&(pid.id, pid.serial)) else { return Vec::new() };
+        let Some(process) = self.processes.remove(&(pid.id, pid.serial)) else {
+            return Vec::new();
+        };
         self.names.retain(|_, named| *named != (pid.id, pid.serial));
         let exits = process.links.into_iter().map(|to| {
-            let exit = Control::LinkExit { from: pid.clone(), to: to.clone() };
+            let exit = Control::LinkExit {
+                from: pid.clone(),
+                to: to.clone(),
+            };
             Sent::new(&to, exit, reason.to_vec())
         });
         let downs = process.watchers.into_iter().map(|(reference, (to, item))| {
-            let down = Control::Down { item, to: to.clone(), reference };
+            let down = Control::Down {
+                item,
+                to: to.clone(),
+                reference,
+            };
             Sent::new(&to, down, buffers::copy(reason))
         });
         let watched = process.watched.into_iter();
-        let others = watched.filter_map(|(reference, watched)| stop_watching(pid, reference, watched));
+        let others =
+            watched.filter_map(|(reference, watched)| stop_watching(pid, reference, watched));
         exits.chain(downs).chain(others).collect()
     }
 
@@ -297,13 +435,21 @@ impl Table {
     /// `noconnection`.
     pub(super) fn lose(&mut self, node: &Atom) {
         for process in self.processes.values_mut() {
-            process.watchers.retain(|_, (watcher, _)| watcher.node != *node);
+            process
+                .watchers
+                .retain(|_, (watcher, _)| watcher.node != *node);
             process.unlinks.retain(|other, _| other.node != *node);
             let links = process.links.extract_if(|link| link.node == *node);
-            let exits = links.map(|from| Event::Exit { from, reason: atom("noconnection") });
+            let exits = links.map(|from| Event::Exit {
+                from,
+                reason: atom("noconnection"),
+            });
             let watched = process.watched.extract_if(|_, (on, _)| on == node);
-            let downs =
-                watched.map(|(reference, (_, item))| Event::Down { reference, item, reason: atom("noconnection") });
+            let downs = watched.map(|(reference, (_, item))| Event::Down {
+                reference,
+                item,
+                reason: atom("noconnection"),
+            });
             for event in exits.chain(downs) {
                 // The send fails if nothing reads the process's inbox, which is harmless.
                 let _ = process.inbox.send(event);
@@ -327,8 +473,16 @@ fn is_atom(term: &[u8], name: &str) -> bool {
 /// Builds the `Demonitor` message for a monitor. Returns `None` if the monitored process has not been spawned yet.
 fn stop_watching(pid: &Pid, reference: Reference, (node, item): (Atom, Item)) -> Option<Sent> {
     let is_known = item != Item::Name(Atom::new(""));
-    let control = Control::Demonitor { from: pid.clone(), item, reference };
-    is_known.then(|| Sent { node, control, payload: Vec::new() })
+    let control = Control::Demonitor {
+        from: pid.clone(),
+        item,
+        reference,
+    };
+    is_known.then(|| Sent {
+        node,
+        control,
+        payload: Vec::new(),
+    })
 }
 
 #[cfg(test)]
@@ -338,7 +492,12 @@ mod tests {
     use super::*;
 
     fn other(id: u32) -> Pid {
-        Pid { node: Atom::new("other@host"), id, serial: 0, creation: 77 }
+        Pid {
+            node: Atom::new("other@host"),
+            id,
+            serial: 0,
+            creation: 77,
+        }
     }
 
     fn table() -> (Table, Pid, UnboundedReceiver<Event>) {
@@ -351,23 +510,62 @@ mod tests {
     #[test]
     fn a_link_and_a_monitor_report_the_end() {
         let (mut table, pid, _events) = table();
-        assert!(table.register(Atom::new("name"), &pid) && !table.register(Atom::new("name"), &pid));
-        let reference = Reference { node: Atom::new("other@host"), creation: 1, numbers: vec![1] };
+        assert!(
+            table.register(Atom::new("name"), &pid) && !table.register(Atom::new("name"), &pid)
+        );
+        let reference = Reference {
+            node: Atom::new("other@host"),
+            creation: 1,
+            numbers: vec![1],
+        };
         let by_name = Item::Name(Atom::new("name"));
-        table.receive(Control::Link { from: other(1), to: pid.clone() }, Vec::new());
-        let monitor = Control::Monitor { from: other(2), item: by_name.clone(), reference: reference.clone() };
+        table.receive(
+            Control::Link {
+                from: other(1),
+                to: pid.clone(),
+            },
+            Vec::new(),
+        );
+        let monitor = Control::Monitor {
+            from: other(2),
+            item: by_name.clone(),
+            reference: reference.clone(),
+        };
         table.receive(monitor, Vec::new());
-        let sent: Vec<_> = table.end(&pid, &atom("bye")).into_iter().map(|sent| (sent.control, sent.payload)).collect();
+        let sent: Vec<_> = table
+            .end(&pid, &atom("bye"))
+            .into_iter()
+            .map(|sent| (sent.control, sent.payload))
+            .collect();
         assert_eq!(
             sent,
             [
-                (Control::LinkExit { from: pid.clone(), to: other(1) }, atom("bye")),
-                (Control::Down { item: by_name, to: other(2), reference }, atom("bye")),
+                (
+                    Control::LinkExit {
+                        from: pid.clone(),
+                        to: other(1)
+                    },
+                    atom("bye")
+                ),
+                (
+                    Control::Down {
+                        item: by_name,
+                        to: other(2),
+                        reference
+                    },
+                    atom("bye")
+                ),
             ]
         );
         assert_eq!(table.whereis(&Atom::new("name")), None);
         // The process has ended, so a new link fails with `noproc`.
-        let sent = table.receive(Control::Link { from: other(1), to: pid }, Vec::new());
+        let sent = table.receive(
+            Control::Link {
+                from: other(1),
+                to: pid,
+            },
+            Vec::new(),
+        );
         assert_eq!(sent[0].payload, atom("noproc"));
     }
 
@@ -381,8 +579,21 @@ mod tests {
         table.lose(&Atom::new("other@host"));
         table.lose(&Atom::new("other@host"));
         let reason = atom("noconnection");
-        assert_eq!(events.try_recv().unwrap(), Event::Exit { from: other(1), reason: reason.clone() });
-        assert_eq!(events.try_recv().unwrap(), Event::Down { reference, item: Item::Pid(other(2)), reason });
+        assert_eq!(
+            events.try_recv().unwrap(),
+            Event::Exit {
+                from: other(1),
+                reason: reason.clone()
+            }
+        );
+        assert_eq!(
+            events.try_recv().unwrap(),
+            Event::Down {
+                reference,
+                item: Item::Pid(other(2)),
+                reason
+            }
+        );
         assert!(events.try_recv().is_err());
     }
 
@@ -391,11 +602,29 @@ mod tests {
         let (mut table, pid, mut events) = table();
         table.link(&pid, &other(1));
         assert_eq!(table.unlink(&pid, &other(1)).len(), 1);
-        table.receive(Control::LinkExit { from: other(1), to: pid.clone() }, atom("late"));
+        table.receive(
+            Control::LinkExit {
+                from: other(1),
+                to: pid.clone(),
+            },
+            atom("late"),
+        );
         assert!(events.try_recv().is_err());
-        let sent = table.receive(Control::Exit { from: other(1), to: pid.clone() }, atom("kill"));
+        let sent = table.receive(
+            Control::Exit {
+                from: other(1),
+                to: pid.clone(),
+            },
+            atom("kill"),
+        );
         assert!(sent.is_empty());
-        assert_eq!(events.try_recv().unwrap(), Event::Exit { from: other(1), reason: atom("killed") });
+        assert_eq!(
+            events.try_recv().unwrap(),
+            Event::Exit {
+                from: other(1),
+                reason: atom("killed")
+            }
+        );
         assert!(table.find(&pid).is_none());
     }
 
@@ -403,7 +632,15 @@ mod tests {
     fn references_and_pids_of_a_former_life_are_others() {
         let (mut table, pid, mut events) = table();
         assert_ne!(table.reference(), table.reference());
-        table.receive(Control::Send { to: Pid { creation: 4, ..pid.clone() } }, atom("old"));
+        table.receive(
+            Control::Send {
+                to: Pid {
+                    creation: 4,
+                    ..pid.clone()
+                },
+            },
+            atom("old"),
+        );
         assert!(events.try_recv().is_err());
         table.receive(Control::Send { to: pid }, atom("new"));
         assert_eq!(events.try_recv().unwrap(), Event::Message(atom("new")));

@@ -22,18 +22,27 @@ use crate::term::{self, Atom, Pid, Term};
 pub(super) fn serve(cluster: &Arc<Cluster>) {
     let mut process = Process::new(Arc::clone(cluster));
     // Neither call can fail: this function runs once per node, and no other process has the name yet.
-    let _ = (process.register("user"), cluster.user.set(process.pid().clone()));
+    let _ = (
+        process.register("user"),
+        cluster.user.set(process.pid().clone()),
+    );
     let weak = Arc::downgrade(cluster);
     io_thread::spawn(async move {
         // The loop ends when the node stops, because stopping removes all processes.
         while let Some(event) = process.next(Deadline::at(None), |_| true).await {
-            let Some(cluster) = weak.upgrade() else { return };
+            let Some(cluster) = weak.upgrade() else {
+                return;
+            };
             if let Event::Message(message) = event
                 && let Some((from, reference, request)) = parts(&message)
             {
                 let answer = answer(&cluster, &from, request).await;
                 let reply = tuple(&[&atom("io_reply"), reference, &answer]);
-                cluster.route(vec![Sent::new(&from, Control::Send { to: from.clone() }, reply)]);
+                cluster.route(vec![Sent::new(
+                    &from,
+                    Control::Send { to: from.clone() },
+                    reply,
+                )]);
             }
         }
     });
@@ -44,7 +53,9 @@ fn parts(message: &[u8]) -> Option<(Pid, &[u8], &[u8])> {
     let mut parts = Reader::new(message);
     parts.tuple().ok()?;
     let is_request = parts.atom().ok()? == "io_request";
-    let (Ok(Term::Pid(from)), true) = (Term::decode(parts.skip().ok()?), is_request) else { return None };
+    let (Ok(Term::Pid(from)), true) = (Term::decode(parts.skip().ok()?), is_request) else {
+        return None;
+    };
     Some((from, parts.skip().ok()?, parts.rest()))
 }
 
@@ -52,8 +63,21 @@ fn parts(message: &[u8]) -> Option<(Pid, &[u8], &[u8])> {
 async fn answer(cluster: &Arc<Cluster>, from: &Pid, request: &[u8]) -> Vec<u8> {
     let text = match Printed::of(request) {
         Some(Printed::Text(chars)) => term::characters(chars),
-        Some(Printed::Result { module, function, arguments }) => {
-            match call::run(Arc::clone(cluster), None, &from.node, [&module, &function], arguments, CALL).await {
+        Some(Printed::Result {
+            module,
+            function,
+            arguments,
+        }) => {
+            match call::run(
+                Arc::clone(cluster),
+                None,
+                &from.node,
+                [&module, &function],
+                arguments,
+                CALL,
+            )
+            .await
+            {
                 Ok(Outcome::Returned(chars)) => term::characters(&chars),
                 _ => None,
             }
@@ -68,7 +92,8 @@ async fn answer(cluster: &Arc<Cluster>, from: &Pid, request: &[u8]) -> Vec<u8> {
                 }
                 "requests" => {
                     let mut last = atom("ok");
-                    let requests = term::decode::<(Atom, Vec<Term>)>(request).map(|(_, requests)| requests);
+                    let requests =
+                        term::decode::<(Atom, Vec<Term>)>(request).map(|(_, requests)| requests);
                     for request in requests.unwrap_or_default() {
                         last = Box::pin(answer(cluster, from, &encoded::term(&request))).await;
                         if tagged(&last).is_some_and(|(name, _)| name == "error") {
@@ -83,12 +108,16 @@ async fn answer(cluster: &Arc<Cluster>, from: &Pid, request: &[u8]) -> Vec<u8> {
             };
         }
     };
-    let Some(text) = text else { return tuple(&[&atom("error"), &atom("badarg")]) };
+    let Some(text) = text else {
+        return tuple(&[&atom("error"), &atom("badarg")]);
+    };
     // Print on a blocking thread, because the reader of standard output may be slow. The write fails if standard output
     // is closed.
     let print = move || {
         let mut output = std::io::stdout().lock();
-        output.write_all(text.as_bytes()).and_then(|()| output.flush())
+        output
+            .write_all(text.as_bytes())
+            .and_then(|()| output.flush())
     };
     let _ = tokio::task::spawn_blocking(print).await;
     atom("ok")

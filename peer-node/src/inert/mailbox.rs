@@ -21,12 +21,19 @@ pub fn mailbox<T>(_name: &str) -> Mailbox<T> {
 impl<T> Mailbox<T> {
     /// Fails, since no message can arrive.
     pub async fn recv(&self) -> Result<T, Error> {
-        Err(Error::new(io::ErrorKind::Unsupported, "mailboxes of `peer` need Linux or macOS"))
+        Err(Error::new(
+            io::ErrorKind::Unsupported,
+            "mailboxes of `peer` need Linux or macOS",
+        ))
     }
 
     /// Fails at once, or waits for ever if the time-out is `Duration::MAX`.
     pub async fn recv_within(&self, timeout: Duration) -> Result<T, Error> {
-        if timeout == Duration::MAX { future::pending().await } else { self.recv().await }
+        if timeout == Duration::MAX {
+            future::pending().await
+        } else {
+            self.recv().await
+        }
     }
 }
 

@@ -59,12 +59,19 @@ pub fn args() -> Vec<OsString> {
 pub fn name() -> String {
     let program = env::current_exe().unwrap_or_default();
     let host = env::var("COMPUTERNAME").unwrap_or_else(|_| "localhost".to_owned());
-    format!("{}-{}@{host}", program.file_stem().unwrap_or_default().display(), process::id())
+    format!(
+        "{}-{}@{host}",
+        program.file_stem().unwrap_or_default().display(),
+        process::id()
+    )
 }
 
 /// The variable `PEER_IP`, or 127.0.0.1.
 pub fn ip() -> IpAddr {
-    env::var("PEER_IP").ok().and_then(|ip| ip.trim().parse().ok()).unwrap_or(Ipv4Addr::LOCALHOST.into())
+    env::var("PEER_IP")
+        .ok()
+        .and_then(|ip| ip.trim().parse().ok())
+        .unwrap_or(Ipv4Addr::LOCALHOST.into())
 }
 
 /// The address of a port of this process, at its [`ip`].
@@ -84,6 +91,9 @@ pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
 
 /// Ends this process with this exit status.
 pub fn halt(status: i32) -> ! {
-    #[expect(clippy::disallowed_methods, reason = "to halt means to end the process")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "to halt means to end the process"
+    )]
     process::exit(status)
 }

@@ -43,8 +43,15 @@ static RUNNING: Mutex<Vec<Weak<AsyncCall>>> = Mutex::new(Vec::new());
 
 impl AsyncCall {
     pub(super) fn new(name: String, future: Future) -> Arc<Self> {
-        let state = AsyncCallState { future: Some(future), outcome: None, waker: None };
-        let call = Arc::new(Self { name, state: Mutex::new(state) });
+        let state = AsyncCallState {
+            future: Some(future),
+            outcome: None,
+            waker: None,
+        };
+        let call = Arc::new(Self {
+            name,
+            state: Mutex::new(state),
+        });
         let mut running = RUNNING.lock();
         if running.len() == running.capacity() {
             running.retain(|call| call.strong_count() > 0);
@@ -88,7 +95,9 @@ impl AsyncCall {
 
 fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<ResultOrPanic> {
     let polled = catch_unwind(AssertUnwindSafe(|| {
-        let poll = future.as_mut().map_or(Poll::Pending, |future| future.as_mut().poll(cx));
+        let poll = future
+            .as_mut()
+            .map_or(Poll::Pending, |future| future.as_mut().poll(cx));
         if poll.is_ready() {
             // Drop the future inside `catch_unwind`, so that a panic in its destructor counts as a panic of the called
             // function.
@@ -110,7 +119,12 @@ fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<ResultOrPanic
 pub(super) fn places(runtime: &Handle) -> Vec<(String, String)> {
     let _entered = runtime.enter();
     let running: Vec<_> = RUNNING.lock().iter().filter_map(Weak::upgrade).collect();
-    let running = running.iter().map(|call| (call.name.as_str(), call.place()));
+    let running = running
+        .iter()
+        .map(|call| (call.name.as_str(), call.place()));
     let rank = RANK.get().map(|(name, place)| (name.as_str(), place()));
-    running.chain(rank).filter_map(|(name, place)| Some((name.to_owned(), place?))).collect()
+    running
+        .chain(rank)
+        .filter_map(|(name, place)| Some((name.to_owned(), place?)))
+        .collect()
 }

@@ -25,7 +25,10 @@ impl Clones {
 }
 
 /// Polls a future once more, and captures the stack each time that it clones the waker.
-pub fn poll_again<T>(waker: &Waker, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> (Poll<T>, Clones) {
+pub fn poll_again<T>(
+    waker: &Waker,
+    poll: impl FnOnce(&mut Context<'_>) -> Poll<T>,
+) -> (Poll<T>, Clones) {
     let clones = Mutex::new(Vec::new());
     let cloned = || {
         let mut clones = clones.lock();

@@ -54,11 +54,25 @@ struct Up;
 
 impl BarrierGate for Up {
     fn arrive(&self, _: Who, arrival: Arrival) {
-        let Arrival { id, name, members, timeout, answer } = arrival;
+        let Arrival {
+            id,
+            name,
+            members,
+            timeout,
+            answer,
+        } = arrival;
         let Some(node) = runtime::get() else { return };
         // Register the callback before sending the arrival, because the answer may come at once.
         WAITING.lock().push((id, answer));
-        node.send(&ToOrigin::Arrive { id, name: &name, members, timeout }, &[]);
+        node.send(
+            &ToOrigin::Arrive {
+                id,
+                name: &name,
+                members,
+                timeout,
+            },
+            &[],
+        );
     }
 
     fn withdraw(&self, _: &Who, id: u64) {

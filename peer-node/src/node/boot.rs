@@ -65,7 +65,10 @@ fn wait_for_debugger(name: &str) {
     let debugger = os::allow_debugger();
     let pid = std::process::id();
     // Writing fails only if the console is closed, and then nobody would read the message.
-    let _ = writeln!(io::stderr(), "[peer] waits for a debugger: {debugger} -p {pid}, then `continue`");
+    let _ = writeln!(
+        io::stderr(),
+        "[peer] waits for a debugger: {debugger} -p {pid}, then `continue`"
+    );
     // There is no deadline, because a person attaches the debugger. If the origin exits, the keeper (the helper process
     // that supervises this node) ends this process.
     while !processes::is_debugged() {
@@ -77,14 +80,23 @@ fn wait_for_debugger(name: &str) {
 /// Prints why this process cannot become a node, and exits.
 pub(super) fn fail(why: &str) -> ! {
     // Writing fails only if the console is closed, and then nobody would read the message.
-    let _ = writeln!(io::stderr(), "peer: this process was started as a node but cannot become one: {why}");
-    #[expect(clippy::disallowed_methods, reason = "the only purpose of this process is to be a node")]
+    let _ = writeln!(
+        io::stderr(),
+        "peer: this process was started as a node but cannot become one: {why}"
+    );
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the only purpose of this process is to be a node"
+    )]
     std::process::exit(1)
 }
 
 fn try_prepare(args: Vec<OsString>) -> io::Result<Prepared> {
     descriptors::keep_console()?;
-    let mut incoming = Incoming { fd: descriptors::take_input()?, stream: Stream::frames(FRAME_LIMIT) };
+    let mut incoming = Incoming {
+        fd: descriptors::take_input()?,
+        stream: Stream::frames(FRAME_LIMIT),
+    };
     let frame = incoming.frame().ok_or_else(|| {
         io::Error::other(
             "there is no boot specification on standard input (a node reads its settings \
@@ -117,7 +129,14 @@ fn try_prepare(args: Vec<OsString>) -> io::Result<Prepared> {
         }
     };
     incoming.stream.set_limit(spec.frame_limit as usize);
-    Ok(Prepared { spec, args, incoming, frames, input, erlang: None })
+    Ok(Prepared {
+        spec,
+        args,
+        incoming,
+        frames,
+        input,
+        erlang: None,
+    })
 }
 
 impl Prepared {
@@ -127,8 +146,19 @@ impl Prepared {
 
     /// Connects to the origin, and sends the `Hello` message. A control connection over standard I/O is already open.
     pub(super) fn connect(self) -> io::Result<(NodeRuntime, Incoming)> {
-        let Self { spec, args, mut incoming, frames, input, erlang } = self;
-        let own_host = if spec.longnames { name::full_host() } else { name::short_host() };
+        let Self {
+            spec,
+            args,
+            mut incoming,
+            frames,
+            input,
+            erlang,
+        } = self;
+        let own_host = if spec.longnames {
+            name::full_host()
+        } else {
+            name::short_host()
+        };
         let host = spec.host.clone().unwrap_or_else(|| own_host.clone());
         let hello = ToOrigin::Hello {
             protocol: PROTOCOL,
@@ -141,29 +171,50 @@ impl Prepared {
         let hello = [MAGIC, &*message::small(&hello)].concat();
         let out = match (&spec.connect, frames) {
             (Connect::StandardIo, Some(frames)) => frames,
-            (Connect::Tcp { addresses, heartbeat }, _) => {
+            (
+                Connect::Tcp {
+                    addresses,
+                    heartbeat,
+                },
+                _,
+            ) => {
                 let silence = heartbeat.then(|| timeouts::heartbeat() * HEARTBEATS_MISSED);
-                let (read, write) = blocking::connect(addresses, Deadline::after(setting::extended(CONNECT)), silence)
-                    .map_err(|error| {
-                        io::Error::new(
-                            error.kind(),
-                            format!(
-                                "cannot connect to the TCP port of the origin (the \
+                let (read, write) = blocking::connect(
+                    addresses,
+                    Deadline::after(setting::extended(CONNECT)),
+                    silence,
+                )
+                .map_err(|error| {
+                    io::Error::new(
+                        error.kind(),
+                        format!(
+                            "cannot connect to the TCP port of the origin (the \
                             process that started this node): {error}"
-                            ),
-                        )
-                    })?;
-                incoming =
-                    Incoming { fd: descriptors::set_aside(read)?, stream: Stream::frames(spec.frame_limit as usize) };
+                        ),
+                    )
+                })?;
+                incoming = Incoming {
+                    fd: descriptors::set_aside(read)?,
+                    stream: Stream::frames(spec.frame_limit as usize),
+                };
                 debug(&spec, "connected");
                 descriptors::set_aside(write)?
             }
-            (Connect::Distribution { origin, cookie, epmd_port }, _) => {
+            (
+                Connect::Distribution {
+                    origin,
+                    cookie,
+                    epmd_port,
+                },
+                _,
+            ) => {
                 let (read, write) = tunnel::connect(&spec.name, cookie, *epmd_port, origin)?;
                 incoming.fd = read;
                 write
             }
-            (Connect::StandardIo, None) => return Err(io::Error::other("cannot redirect standard output")),
+            (Connect::StandardIo, None) => {
+                return Err(io::Error::other("cannot redirect standard output"));
+            }
         };
         let out = Outgoing::new(out, halt::connection_lost);
         if let Some(erlang) = &erlang {
@@ -180,7 +231,15 @@ impl Prepared {
         debug(&spec, "hello said");
         let name = format!("{}@{host}", spec.name);
         name::give(&name);
-        let node = NodeRuntime { spec, name, args, out, input, started: OnceLock::new(), erlang };
+        let node = NodeRuntime {
+            spec,
+            name,
+            args,
+            out,
+            input,
+            started: OnceLock::new(),
+            erlang,
+        };
         Ok((node, incoming))
     }
 }

@@ -19,7 +19,14 @@ use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin};
 
 pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, why: &str) {
     match seq {
-        Some(seq) => node.send(&ToOrigin::Refused { seq, refusal: Refusal::NotRun, text: why }, &[]),
+        Some(seq) => node.send(
+            &ToOrigin::Refused {
+                seq,
+                refusal: Refusal::NotRun,
+                text: why,
+            },
+            &[],
+        ),
         None => node.report_lost(&format!("cannot run a cast: {why}")),
     }
 }
@@ -36,28 +43,42 @@ pub(super) fn run(
     if node.erlang.is_some() {
         return super::erlang::run(node, seq, function, arguments);
     }
-    let outcome = same_build(node, function).and_then(|()| registry::find(function)).and_then(|found| {
-        let mut out = Vec::with_capacity(64);
-        if let Some(seq) = seq {
-            frame::begin(&mut out);
-            message::header(&ToOrigin::Reply { seq }, &mut out);
-        }
-        let request = EncodedCall { encoding, arguments, out };
-        let refused = |(refusal, problem)| (refusal, explain(refusal, function, found.signature, problem));
-        match &found.handler {
-            Handler::Sync(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request))) {
-                Ok(answer) => answer.map(CallOutcome::Reply).map_err(refused),
-                Err(payload) => Ok(CallOutcome::Panic(panic::caught(payload))),
-            },
-            Handler::Async(handler) => {
-                let name = function.to_string();
-                match catch_unwind(AssertUnwindSafe(|| handler(request))) {
-                    Ok(answer) => answer.map_err(refused).and_then(|future| start(node, seq, name, future)),
+    let outcome = same_build(node, function)
+        .and_then(|()| registry::find(function))
+        .and_then(|found| {
+            let mut out = Vec::with_capacity(64);
+            if let Some(seq) = seq {
+                frame::begin(&mut out);
+                message::header(&ToOrigin::Reply { seq }, &mut out);
+            }
+            let request = EncodedCall {
+                encoding,
+                arguments,
+                out,
+            };
+            let refused = |(refusal, problem)| {
+                (
+                    refusal,
+                    explain(refusal, function, found.signature, problem),
+                )
+            };
+            match &found.handler {
+                Handler::Sync(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request)))
+                {
+                    Ok(answer) => answer.map(CallOutcome::Reply).map_err(refused),
                     Err(payload) => Ok(CallOutcome::Panic(panic::caught(payload))),
+                },
+                Handler::Async(handler) => {
+                    let name = function.to_string();
+                    match catch_unwind(AssertUnwindSafe(|| handler(request))) {
+                        Ok(answer) => answer
+                            .map_err(refused)
+                            .and_then(|future| start(node, seq, name, future)),
+                        Err(payload) => Ok(CallOutcome::Panic(panic::caught(payload))),
+                    }
                 }
             }
-        }
-    });
+        });
     reply(node, seq, function, outcome)
 }
 
@@ -75,7 +96,11 @@ fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusa
 
 /// Answers the origin's request `seq` with the bytes that `find` returns. `find` runs on another thread, because
 /// resolving the names of stack frames may take a second.
-pub(super) fn send_result(node: &'static NodeRuntime, seq: u64, find: impl FnOnce() -> Vec<u8> + Send + 'static) {
+pub(super) fn send_result(
+    node: &'static NodeRuntime,
+    seq: u64,
+    find: impl FnOnce() -> Vec<u8> + Send + 'static,
+) {
     let send = move |found: &[u8]| node.send(&ToOrigin::Reply { seq }, found);
     let longest = node.limit().saturating_sub(MARGIN);
     let find = move || {
@@ -129,13 +154,19 @@ fn start(
 
 /// Returns an encoded list that says where each async function is waiting. To find out, it polls the user's futures.
 pub(super) fn places() -> Vec<u8> {
-    codec::encoded(&async_runtime::started().map(|runtime| async_call::places(runtime.handle())).unwrap_or_default())
+    codec::encoded(
+        &async_runtime::started()
+            .map(|runtime| async_call::places(runtime.handle()))
+            .unwrap_or_default(),
+    )
 }
 
 /// Copies the stacks of all other threads, and encodes them. The origin requests this if it cannot attach to this
 /// process to read the stacks itself.
 pub(super) fn stacks() -> Vec<u8> {
-    os::copy_process(Deadline::after(STOPPED)).map(|copy| codec::encoded(&copy)).unwrap_or_default()
+    os::copy_process(Deadline::after(STOPPED))
+        .map(|copy| codec::encoded(&copy))
+        .unwrap_or_default()
 }
 
 /// Queues the reply. Returns false if the caller must flush it at once.
@@ -148,7 +179,10 @@ fn reply(
     let limit = node.limit();
     let (refusal, text) = match (seq, outcome) {
         (None, Ok(CallOutcome::Reply(result))) if value::is_err(&result) => {
-            node.report_lost(&format!("cast to `{name}`: it returned {}", value::describe(&result)));
+            node.report_lost(&format!(
+                "cast to `{name}`: it returned {}",
+                value::describe(&result)
+            ));
             return true;
         }
         // A cast needs no result. Its panic has been printed, and the origin reads it there.
@@ -156,9 +190,11 @@ fn reply(
         (Some(_), Ok(CallOutcome::Reply(mut frame))) => match frame::finish(&mut frame, limit) {
             // If the queue is empty, a large frame becomes the queue's new buffer. This avoids copying the frame.
             Ok(()) => {
-                return node.out.hold(|queue| match queue.is_empty() && frame.len() > queue.capacity() {
-                    true => *queue = frame,
-                    false => queue.extend_from_slice(&frame),
+                return node.out.hold(|queue| {
+                    match queue.is_empty() && frame.len() > queue.capacity() {
+                        true => *queue = frame,
+                        false => queue.extend_from_slice(&frame),
+                    }
                 });
             }
             Err(length) => (
@@ -191,15 +227,24 @@ fn reply(
     };
     let seq = seq.unwrap_or_default();
     let text = short(&text, limit);
-    node.out.hold(|queue| queue.extend_from_slice(&message::small(&ToOrigin::Refused { seq, refusal, text })))
+    node.out.hold(|queue| {
+        queue.extend_from_slice(&message::small(&ToOrigin::Refused { seq, refusal, text }))
+    })
 }
 
 /// Builds the text that explains why the node refused a call. If the arguments could not be decoded, the text includes
 /// the function signatures.
 fn explain(refusal: Refusal, function: &Function<'_>, signature: &str, problem: String) -> String {
     match (refusal, function) {
-        (Refusal::BadArg, Function::Named { signature: wanted, .. }) => {
-            format!("cannot decode the arguments: {problem}\ncalled as {wanted}\ndefined as {signature}")
+        (
+            Refusal::BadArg,
+            Function::Named {
+                signature: wanted, ..
+            },
+        ) => {
+            format!(
+                "cannot decode the arguments: {problem}\ncalled as {wanted}\ndefined as {signature}"
+            )
         }
         (Refusal::BadArg, Function::Typed(_)) => format!(
             "cannot decode the arguments: {problem}\ndefined as \

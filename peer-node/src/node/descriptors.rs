@@ -75,7 +75,13 @@ pub(super) fn share_input(pid: u32) -> io::Result<()> {
         .write(true)
         .custom_flags(rustix::fs::OFlags::NOCTTY.bits().cast_signed())
         .open(os::input_of_origin(pid))
-        .and_then(|file| if file.is_terminal() { Ok(file) } else { Err(io::ErrorKind::Unsupported.into()) })
+        .and_then(|file| {
+            if file.is_terminal() {
+                Ok(file)
+            } else {
+                Err(io::ErrorKind::Unsupported.into())
+            }
+        })
         // Do not share a pipe or a file with the origin, because each of the two readers would get only part of the
         // data.
         .or_else(|_| File::open("/dev/null"))?;
@@ -97,7 +103,11 @@ pub(super) fn empty_input() -> io::Result<()> {
 /// original standard output, or `None` unless `carries_frames` is set. The second is the read end of the pipe.
 #[cfg(feature = "erlang")]
 pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
-    let frames = if carries_frames { Some(set_aside(stdio::stdout())?) } else { None };
+    let frames = if carries_frames {
+        Some(set_aside(stdio::stdout())?)
+    } else {
+        None
+    };
     let (read, write) = io::pipe()?;
     stdio::dup2_stdout(&write)?;
     stdio::dup2_stderr(&write)?;

@@ -76,7 +76,13 @@ pub(super) fn relay_console(node: &'static NodeRuntime) {
 /// all other messages.
 pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]) -> bool {
     match (message, &node.erlang) {
-        (ToPeer::Message { to: Target::Term(Term::Pid(to)), .. }, _) => forward(to, payload),
+        (
+            ToPeer::Message {
+                to: Target::Term(Term::Pid(to)),
+                ..
+            },
+            _,
+        ) => forward(to, payload),
         (ToPeer::IoReply, Some(erlang)) => {
             erlang.console.answered(payload);
             true
@@ -96,7 +102,11 @@ fn forward(to: &Pid, message: &[u8]) -> bool {
 /// An exit handler. If the process exits before main has called `enter`, this handler copies the output that the
 /// process has printed so far to the original standard error.
 extern "C" fn show_unentered() {
-    if let Some(erlang) = boot::PREPARED.lock().take().and_then(|prepared| prepared.erlang) {
+    if let Some(erlang) = boot::PREPARED
+        .lock()
+        .take()
+        .and_then(|prepared| prepared.erlang)
+    {
         erlang.show_output();
     }
 }
@@ -130,7 +140,8 @@ pub fn prepare(args: &[OsString], start: &Start) -> Option<Prepared> {
     for at in found.consumed.iter().rev() {
         start.hide(*at);
     }
-    let settings = Settings::read(found.flags.clone()).unwrap_or_else(|problem| boot::fail(&problem.to_string()));
+    let settings = Settings::read(found.flags.clone())
+        .unwrap_or_else(|problem| boot::fail(&problem.to_string()));
     for values in settings.all("-env") {
         if let [name, value, ..] = values {
             os::set_variable(start, name.as_ref(), value.as_ref());
@@ -149,18 +160,31 @@ fn is_child_of_erlang() -> bool {
         }
         parent = processes::Seen::read(pid).map(|seen| seen.parent);
     }
-    setting::variable(PARENT, setting::switch).unwrap_or_else(|problem| boot::fail(&problem.to_string())) == Some(true)
+    setting::variable(PARENT, setting::switch)
+        .unwrap_or_else(|problem| boot::fail(&problem.to_string()))
+        == Some(true)
 }
 
 fn try_prepare(arguments: CommandLine, settings: Settings) -> io::Result<Prepared> {
-    let CommandLine { connect, args, control, .. } = arguments;
-    let full_name = settings.name(control.as_ref().map(|origin| origin.node.as_str())).map_err(io::Error::other)?;
+    let CommandLine {
+        connect,
+        args,
+        control,
+        ..
+    } = arguments;
+    let full_name = settings
+        .name(control.as_ref().map(|origin| origin.node.as_str()))
+        .map_err(io::Error::other)?;
     let mut stdin = descriptors::take_input()?;
     descriptors::empty_input()?;
     let errors = descriptors::copy_errors()?;
     let is_standard_io = connect == Connect::StandardIo && control.is_none();
     let (mut frames, console) = descriptors::own_console(is_standard_io)?;
-    let framing = if is_standard_io { Framing::Characters } else { Framing::Length };
+    let framing = if is_standard_io {
+        Framing::Characters
+    } else {
+        Framing::Length
+    };
     if settings.has("-init_debug") {
         // Print the same first line as `erl -init_debug`. The write fails only if the console is closed.
         let _ = io::Write::write_all(&mut io::stdout(), b"{progress,preloaded}\n");
@@ -174,10 +198,22 @@ fn try_prepare(arguments: CommandLine, settings: Settings) -> io::Result<Prepare
         }
         None => None,
     };
-    let (name, host) = full_name.as_deref().and_then(|name| name.split_once('@')).unwrap_or(("nonode", "nohost"));
+    let (name, host) = full_name
+        .as_deref()
+        .and_then(|name| name.split_once('@'))
+        .unwrap_or(("nonode", "nohost"));
     let (name, host) = (name.to_owned(), Some(host.to_owned()));
-    let erlang = ErlangOrigin::new(framing, console, settings, full_name.map(|name| Joins { name, control }), errors)?;
-    let incoming = Incoming { fd: stdin, stream: erlang.stream() };
+    let erlang = ErlangOrigin::new(
+        framing,
+        console,
+        settings,
+        full_name.map(|name| Joins { name, control }),
+        errors,
+    )?;
+    let incoming = Incoming {
+        fd: stdin,
+        stream: erlang.stream(),
+    };
     let spec = BootSpec {
         protocol: PROTOCOL,
         longnames: false,
@@ -194,5 +230,12 @@ fn try_prepare(arguments: CommandLine, settings: Settings) -> io::Result<Prepare
         debug: false,
         directory: None,
     };
-    Ok(Prepared { spec, args, incoming, frames, input: input::Feeder::closed(), erlang: Some(erlang) })
+    Ok(Prepared {
+        spec,
+        args,
+        incoming,
+        frames,
+        input: input::Feeder::closed(),
+        erlang: Some(erlang),
+    })
 }

@@ -54,12 +54,22 @@ impl ErlangOrigin {
         errors: OwnedFd,
     ) -> io::Result<Self> {
         let console = Console::new(console)?;
-        Ok(Self { framing, console, cluster: OnceLock::new(), settings, joins: Mutex::new(joins), errors })
+        Ok(Self {
+            framing,
+            console,
+            cluster: OnceLock::new(),
+            settings,
+            joins: Mutex::new(joins),
+            errors,
+        })
     }
 
     /// Makes `out` translate outgoing messages to the Erlang origin's protocol.
     pub(super) fn translate(&self, out: &Outgoing) {
-        out.translate(Encoder { framing: self.framing, translate: write_to_origin });
+        out.translate(Encoder {
+            framing: self.framing,
+            translate: write_to_origin,
+        });
     }
 
     /// Queues requests that ask the origin to print this process's pending output.
@@ -79,8 +89,11 @@ impl ErlangOrigin {
     /// Joins the Erlang cluster, if this node was started with a name. If the control connection uses Erlang
     /// distribution as its transport, `lost` is called when that connection is lost.
     pub(super) fn join(&self, lost: fn() -> !) -> io::Result<()> {
-        let Some(Joins { name, control }) = self.joins.lock().take() else { return Ok(()) };
-        let node = cluster::join(&name, &self.settings).map_err(|why| self.failed(&why.to_string()))?;
+        let Some(Joins { name, control }) = self.joins.lock().take() else {
+            return Ok(());
+        };
+        let node =
+            cluster::join(&name, &self.settings).map_err(|why| self.failed(&why.to_string()))?;
         if let Some((origin, socket)) = control {
             cluster::carry(Arc::clone(&node), origin, socket, lost);
         }
@@ -94,7 +107,10 @@ impl ErlangOrigin {
         let text = self.console.taken();
         // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and could
         // mistake non-ASCII bytes for such a message.
-        let text: String = text.chars().map(|char| if char.is_ascii() { char } else { '?' }).collect();
+        let text: String = text
+            .chars()
+            .map(|char| if char.is_ascii() { char } else { '?' })
+            .collect();
         // The write fails if standard error has no reader.
         let _ = rustix::io::write(&self.errors, text.as_bytes());
     }

@@ -49,9 +49,19 @@ pub trait Extension: Sync {
 
     /// Returns the gate to which the calling thread reports its arrival at the barrier `name`. In a node, `origin` is
     /// the gate that forwards arrivals to the node's origin.
-    fn barrier_gate(&self, name: &str, origin: Option<Arc<dyn BarrierGate>>) -> Result<Arc<dyn BarrierGate>, Error> {
+    fn barrier_gate(
+        &self,
+        name: &str,
+        origin: Option<Arc<dyn BarrierGate>>,
+    ) -> Result<Arc<dyn BarrierGate>, Error> {
         let what = "no other participant exists: this process is not a node";
-        origin.ok_or_else(|| Error::new(ErrorKind::Barrier(Break::Refused), format!("barrier `{name}`"), what))
+        origin.ok_or_else(|| {
+            Error::new(
+                ErrorKind::Barrier(Break::Refused),
+                format!("barrier `{name}`"),
+                what,
+            )
+        })
     }
 
     /// Sends `message` to a peer that this process has started. `home` is the id that identifies the peer in mailbox
@@ -62,7 +72,11 @@ pub trait Extension: Sync {
 
     /// Reports that a message has not reached an open mailbox.
     fn undelivered(&self, problem: &DeliveryProblem) {
-        let lines: String = problem.to_string().lines().map(|line| format!("{NOTE}{line}\n")).collect();
+        let lines: String = problem
+            .to_string()
+            .lines()
+            .map(|line| format!("{NOTE}{line}\n"))
+            .collect();
         // Fails only if standard error is closed, and then there is no reader.
         let _ = io::stderr().write_all(lines.as_bytes());
     }

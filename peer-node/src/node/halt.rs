@@ -45,7 +45,10 @@ enum AfterHooks {
     LeaveToMain,
 }
 
-static PLAN: Mutex<Plan> = Mutex::new(Plan { hooks: Vec::new(), after_hooks: AfterHooks::Halt });
+static PLAN: Mutex<Plan> = Mutex::new(Plan {
+    hooks: Vec::new(),
+    after_hooks: AfterHooks::Halt,
+});
 /// Set when main reports the node as started. Holds the deadline by which main must set up its shutdown. Also holds a
 /// snapshot of the main thread, which is used to tell whether main has blocked since the report.
 static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
@@ -94,10 +97,14 @@ pub fn halt(status: i32) -> ! {
         if let Some(erlang) = &node.erlang {
             erlang.print(&node.out);
         }
-        node.out.finish(&message::small(&ToOrigin::Bye), Deadline::after(LAST_WORDS));
+        node.out
+            .finish(&message::small(&ToOrigin::Bye), Deadline::after(LAST_WORDS));
     }
     end_group();
-    #[expect(clippy::disallowed_methods, reason = "to halt means to end the process")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "to halt means to end the process"
+    )]
     std::process::exit(status)
 }
 
@@ -223,7 +230,8 @@ fn wait_for_main() {
     // The deadline that was set when main reported the node as started. It applies only if main has blocked since then.
     // For a server that has been running for a while, this deadline has already passed.
     let mut deadline = has_waited().map(|(deadline, _)| *deadline);
-    let is_unplanned = |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
+    let is_unplanned =
+        |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
     loop {
         // If there is no deadline yet, set one as soon as main has blocked. Until then, main may not have had a chance
         // to run since it reported the start, because the machine is busy. Check this in each iteration, because main

@@ -42,7 +42,14 @@ impl Lead {
     pub(super) fn new(incoming: Incoming) -> io::Result<Self> {
         let wakeups = Wakeups::new(incoming.fd.as_fd(), |fd| set_aside(fd))?;
         let (is_watched, is_waking, followers, joined) = Default::default();
-        Ok(Self { incoming: Mutex::new(incoming), wakeups, is_watched, is_waking, followers, joined })
+        Ok(Self {
+            incoming: Mutex::new(incoming),
+            wakeups,
+            is_watched,
+            is_waking,
+            followers,
+            joined,
+        })
     }
 
     /// Increments the number of followers. The new follower is either the calling thread, or a thread that the caller
@@ -72,7 +79,10 @@ impl Lead {
     /// Whether there is a follower. If there is none, waits briefly, because a thread that has just sent a reply may be
     /// about to become a follower.
     pub(super) fn has_follower_soon(&self) -> bool {
-        self.joined.wait_while_for(self.followers.lock(), THREAD_RETURN, |followers| *followers == 0)
+        self.joined
+            .wait_while_for(self.followers.lock(), THREAD_RETURN, |followers| {
+                *followers == 0
+            })
     }
 
     /// Waits until the connection needs a leader, and makes this follower the leader.

@@ -9,7 +9,9 @@ use serde::Serialize;
 
 use super::{extension, runtime};
 use crate::api::codec::Encoding;
-use crate::api::mailbox::{Address, DeliveryProblem, Mailbox, Mailboxes, Message, ROOT, Target, home};
+use crate::api::mailbox::{
+    Address, DeliveryProblem, Mailbox, Mailboxes, Message, ROOT, Target, home,
+};
 
 /// The mailbox tables of all live scopes in this process.
 static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
@@ -23,7 +25,11 @@ pub fn mailboxes() -> Arc<Mailboxes> {
     let new = Arc::new(Mailboxes::new(os::build_id()));
     let mut all = MAILBOXES.lock();
     // The scope of a plain test lives until the process exits, so remove the closed tables, too.
-    all.retain(|mailboxes| mailboxes.upgrade().is_some_and(|mailboxes| !mailboxes.is_closed()));
+    all.retain(|mailboxes| {
+        mailboxes
+            .upgrade()
+            .is_some_and(|mailboxes| !mailboxes.is_closed())
+    });
     all.push(Arc::downgrade(&new));
     new
 }
@@ -39,14 +45,23 @@ pub fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), DeliveryPr
 
 /// Sends a message to an address. This function may block only if `patient` is true.
 fn send(message: Message, patient: bool) -> Result<(), DeliveryProblem> {
-    let Target::Address { home: its_home, table, name } = &message.to else {
+    let Target::Address {
+        home: its_home,
+        table,
+        name,
+    } = &message.to
+    else {
         return Err(DeliveryProblem::NoAddress);
     };
     if *its_home == home() {
         if *table == ROOT {
             return root().put(message);
         }
-        let found = MAILBOXES.lock().iter().filter_map(Weak::upgrade).find(|mailboxes| mailboxes.id() == *table);
+        let found = MAILBOXES
+            .lock()
+            .iter()
+            .filter_map(Weak::upgrade)
+            .find(|mailboxes| mailboxes.id() == *table);
         return match found {
             Some(mailboxes) => mailboxes.put(message),
             None => Err(DeliveryProblem::ScopeEnded(name.clone())),
@@ -56,7 +71,9 @@ fn send(message: Message, patient: bool) -> Result<(), DeliveryProblem> {
         Some(sent) => sent,
         None => {
             let unknown = || DeliveryProblem::UnknownAddress(name.clone());
-            runtime::get().map(|node| node.post(&message, patient)).ok_or_else(unknown)
+            runtime::get()
+                .map(|node| node.post(&message, patient))
+                .ok_or_else(unknown)
         }
     }
 }
@@ -80,13 +97,21 @@ pub(super) fn report(sent: Result<(), DeliveryProblem>) {
 /// # Ok(()) }
 /// ```
 pub fn mailbox<T>(name: &str) -> Mailbox<T> {
-    extension::get().mailboxes().as_ref().unwrap_or_else(|| root()).open(name)
+    extension::get()
+        .mailboxes()
+        .as_ref()
+        .unwrap_or_else(|| root())
+        .open(name)
 }
 
 /// Sends `message` to the mailbox `name` in the root scope of the node with the id `home`. That node must run the same
 /// build as this process.
 pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
-    let to = Target::Address { home, table: ROOT, name: name.to_owned() };
+    let to = Target::Address {
+        home,
+        table: ROOT,
+        name: name.to_owned(),
+    };
     encode_and_send(to, os::build_id(), message);
 }
 
@@ -101,7 +126,11 @@ fn encode_and_send<M: Serialize>(to: Target, build: u128, message: &M) {
     report(encoded.and_then(|message| send(message, true)));
 }
 
-pub(super) fn encode<M: Serialize>(to: Target, encoding: Encoding, message: &M) -> Result<Message, DeliveryProblem> {
+pub(super) fn encode<M: Serialize>(
+    to: Target,
+    encoding: Encoding,
+    message: &M,
+) -> Result<Message, DeliveryProblem> {
     let name = to.name().to_owned();
     Message::new(to, encoding, message).map_err(|problem| DeliveryProblem::Codec { name, problem })
 }
@@ -125,7 +154,12 @@ mod tests {
         let [open, closed] = [mailboxes(), mailboxes()];
         closed.close("the test ended");
         let _next = mailboxes();
-        let is_listed = |table| MAILBOXES.lock().iter().any(|listed| listed.as_ptr() == Arc::as_ptr(table));
+        let is_listed = |table| {
+            MAILBOXES
+                .lock()
+                .iter()
+                .any(|listed| listed.as_ptr() == Arc::as_ptr(table))
+        };
         assert!(is_listed(&open) && !is_listed(&closed));
     }
 }

@@ -53,10 +53,20 @@ impl NodeRuntime {
     /// Sends a user's message to the origin. If `patient` is set, this method applies backpressure: it blocks while the
     /// node sends faster than the origin reads.
     pub(super) fn post(&self, message: &Message, patient: bool) {
-        let Message { to, type_name, encoding, payload } = message;
-        let head = ToOrigin::Message { to: to.clone(), type_name, encoding: *encoding };
+        let Message {
+            to,
+            type_name,
+            encoding,
+            payload,
+        } = message;
+        let head = ToOrigin::Message {
+            to: to.clone(),
+            type_name,
+            encoding: *encoding,
+        };
         let mut fits = Ok(());
-        self.out.hold(|queue| fits = message::append(queue, self.limit(), &head, payload));
+        self.out
+            .hold(|queue| fits = message::append(queue, self.limit(), &head, payload));
         if patient {
             self.out.flush();
         } else {

@@ -47,7 +47,9 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
     }
     panic::record_panics(PanicOutput::Print);
     os::at_exit(panic::finish_printing);
-    let (node, incoming) = prepared.connect().unwrap_or_else(|error| boot::fail(&error.to_string()));
+    let (node, incoming) = prepared
+        .connect()
+        .unwrap_or_else(|error| boot::fail(&error.to_string()));
     let node = runtime::enter(node);
     if node.spec.is_watched
         && let Some(console) = descriptors::console()
@@ -57,13 +59,18 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
         os::announce_crashes(console);
     }
     erlang::relay_console(node);
-    let lead = Lead::new(incoming)
-        .unwrap_or_else(|error| boot::fail(&format!("cannot watch the control connection: {error}; see `ulimit -n`")));
+    let lead = Lead::new(incoming).unwrap_or_else(|error| {
+        boot::fail(&format!(
+            "cannot watch the control connection: {error}; see `ulimit -n`"
+        ))
+    });
     let lead = Box::leak(Box::new(lead));
     // Start two threads now, one to read and one to run calls. The node then works even if it cannot start more threads
     // later.
     if let Err(error) = follower(node, lead).and_then(|()| follower(node, lead)) {
-        boot::fail(&format!("cannot start a thread for calls: {error}; see `ulimit -u`"));
+        boot::fail(&format!(
+            "cannot start a thread for calls: {error}; see `ulimit -u`"
+        ));
     }
     node
 }
@@ -89,11 +96,19 @@ fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<
 fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
     // If the origin sends heartbeats, some thread must always be reading. Only a reading thread notices when the
     // heartbeats stop.
-    let must_read = matches!(node.spec.connect, Connect::Tcp { heartbeat: true, .. });
+    let must_read = matches!(
+        node.spec.connect,
+        Connect::Tcp {
+            heartbeat: true,
+            ..
+        }
+    );
     let mut incoming = lead.wait();
     loop {
         let frame = next_frame(node, &mut incoming);
-        let Ok((message, payload)) = message::decode::<ToPeer<'_>>(&frame) else { protocol_broken(node) };
+        let Ok((message, payload)) = message::decode::<ToPeer<'_>>(&frame) else {
+            protocol_broken(node)
+        };
         if !matches!(message, ToPeer::Call { .. } | ToPeer::Apply { .. }) {
             incoming.acknowledge();
         }
@@ -113,7 +128,11 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
         {
             // There is no follower, so refuse the call and keep reading. If this thread ran the call, no thread would
             // notice a halt request or a closed connection.
-            call::refuse(node, seq, &format!("the node cannot start a thread for the call: {error}"));
+            call::refuse(
+                node,
+                seq,
+                &format!("the node cannot start a thread for the call: {error}"),
+            );
             continue;
         }
         // Wake a follower at once if some thread must keep reading, or if there is buffered input or queued output.
@@ -156,8 +175,17 @@ fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
 fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
     match message {
         _ if erlang::intercept(node, &message, payload) => {}
-        ToPeer::Message { to, type_name, encoding } => {
-            let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
+        ToPeer::Message {
+            to,
+            type_name,
+            encoding,
+        } => {
+            let message = Message {
+                to,
+                type_name: type_name.to_owned(),
+                encoding,
+                payload: payload.to_vec(),
+            };
             route::report(route::deliver(route::root(), message));
         }
         // Ignore the halt request if the node has crashed and is waiting for the origin to acknowledge the crash. The
@@ -182,18 +210,26 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         }
         ToPeer::EndOfInput => node.input.end(),
         ToPeer::Barrier { id, verdict } => barrier::answered(id, verdict),
-        ToPeer::Backtrace { seq, panic } => call::send_result(node, seq, move || panic::backtrace(panic).into()),
+        ToPeer::Backtrace { seq, panic } => {
+            call::send_result(node, seq, move || panic::backtrace(panic).into())
+        }
         ToPeer::Places { seq } => call::send_result(node, seq, call::places),
         ToPeer::IsCaught { seq, location } => {
             let location = location.to_owned();
-            call::send_result(node, seq, move || vec![0; usize::from(panic::is_caught(&location))]);
+            call::send_result(node, seq, move || {
+                vec![0; usize::from(panic::is_caught(&location))]
+            });
         }
         ToPeer::Stacks { seq } => call::send_result(node, seq, call::stacks),
         ToPeer::Seen => os::crash_is_seen(),
         ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
         // Ignore a second boot specification, and an I/O reply that was not requested. Calls and casts never get here,
         // because `serve` handles them.
-        ToPeer::Boot(_) | ToPeer::IoReply | ToPeer::Call { .. } | ToPeer::Apply { .. } | ToPeer::Cast { .. } => {}
+        ToPeer::Boot(_)
+        | ToPeer::IoReply
+        | ToPeer::Call { .. }
+        | ToPeer::Apply { .. }
+        | ToPeer::Cast { .. } => {}
     }
 }
 

@@ -36,9 +36,19 @@ pub(super) fn node() -> Option<Arc<distribution::Node>> {
 
 /// Joins the cluster of the Erlang process whose encoded pid is `origin`. Returns the read end and the write end of the
 /// control connection.
-pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
-    let options = distribution::node().name(name).cookie(cookie).epmd_port(epmd_port);
-    let Ok(Term::Pid(origin)) = Term::decode(origin) else { return Err(io::Error::other("the origin sent no pid")) };
+pub(super) fn connect(
+    name: &str,
+    cookie: &str,
+    epmd_port: u16,
+    origin: &[u8],
+) -> io::Result<(OwnedFd, OwnedFd)> {
+    let options = distribution::node()
+        .name(name)
+        .cookie(cookie)
+        .epmd_port(epmd_port);
+    let Ok(Term::Pid(origin)) = Term::decode(origin) else {
+        return Err(io::Error::other("the origin sent no pid"));
+    };
     let node = Arc::new(threads::block_on(options.start()).map_err(io::Error::other)?);
     let (member, mut process) = (node.member(), node.process());
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
@@ -59,7 +69,11 @@ pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -
         member.send_and_flush(&origin, own).await;
         let _ = tunnel::send(sent, &member, &origin).await;
     });
-    let _ = JOINED.set(Joined { node, output: output.try_clone()?, os_pid: std::process::id() }); // A node connects once.
+    let _ = JOINED.set(Joined {
+        node,
+        output: output.try_clone()?,
+        os_pid: std::process::id(),
+    }); // A node connects once.
     os::at_exit(finish);
     Ok((input, output))
 }
@@ -67,7 +81,12 @@ pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -
 /// An exit handler that waits until the origin has received all frames from this node. The origin confirms receipt by
 /// ending the Erlang process at its end of the tunnel.
 extern "C" fn finish() {
-    let Some(joined) = JOINED.get().filter(|joined| joined.os_pid == std::process::id()) else { return };
+    let Some(joined) = JOINED
+        .get()
+        .filter(|joined| joined.os_pid == std::process::id())
+    else {
+        return;
+    };
     let deadline = Deadline::after(LAST_WORDS);
     if let Some(node) = runtime::get() {
         // Flush the output now, and drop all later messages. A write after the socket shutdown below would fail, and

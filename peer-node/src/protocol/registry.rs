@@ -41,7 +41,12 @@ pub struct SourceLocation {
 
 impl SourceLocation {
     /// A placeholder for a table entry whose location is not set yet.
-    pub const NONE: Self = Self { file: "", line: 0, column: 0, written: (0, 0) };
+    pub const NONE: Self = Self {
+        file: "",
+        line: 0,
+        column: 0,
+        written: (0, 0),
+    };
 }
 
 impl std::fmt::Display for SourceLocation {
@@ -84,9 +89,15 @@ pub enum Handler {
 fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
     static SORTED: OnceLock<Vec<(&'static RemoteFunction, &'static str)>> = OnceLock::new();
     SORTED.get_or_init(|| {
-        let all = REMOTE_FUNCTIONS.iter().chain(OWN.get().copied().unwrap_or_default());
-        let mut all: Vec<_> = all.map(|function| (function, (function.type_name)())).collect();
-        sort::by_key(&mut all, |(function, type_name)| (*type_name, function.module, function.name, function.place));
+        let all = REMOTE_FUNCTIONS
+            .iter()
+            .chain(OWN.get().copied().unwrap_or_default());
+        let mut all: Vec<_> = all
+            .map(|function| (function, (function.type_name)()))
+            .collect();
+        sort::by_key(&mut all, |(function, type_name)| {
+            (*type_name, function.module, function.name, function.place)
+        });
         all
     })
 }
@@ -97,32 +108,50 @@ pub fn find(wanted: &Function<'_>) -> Result<&'static RemoteFunction, (Refusal, 
     let found = match wanted {
         Function::Typed(key) => {
             let start = all.partition_point(|(_, type_name)| type_name < key);
-            first_two(all[start..].iter().take_while(|(_, type_name)| type_name == key))
+            first_two(
+                all[start..]
+                    .iter()
+                    .take_while(|(_, type_name)| type_name == key),
+            )
         }
         Function::Named { module, name, .. } => {
             let is_in = |function: &RemoteFunction| {
                 function.module == *module
                     || (!function.erlang.is_empty()
-                        && [*module, module.trim_start_matches("Elixir.")].contains(&function.erlang))
+                        && [*module, module.trim_start_matches("Elixir.")]
+                            .contains(&function.erlang))
             };
-            first_two(all.iter().filter(|(function, _)| function.name == *name && is_in(function)))
+            first_two(
+                all.iter()
+                    .filter(|(function, _)| function.name == *name && is_in(function)),
+            )
         }
     };
     match found {
         (Some((one, _)), None) => Ok(one),
-        (None, _) => {
-            Err((Refusal::Undef, format!("there is no `#[remote]` function named `{wanted}`{}", similar(wanted))))
-        }
+        (None, _) => Err((
+            Refusal::Undef,
+            format!(
+                "there is no `#[remote]` function named `{wanted}`{}",
+                similar(wanted)
+            ),
+        )),
         (Some((one, _)), Some((other, _))) => Err((
             Refusal::Undef,
-            format!("two functions are named `{wanted}`, at {} and at {}: rename one of them", one.place, other.place),
+            format!(
+                "two functions are named `{wanted}`, at {} and at {}: rename one of them",
+                one.place, other.place
+            ),
         )),
     }
 }
 
 /// The paths of the user's functions in this executable.
 pub fn paths() -> Vec<String> {
-    REMOTE_FUNCTIONS.iter().map(|function| (function.type_name)().to_owned()).collect()
+    REMOTE_FUNCTIONS
+        .iter()
+        .map(|function| (function.type_name)().to_owned())
+        .collect()
 }
 
 fn first_two<T>(mut items: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
@@ -132,11 +161,17 @@ fn first_two<T>(mut items: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
 /// Formats the end of the error message for an unknown function: a list of the functions that have the same name in
 /// other modules.
 fn similar(wanted: &Function<'_>) -> String {
-    let Function::Named { name, .. } = wanted else { return String::new() };
+    let Function::Named { name, .. } = wanted else {
+        return String::new();
+    };
     let others: Vec<_> = functions()
         .iter()
         .filter(|(f, _)| f.name == *name)
         .map(|(f, _)| format!("`{}::{}`", f.module, f.name))
         .collect();
-    if others.is_empty() { String::new() } else { format!("; similar: {}", others.join(", ")) }
+    if others.is_empty() {
+        String::new()
+    } else {
+        format!("; similar: {}", others.join(", "))
+    }
 }

@@ -18,7 +18,11 @@ use crate::state::incarnation::Incarnation;
 /// Makes `panic` fetch its backtrace on demand from the peer that reported the panic.
 pub fn attach(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
     let of = Arc::downgrade(peer);
-    let backtrace = panic.fetch_with(move |number| of.upgrade().map(|peer| fetch(&peer, number)).unwrap_or_default());
+    let backtrace = panic.fetch_with(move |number| {
+        of.upgrade()
+            .map(|peer| fetch(&peer, number))
+            .unwrap_or_default()
+    });
     let mut all = peer.link.backtraces.lock();
     all.retain(|backtrace| backtrace.strong_count() > 0);
     all.extend(backtrace);
@@ -52,14 +56,24 @@ pub(crate) fn is_caught(peer: &Incarnation, location: &str, deadline: Deadline) 
 
 /// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer or is not a Rust
 /// node. The wait does not use tokio, because this function may block a runtime thread.
-fn ask<'a>(peer: &Incarnation, deadline: Deadline, question: &dyn Fn(u64) -> ToPeer<'a>) -> Vec<u8> {
+fn ask<'a>(
+    peer: &Incarnation,
+    deadline: Deadline,
+    question: &dyn Fn(u64) -> ToPeer<'a>,
+) -> Vec<u8> {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust);
-    let may_answer = is_rust && !peer.link.is_first_edition && !peer.pause.is_paused() && !peer.process.is_stopped();
+    let may_answer = is_rust
+        && !peer.link.is_first_edition
+        && !peer.pause.is_paused()
+        && !peer.process.is_stopped();
     if !may_answer || deadline.left().is_zero() {
         return Vec::new();
     }
     let seq = peer.link.calls.number();
-    let answer = peer.link.calls.add(seq, CallName::of(QUESTION), Caller::Library, deadline);
+    let answer = peer
+        .link
+        .calls
+        .add(seq, CallName::of(QUESTION), Caller::Library, deadline);
     if !peer.link.outbox.send(&message::small(&question(seq))) {
         return Vec::new();
     }
@@ -71,7 +85,13 @@ fn ask<'a>(peer: &Incarnation, deadline: Deadline, question: &dyn Fn(u64) -> ToP
 
 /// Fetches all backtraces that may still be read.
 pub(crate) async fn fetch_all(peer: &Incarnation) {
-    let all: Vec<_> = peer.link.backtraces.lock().drain(..).filter_map(|backtrace| backtrace.upgrade()).collect();
+    let all: Vec<_> = peer
+        .link
+        .backtraces
+        .lock()
+        .drain(..)
+        .filter_map(|backtrace| backtrace.upgrade())
+        .collect();
     if all.is_empty() {
         return;
     }

@@ -30,15 +30,28 @@ pub(super) fn arrive(
         let verdict = fitting(verdict, arrived.link.frame_limit);
         // The send fails if the connection is closed. In that case the node has exited and no longer waits for the
         // answer.
-        arrived.link.outbox.send(&message::small(&ToPeer::Barrier { id, verdict }));
+        arrived
+            .link
+            .outbox
+            .send(&message::small(&ToPeer::Barrier { id, verdict }));
     });
     let who = Who::Node(Arc::clone(&peer.identity.name));
-    peer.owner.arrive(who, Arrival { id, name: name.to_owned(), members, timeout, answer });
+    peer.owner.arrive(
+        who,
+        Arrival {
+            id,
+            name: name.to_owned(),
+            members,
+            timeout,
+            answer,
+        },
+    );
     Ok(())
 }
 
 pub(super) fn withdraw(peer: &Incarnation, id: u64) {
-    peer.owner.withdraw(&Who::Node(Arc::clone(&peer.identity.name)), id);
+    peer.owner
+        .withdraw(&Who::Node(Arc::clone(&peer.identity.name)), id);
 }
 
 /// Truncates the text of the verdict so that the message fits into the frame limit of the connection.
@@ -67,7 +80,8 @@ mod tests {
             BarrierOutcome::Broken(Broken {
                 node: Some("n".repeat(128)),
                 output: "\u{20ac}".repeat(output),
-                ..Broken::new(Break::Down(reason.clone()), "\u{20ac}".repeat(text)).hint("h".repeat(100))
+                ..Broken::new(Break::Down(reason.clone()), "\u{20ac}".repeat(text))
+                    .hint("h".repeat(100))
             })
         };
         for (text, output) in [(10, 10), (10, 2_000), (1_100, 200), (2_000, 2_000)] {
@@ -75,8 +89,15 @@ mod tests {
             let verdict = fitting(whole.clone(), 4_096);
             assert_eq!(verdict == whole, text + output < 100, "{text} {output}");
             let mut frame = Vec::new();
-            let answer = ToPeer::Barrier { id: u64::MAX, verdict };
-            assert_eq!(message::append(&mut frame, 4_096, &answer, &[]), Ok(()), "{text} {output}");
+            let answer = ToPeer::Barrier {
+                id: u64::MAX,
+                verdict,
+            };
+            assert_eq!(
+                message::append(&mut frame, 4_096, &answer, &[]),
+                Ok(()),
+                "{text} {output}"
+            );
         }
     }
 }

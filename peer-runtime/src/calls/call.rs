@@ -33,11 +33,13 @@ use crate::util::cargo;
 use crate::verdicts::lost_error::{LostError, LostKind};
 use crate::verdicts::observation::Observation;
 
-const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
+const STILL_RUNNING: &str =
+    "the function is still running in the node; set a longer limit with `.timeout(..)`";
 const UNDEF: &str = "check the names of the module and the function; the function needs `#[remote]`, and the node's \
                      executable must link its crate, for example with `use mydb as _;`";
 const PAUSED: &str = "the node is paused; call `resume()`";
-const STALLED: &str = "a fault of the node's disk is holding or delaying a sync; `disk().heal()` completes it";
+const STALLED: &str =
+    "a fault of the node's disk is holding or delaying a sync; `disk().heal()` completes it";
 
 /// A `'static` future for a remote call. The call is sent when the future is first polled.
 ///
@@ -92,8 +94,14 @@ pub(super) struct Outcome<R> {
 
 enum CallState {
     Failed(Option<Error>),
-    Unsent { seq: u64, frame: Vec<u8> },
-    Sent { seq: u64, answer: oneshot::Receiver<Arrival> },
+    Unsent {
+        seq: u64,
+        frame: Vec<u8>,
+    },
+    Sent {
+        seq: u64,
+        answer: oneshot::Receiver<Arrival>,
+    },
     Done,
 }
 
@@ -109,7 +117,17 @@ impl<R> Call<R> {
             Err(error) => CallState::Failed(Some(error)),
         };
         let created_in = TaskId::current();
-        Self { call: UntypedCall { peer, name, timeout: CALL, state, created_in, caller: Caller::Test }, decode }
+        Self {
+            call: UntypedCall {
+                peer,
+                name,
+                timeout: CALL,
+                state,
+                created_in,
+                caller: Caller::Test,
+            },
+            decode,
+        }
     }
 
     /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
@@ -123,18 +141,36 @@ impl<R> Call<R> {
     }
 
     pub(super) fn poll_outcome(&mut self, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
-        let Outcome { result, at, returned_err, is_negative } = ready!(self.call.poll(cx));
+        let Outcome {
+            result,
+            at,
+            returned_err,
+            is_negative,
+        } = ready!(self.call.poll(cx));
         let result = result.and_then(|payload| self.decoded(payload));
-        Poll::Ready(Outcome { result, at, returned_err, is_negative })
+        Poll::Ready(Outcome {
+            result,
+            at,
+            returned_err,
+            is_negative,
+        })
     }
 
     fn decoded(&self, payload: Vec<u8>) -> Result<R, Error> {
         let undecoded = |problem: codec::CodecError| {
-            self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem.to_string())
+            self.call.undecoded(
+                payload.len(),
+                std::any::type_name::<R>(),
+                &problem.to_string(),
+            )
         };
         let result = (self.decode)(&payload).map_err(undecoded)?;
         if codec::is_err::<R>(&payload) {
-            self.call.peer.link.calls.returned_err(self.call.name.shown());
+            self.call
+                .peer
+                .link
+                .calls
+                .returned_err(self.call.name.shown());
         }
         buffers::recycle(payload);
         Ok(result)
@@ -159,9 +195,18 @@ impl<R> Call<R> {
     }
 
     /// Returns the result for the code that awaits a future which the task `created_in` has created.
-    pub(super) fn hand_out(&self, mut outcome: Outcome<R>, created_in: Option<TaskId>) -> Result<R, Error> {
+    pub(super) fn hand_out(
+        &self,
+        mut outcome: Outcome<R>,
+        created_in: Option<TaskId>,
+    ) -> Result<R, Error> {
         if let Some(failure) = self.failure(&outcome) {
-            spawned::watch(self.peer(), failure, outcome.result.as_mut().err(), created_in);
+            spawned::watch(
+                self.peer(),
+                failure,
+                outcome.result.as_mut().err(),
+                created_in,
+            );
         }
         outcome.result
     }
@@ -177,16 +222,25 @@ impl UntypedCall {
     }
 
     fn send(&mut self) -> Result<(), Error> {
-        let CallState::Unsent { seq, frame } = &mut self.state else { return Ok(()) };
+        let CallState::Unsent { seq, frame } = &mut self.state else {
+            return Ok(());
+        };
         let (seq, frame) = (*seq, std::mem::take(frame));
         self.state = CallState::Done;
-        self.peer.check_running(|| self.operation()).inspect_err(|_| self.peer.observe(Observation::Error))?;
+        self.peer
+            .check_running(|| self.operation())
+            .inspect_err(|_| self.peer.observe(Observation::Error))?;
         if !self.peer.owner.errors_reach_test() {
             self.caller = Caller::Library;
         } else if answer::is_in_attempt() {
             self.caller = Caller::Attempt;
         }
-        let answer = self.peer.link.calls.add(seq, self.name.clone(), self.caller, Deadline::of_user(self.timeout));
+        let answer = self.peer.link.calls.add(
+            seq,
+            self.name.clone(),
+            self.caller,
+            Deadline::of_user(self.timeout),
+        );
         // If the connection is closed, the send fails, and the call is answered with the reason why the peer went down.
         self.peer.link.outbox.send(&frame);
         buffers::recycle(frame);
@@ -200,7 +254,12 @@ impl UntypedCall {
             Ok(arrival) => arrival,
             Err(error) => {
                 let at = self.peer.life.end_began_at().unwrap_or_else(Instant::now);
-                return Poll::Ready(Outcome { result: Err(error), at, returned_err: None, is_negative: false });
+                return Poll::Ready(Outcome {
+                    result: Err(error),
+                    at,
+                    returned_err: None,
+                    is_negative: false,
+                });
             }
         };
 
@@ -215,21 +274,30 @@ impl UntypedCall {
             CallAnswer::Down(_) => at = self.peer.life.end_began_at().unwrap_or(at),
             _ => {}
         }
-        Poll::Ready(Outcome { result: self.result(answer), at, returned_err, is_negative })
+        Poll::Ready(Outcome {
+            result: self.result(answer),
+            at,
+            returned_err,
+            is_negative,
+        })
     }
 
     fn poll_arrival(&mut self, cx: &mut Context<'_>) -> Poll<Result<Arrival, Error>> {
         self.send()?;
         let arrival = match &mut self.state {
             CallState::Failed(error) => {
-                let polled_again =
-                    || Error::new(ErrorKind::Io, "call", "the future was polled again after it had failed");
+                let polled_again = || {
+                    Error::new(
+                        ErrorKind::Io,
+                        "call",
+                        "the future was polled again after it had failed",
+                    )
+                };
                 return Poll::Ready(Err(error.take().unwrap_or_else(polled_again)));
             }
             // The fallback should never be needed, because every pending call is answered before its sender is dropped.
-            CallState::Sent { answer, .. } => {
-                ready!(Pin::new(answer).poll(cx)).unwrap_or_else(|_| Arrival::now(CallAnswer::TimedOut))
-            }
+            CallState::Sent { answer, .. } => ready!(Pin::new(answer).poll(cx))
+                .unwrap_or_else(|_| Arrival::now(CallAnswer::TimedOut)),
             CallState::Unsent { .. } | CallState::Done => {
                 let what = "the future was polled after completion";
                 return Poll::Ready(Err(Error::new(ErrorKind::Io, self.operation(), what)));
@@ -261,22 +329,45 @@ impl UntypedCall {
                     self.peer.link.calls.returned_err(self.name.shown());
                 }
                 if refusal == Refusal::Undef {
-                    let outdated =
-                        cargo::outdated(&self.peer.identity.command_line).map(|outdated| format!("\n{outdated}"));
-                    self.error(kind, text + &outdated.unwrap_or_default()).hint(UNDEF)
+                    let outdated = cargo::outdated(&self.peer.identity.command_line)
+                        .map(|outdated| format!("\n{outdated}"));
+                    self.error(kind, text + &outdated.unwrap_or_default())
+                        .hint(UNDEF)
                 } else {
                     self.error(kind, text)
                 }
             }
             CallAnswer::TimedOut => {
-                let error = Error::timeout(self.operation(), self.timeout, "reply").on(self.peer.identity.node());
-                let is_stalled = self.peer.is_sync_stalled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
-                let fault = self.peer.pause.is_paused().then_some(PAUSED).or(is_stalled.then_some(STALLED));
-                let error = if fault.is_some() { error } else { error.timeout_hint(STILL_RUNNING) };
-                let network =
-                    address::loopback_hint(&self.peer).map(|it| format!("if it waits for another node: {it}"));
-                let hints: Vec<String> = fault.map(str::to_owned).into_iter().chain(network).collect();
-                let error = if hints.is_empty() { error } else { error.hint(hints.join("\n")) };
+                let error = Error::timeout(self.operation(), self.timeout, "reply")
+                    .on(self.peer.identity.node());
+                let is_stalled = self
+                    .peer
+                    .is_sync_stalled
+                    .as_ref()
+                    .is_some_and(|flag| flag.load(Ordering::Relaxed));
+                let fault = self
+                    .peer
+                    .pause
+                    .is_paused()
+                    .then_some(PAUSED)
+                    .or(is_stalled.then_some(STALLED));
+                let error = if fault.is_some() {
+                    error
+                } else {
+                    error.timeout_hint(STILL_RUNNING)
+                };
+                let network = address::loopback_hint(&self.peer)
+                    .map(|it| format!("if it waits for another node: {it}"));
+                let hints: Vec<String> = fault
+                    .map(str::to_owned)
+                    .into_iter()
+                    .chain(network)
+                    .collect();
+                let error = if hints.is_empty() {
+                    error
+                } else {
+                    error.hint(hints.join("\n"))
+                };
                 error.output(self.peer.console.last_lines())
             }
             CallAnswer::Down(reason) => {
@@ -288,8 +379,15 @@ impl UntypedCall {
     }
 
     fn undecoded(&self, length: usize, wanted: &str, problem: &str) -> Error {
-        let bytes = if length == 1 { "1 byte".to_owned() } else { format!("{length} bytes") };
-        self.error(ErrorKind::Codec, format!("cannot decode the reply of {bytes} as `{wanted}`: {problem}"))
+        let bytes = if length == 1 {
+            "1 byte".to_owned()
+        } else {
+            format!("{length} bytes")
+        };
+        self.error(
+            ErrorKind::Codec,
+            format!("cannot decode the reply of {bytes} as `{wanted}`: {problem}"),
+        )
     }
 }
 
@@ -304,11 +402,15 @@ impl<R: DeserializeOwned> Future for Call<R> {
 
 impl Drop for UntypedCall {
     fn drop(&mut self) {
-        let CallState::Sent { seq, answer } = &mut self.state else { return };
+        let CallState::Sent { seq, answer } = &mut self.state else {
+            return;
+        };
         // From now on, an answer stays with the I/O thread.
         answer.close();
         match answer.try_recv() {
-            Ok(arrival) if self.caller == Caller::Test => lost::answer(&self.peer, &self.name, &arrival),
+            Ok(arrival) if self.caller == Caller::Test => {
+                lost::answer(&self.peer, &self.name, &arrival)
+            }
             _ => self.peer.link.calls.give_up(*seq),
         }
     }
@@ -317,6 +419,9 @@ impl Drop for UntypedCall {
 impl<R> fmt::Debug for Call<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let UntypedCall { name, timeout, .. } = &self.call;
-        f.debug_struct("Call").field("function", &name.function).field("timeout", timeout).finish_non_exhaustive()
+        f.debug_struct("Call")
+            .field("function", &name.function)
+            .field("timeout", timeout)
+            .finish_non_exhaustive()
     }
 }

@@ -88,7 +88,10 @@ struct SentCall<R> {
 }
 
 impl<R: serde::Serialize + serde::de::DeserializeOwned> Calls<R> {
-    pub(crate) fn new<F: RemoteFn<A, M, Output = R>, A, M>(peers: Vec<Arc<Handle>>, args: &A) -> Self {
+    pub(crate) fn new<F: RemoteFn<A, M, Output = R>, A, M>(
+        peers: Vec<Arc<Handle>>,
+        args: &A,
+    ) -> Self {
         let mut arguments = Vec::new();
         let encoded = F::encode(args, &mut arguments);
         Self {
@@ -115,7 +118,10 @@ impl<R> Calls<R> {
     /// Waits until every call has ended, and returns them in the order of the peers.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Vec<EndedCall<R>>> {
         for handle in std::mem::take(&mut self.peers) {
-            self.sent.push(SentCall { call: self.call_to(&handle), outcome: None });
+            self.sent.push(SentCall {
+                call: self.call_to(&handle),
+                outcome: None,
+            });
         }
 
         for sent in self.sent.iter_mut().filter(|sent| sent.outcome.is_none()) {
@@ -143,15 +149,28 @@ impl<R> Calls<R> {
     }
 
     fn take_ended(&mut self) -> Vec<EndedCall<R>> {
-        self.sent.drain(..).filter_map(|sent| Some(EndedCall { outcome: sent.outcome?, call: sent.call })).collect()
+        self.sent
+            .drain(..)
+            .filter_map(|sent| {
+                Some(EndedCall {
+                    outcome: sent.outcome?,
+                    call: sent.call,
+                })
+            })
+            .collect()
     }
 
     fn hand_out<C: FromIterator<Result<R, Error>>>(&self, all: Vec<EndedCall<R>>) -> C {
-        all.into_iter().map(|ended| ended.call.hand_out(ended.outcome, self.created_in)).collect()
+        all.into_iter()
+            .map(|ended| ended.call.hand_out(ended.outcome, self.created_in))
+            .collect()
     }
 
     fn debug(&self, name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct(name).field("function", &self.function).field("timeout", &self.timeout).finish_non_exhaustive()
+        f.debug_struct(name)
+            .field("function", &self.function)
+            .field("timeout", &self.timeout)
+            .finish_non_exhaustive()
     }
 }
 

@@ -94,12 +94,23 @@ impl ConnectionContext {
         self.peer.link.outbox.open(stdin)?;
         self.peer.link.outbox.send(boot);
         let stream = Stream::text(self.peer.link.frame_limit);
-        tasks.push(io_thread::spawn(FrameReader { reader: Reader::new(frames)?, stream, context: self }.run()));
+        tasks.push(io_thread::spawn(
+            FrameReader {
+                reader: Reader::new(frames)?,
+                stream,
+                context: self,
+            }
+            .run(),
+        ));
         Ok(())
     }
 
     /// Starts relaying the console output, if the console has its own pipe.
-    pub(crate) fn relay(&self, console: Option<OwnedFd>, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
+    pub(crate) fn relay(
+        &self,
+        console: Option<OwnedFd>,
+        tasks: &mut Vec<JoinHandle<()>>,
+    ) -> io::Result<()> {
         if let Some(console) = console {
             let (peer, console) = (Arc::clone(&self.peer), Reader::new(console)?);
             let relay = relay_console(peer, Source::Console, console, self.ending.clone(), |_| {});
@@ -114,7 +125,12 @@ impl ConnectionContext {
             caller = listener.accept(self.token, self.peer.link.frame_limit) => caller,
             () = io_thread::is_set(&mut ending) => return,
         };
-        let Client { reader, write, stream, hello } = match caller {
+        let Client {
+            reader,
+            write,
+            stream,
+            hello,
+        } = match caller {
             Ok(caller) => caller,
             Err(failed) => return self.unreadable(&failed.error),
         };
@@ -122,7 +138,13 @@ impl ConnectionContext {
             return self.unreadable(&error);
         }
         self.greet(hello);
-        FrameReader { reader, stream, context: self }.run().await;
+        FrameReader {
+            reader,
+            stream,
+            context: self,
+        }
+        .run()
+        .await;
     }
 
     pub(crate) fn report(&self, event: ConnectionEvent) {
@@ -132,7 +154,9 @@ impl ConnectionContext {
 
     /// Reports that the origin cannot read the connection.
     pub(crate) fn unreadable(&self, error: &io::Error) {
-        self.report(ConnectionEvent::Ended(Some(Reason::Unheard(error.to_string()))));
+        self.report(ConnectionEvent::Ended(Some(Reason::Unheard(
+            error.to_string(),
+        ))));
     }
 
     fn greet(&self, hello: Hello) {
@@ -211,12 +235,17 @@ impl FrameReader {
         context.heard.store(true, Ordering::Relaxed);
         context.peer.link.outbox.heard();
         loop {
-            let item = self.stream.next().map_err(|problem| Reason::Protocol(problem.to_string()))?;
+            let item = self
+                .stream
+                .next()
+                .map_err(|problem| Reason::Protocol(problem.to_string()))?;
             match item {
                 None => return Ok(NextRead::Frames),
                 Some(Item::Console(text)) => print(&context.peer, Source::Console, text),
                 Some(Item::Frame(frame)) if context.peer.link.hello.get().is_none() => {
-                    context.greet(handshake::read_hello(frame, &context.token).map_err(Reason::Protocol)?);
+                    context.greet(
+                        handshake::read_hello(frame, &context.token).map_err(Reason::Protocol)?,
+                    );
                 }
                 Some(Item::Frame(frame)) => match handle(context, frame)? {
                     NextRead::Frames => {}
@@ -258,12 +287,15 @@ pub(crate) fn greet(peer: &Incarnation, hello: Hello) {
 
 /// Completes the call number `seq` with `answer`.
 pub(crate) fn answered(peer: &Incarnation, seq: u64, answer: CallAnswer) {
-    let Some((mut call, is_kept)) = peer.link.calls.remove(seq) else { return };
+    let Some((mut call, is_kept)) = peer.link.calls.remove(seq) else {
+        return;
+    };
 
     // Record the call before its caller wakes, because the timeline ends when that caller fails its test.
     let error = answer.failure().map(|text| one_line(&text));
     if is_kept || error.is_some() {
-        peer.history.add_with_error(ActivityKind::Call, call.name.shown(), call.since, error);
+        peer.history
+            .add_with_error(ActivityKind::Call, call.name.shown(), call.since, error);
     }
     if let Some(unheard) = call.answer(answer) {
         lost::answer(peer, &call.name, &unheard);
@@ -273,7 +305,9 @@ pub(crate) fn answered(peer: &Incarnation, seq: u64, answer: CallAnswer) {
 /// Forwards output to the console. The output may contain a crash notice, which means that the node is crashing and is
 /// waiting to be inspected. In that case, copies the node's stack first.
 fn print(peer: &Incarnation, source: Source, bytes: &[u8]) {
-    let Some((line, notice)) = CrashNotice::find(bytes) else { return peer.console.print(source, bytes) };
+    let Some((line, notice)) = CrashNotice::find(bytes) else {
+        return peer.console.print(source, bytes);
+    };
     peer.crash_site.look(peer.identity.os_pid(), notice);
     // The send fails if the connection is closed. The node then stops waiting after a while and exits.
     peer.link.outbox.send(&message::small(&ToPeer::Seen));
@@ -289,23 +323,41 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason>
         answered(peer, seq, CallAnswer::Panic(panic));
         return Ok(NextRead::Frames);
     }
-    let (message, payload) =
-        message::decode::<ToOrigin<'_>>(frame).map_err(|problem| Reason::Protocol(problem.to_string()))?;
-    if context.intercept.is_some_and(|intercept| intercept(context, &message, payload)) {
+    let (message, payload) = message::decode::<ToOrigin<'_>>(frame)
+        .map_err(|problem| Reason::Protocol(problem.to_string()))?;
+    if context
+        .intercept
+        .is_some_and(|intercept| intercept(context, &message, payload))
+    {
         return Ok(NextRead::Frames);
     }
     match message {
         ToOrigin::Reply { seq } => answered(peer, seq, CallAnswer::Reply(buffers::copy(payload))),
         ToOrigin::Panic { seq, panic } => answered(peer, seq, CallAnswer::Panic(panic)),
-        ToOrigin::Refused { seq, refusal, text } => answered(peer, seq, CallAnswer::Refused(refusal, text.to_owned())),
+        ToOrigin::Refused { seq, refusal, text } => {
+            answered(peer, seq, CallAnswer::Refused(refusal, text.to_owned()))
+        }
         ToOrigin::Message { to, .. } if to.name() == InnerCrash::MAILBOX => {
-            let (all, own) =
-                (codec::from_postcard(payload).map_err(|error| Reason::Protocol(error.to_string()))?, &peer.identity);
-            peer.incidents().set_inner(&own.name, own.since, own.options.given.crashes, all);
+            let (all, own) = (
+                codec::from_postcard(payload)
+                    .map_err(|error| Reason::Protocol(error.to_string()))?,
+                &peer.identity,
+            );
+            peer.incidents()
+                .set_inner(&own.name, own.since, own.options.given.crashes, all);
             peer.event(PeerEvent::VerdictMayChange);
         }
-        ToOrigin::Message { to, type_name, encoding } => {
-            let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
+        ToOrigin::Message {
+            to,
+            type_name,
+            encoding,
+        } => {
+            let message = Message {
+                to,
+                type_name: type_name.to_owned(),
+                encoding,
+                payload: payload.to_vec(),
+            };
             if let Err(problem) = peer.owner.deliver(message) {
                 lost::undelivered(peer, &problem);
             }
@@ -325,12 +377,19 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason>
             peer.link.probe.lock().ended();
             return Ok(NextRead::Text);
         }
-        ToOrigin::Arrive { id, name, members, timeout } => {
+        ToOrigin::Arrive {
+            id,
+            name,
+            members,
+            timeout,
+        } => {
             barrier::arrive(peer, id, name, members, timeout)?;
         }
         ToOrigin::Withdraw { id } => barrier::withdraw(peer, id),
         ToOrigin::Raised { .. } | ToOrigin::IoRequest => {
-            return Err(Reason::Protocol("a message that only Erlang nodes send".to_owned()));
+            return Err(Reason::Protocol(
+                "a message that only Erlang nodes send".to_owned(),
+            ));
         }
     }
     Ok(NextRead::Frames)

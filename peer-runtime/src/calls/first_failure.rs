@@ -15,7 +15,11 @@ pub(super) struct EndedCall<R> {
 
 impl<R> EndedCall<R> {
     fn error_kind(&self) -> Option<&ErrorKind> {
-        self.outcome.result.as_ref().err().map(Error::unwatched_kind)
+        self.outcome
+            .result
+            .as_ref()
+            .err()
+            .map(Error::unwatched_kind)
     }
 
     /// Whether the call has failed in another way than by a time-out.
@@ -53,8 +57,13 @@ pub(super) fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
         }
     }
 
-    let failed = all.iter().enumerate().filter(|(_, ended)| ended.outcome.result.is_err());
-    let position = failed.min_by_key(|(_, ended)| ended.outcome.at).map_or(0, |(position, _)| position);
+    let failed = all
+        .iter()
+        .enumerate()
+        .filter(|(_, ended)| ended.outcome.result.is_err());
+    let position = failed
+        .min_by_key(|(_, ended)| ended.outcome.at)
+        .map_or(0, |(position, _)| position);
     let leading_panics = record_panics(&all, &all[position]);
     let mut first = all.remove(position);
 
@@ -75,13 +84,25 @@ pub(super) fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
 /// error of one node would otherwise miss the panic of another.
 fn record_panics<R>(all: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPanics {
     let mut leading = LeadingPanics(Vec::new());
-    if all.iter().filter(|ended| ended.has_definite_error()).all(|ended| ended.has_same_panic(first)) {
+    if all
+        .iter()
+        .filter(|ended| ended.has_definite_error())
+        .all(|ended| ended.has_same_panic(first))
+    {
         return leading;
     }
 
     for ended in all.iter().filter(|ended| ended.panic_location().is_some()) {
-        let Some(failure) = ended.call.failure(&ended.outcome) else { continue };
-        let incident = lost::record(ended.call.peer(), LostError { kind: LostKind::ListedPanic, ..failure });
+        let Some(failure) = ended.call.failure(&ended.outcome) else {
+            continue;
+        };
+        let incident = lost::record(
+            ended.call.peer(),
+            LostError {
+                kind: LostKind::ListedPanic,
+                ..failure
+            },
+        );
         if ended.has_same_panic(first) {
             leading.0.extend(incident);
         }

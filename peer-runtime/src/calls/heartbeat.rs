@@ -29,7 +29,11 @@ pub(crate) async fn beat(
             continue;
         }
         // A paused peer cannot answer.
-        missed = if heard.swap(false, Ordering::Relaxed) || peer.pause.is_paused() { 0 } else { missed + 1 };
+        missed = if heard.swap(false, Ordering::Relaxed) || peer.pause.is_paused() {
+            0
+        } else {
+            missed + 1
+        };
         if missed >= HEARTBEATS_MISSED {
             // The send fails if the control process has already finished.
             let _ = events.send(ConnectionEvent::Silent);

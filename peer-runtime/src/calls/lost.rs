@@ -23,12 +23,18 @@ pub(super) fn in_node(peer: &Incarnation, text: &str) {
 pub(crate) fn unsent(peer: &Incarnation, error: &Error) {
     let status = peer.life.status();
     let is_down = error.is_noconnection() && status.state != PeerState::Booting;
-    let is_ended_by_test = status.is_stopping || peer.life.exits.are_allowed() || peer.life.has_left();
+    let is_ended_by_test =
+        status.is_stopping || peer.life.exits.are_allowed() || peer.life.has_left();
     if !(is_down && is_ended_by_test) {
-        let kind = if is_down { LostKind::NodeDown } else { LostKind::Error };
+        let kind = if is_down {
+            LostKind::NodeDown
+        } else {
+            LostKind::Error
+        };
         record(peer, LostError::new(kind, &error.unwatched_summary()));
     }
-    peer.console.note(&error.clone().without_output().to_string());
+    peer.console
+        .note(&error.clone().without_output().to_string());
 }
 
 /// A message of the peer has not reached an open mailbox.
@@ -53,7 +59,10 @@ pub(super) fn answer(peer: &Incarnation, name: &CallName, arrival: &Arrival) {
 }
 
 pub(super) fn of_failure(name: &CallName, failure: &str, at: Instant) -> LostError {
-    LostError { at, ..LostError::new(LostKind::Error, &format!("call to `{name}`: {failure}")) }
+    LostError {
+        at,
+        ..LostError::new(LostKind::Error, &format!("call to `{name}`: {failure}"))
+    }
 }
 
 /// Returns `None` if the error of a call may be dropped. After a time-out, the function runs on and can still report its
@@ -64,17 +73,29 @@ pub(super) fn of_error(error: &Error, at: Instant) -> Option<LostError> {
         ErrorKind::Panic(_) => LostKind::Panic,
         _ => LostKind::Error,
     };
-    Some(LostError { at, ..LostError::new(kind, &error.unwatched_summary()) })
+    Some(LostError {
+        at,
+        ..LostError::new(kind, &error.unwatched_summary())
+    })
 }
 
 /// Adds the error to the incidents, unless the test had begun to end the peer before it.
 pub(super) fn record(peer: &Incarnation, lost: LostError) -> Option<Arc<LostError>> {
-    if peer.life.end_requested_at.get().is_some_and(|request| *request <= lost.at) {
+    if peer
+        .life
+        .end_requested_at
+        .get()
+        .is_some_and(|request| *request <= lost.at)
+    {
         return None;
     }
 
     let node = Some(Arc::clone(&peer.identity.name));
-    let lost = Arc::new(LostError { node, crashes: peer.identity.options.given.crashes, ..lost });
+    let lost = Arc::new(LostError {
+        node,
+        crashes: peer.identity.options.given.crashes,
+        ..lost
+    });
     peer.incidents().add(Incident::Lost(Arc::clone(&lost)));
     if lost.kind == LostKind::Error && lost.receipt() == Receipt::Lost {
         peer.event(PeerEvent::Lost(&lost));

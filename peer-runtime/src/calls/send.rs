@@ -23,10 +23,16 @@ type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), CodecError> + 'a;
 
 /// Encodes a call for a node that runs the same build as the origin. `name` is the function's type name. Returns the
 /// sequence number and the frame of the call.
-pub(crate) fn typed_call(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Result<(u64, Vec<u8>), Error> {
+pub(crate) fn typed_call(
+    peer: &Incarnation,
+    name: &str,
+    encode: &Encode<'_>,
+) -> Result<(u64, Vec<u8>), Error> {
     let function = check_typed(peer, name, "call")?;
     let seq = peer.link.calls.number();
-    let frame = frame(peer, &ToPeer::Call { seq, function }, encode, &|| format!("call to `{name}`"))?;
+    let frame = frame(peer, &ToPeer::Call { seq, function }, encode, &|| {
+        format!("call to `{name}`")
+    })?;
     Ok((seq, frame))
 }
 
@@ -57,7 +63,11 @@ pub(crate) fn named_call<A: Serialize>(
 }
 
 #[cfg(feature = "erlang")]
-pub(crate) fn cast_named<A: Serialize>(peer: &Incarnation, function: Function<'_>, args: &A) -> Result<(), Error> {
+pub(crate) fn cast_named<A: Serialize>(
+    peer: &Incarnation,
+    function: Function<'_>,
+    args: &A,
+) -> Result<(), Error> {
     let text = function.to_string();
     let operation = || format!("cast to `{text}`");
     check_node(peer, operation)?;
@@ -68,10 +78,16 @@ pub(crate) fn cast_named<A: Serialize>(peer: &Incarnation, function: Function<'_
 }
 
 /// Rejects module and function names that are too long for Erlang, because they would make the Erlang node exit.
-fn check_names(peer: &Incarnation, function: &Function<'_>, operation: &dyn Fn() -> String) -> Result<(), Error> {
+fn check_names(
+    peer: &Incarnation,
+    function: &Function<'_>,
+    operation: &dyn Fn() -> String,
+) -> Result<(), Error> {
     if let Function::Named { module, name, .. } = function
         && peer.identity.kind == PeerKind::Erlang
-        && let Some(problem) = [module, name].into_iter().find_map(|name| ErlangPeer::name_problem(name))
+        && let Some(problem) = [module, name]
+            .into_iter()
+            .find_map(|name| ErlangPeer::name_problem(name))
     {
         return Err(peer.error(ErrorKind::BadArg, operation(), problem));
     }
@@ -83,7 +99,14 @@ pub(crate) fn names_encoding(peer: &Incarnation) -> Encoding {
     match peer.identity.kind {
         PeerKind::Erlang => Encoding::Term,
         PeerKind::Node => Encoding::Value,
-        _ if peer.link.hello.get().is_some_and(|hello| os::reads_values(hello.build)) => Encoding::Value,
+        _ if peer
+            .link
+            .hello
+            .get()
+            .is_some_and(|hello| os::reads_values(hello.build)) =>
+        {
+            Encoding::Value
+        }
         _ => Encoding::MessagePack,
     }
 }
@@ -93,28 +116,51 @@ pub(crate) fn cast(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Resul
     let operation = || format!("cast to `{name}`");
     let frame = frame(peer, &ToPeer::Cast { function }, encode, &operation)?;
     send_frame(peer, &frame, operation)?;
-    peer.history.add(ActivityKind::Cast, name.into(), Instant::now());
+    peer.history
+        .add(ActivityKind::Cast, name.into(), Instant::now());
     Ok(())
 }
 
-pub(crate) fn message<M: Serialize>(peer: &Incarnation, to: Recipient, message: &M) -> Result<(), Error> {
+pub(crate) fn message<M: Serialize>(
+    peer: &Incarnation,
+    to: Recipient,
+    message: &M,
+) -> Result<(), Error> {
     let Destination { target: to, build } = to.0;
     let operation = format!("message to mailbox `{}`", to.name());
     let peer_build = peer.link.hello.get().map_or(0, |hello| hello.build);
     let message = match peer.identity.kind {
         PeerKind::Erlang => peer.erlang.message(to, message),
-        _ => Message::new(to, Encoding::of_message(build.unwrap_or(peer_build), peer_build), message),
+        _ => Message::new(
+            to,
+            Encoding::of_message(build.unwrap_or(peer_build), peer_build),
+            message,
+        ),
     };
-    let message = message
-        .map_err(|problem| peer.error(ErrorKind::Codec, operation, format!("cannot encode the message: {problem}")))?;
+    let message = message.map_err(|problem| {
+        peer.error(
+            ErrorKind::Codec,
+            operation,
+            format!("cannot encode the message: {problem}"),
+        )
+    })?;
     post(peer, &message)
 }
 
 pub(crate) fn post(peer: &Incarnation, message: &Message) -> Result<(), Error> {
     let operation = || format!("message to mailbox `{}`", message.to.name());
     check_node(peer, operation)?;
-    let Message { to, type_name, encoding, payload } = message;
-    let head = ToPeer::Message { to: to.clone(), type_name, encoding: *encoding };
+    let Message {
+        to,
+        type_name,
+        encoding,
+        payload,
+    } = message;
+    let head = ToPeer::Message {
+        to: to.clone(),
+        type_name,
+        encoding: *encoding,
+    };
     let frame = raw_frame(peer, &head, payload, operation)?;
     send_frame(peer, &frame, operation)
 }
@@ -125,8 +171,14 @@ pub(crate) fn feed(peer: &Incarnation, bytes: &[u8]) -> Result<(), Error> {
     let operation = || "input".to_owned();
     check_fed(peer)?;
     match peer.identity.kind.dialect() {
-        Some(Dialect::Rust) => send_frame(peer, &raw_frame(peer, &ToPeer::Input, bytes, operation)?, operation),
-        Some(Dialect::Erlang) => peer.check_running(operation).map(|()| peer.erlang.feed(bytes)),
+        Some(Dialect::Rust) => send_frame(
+            peer,
+            &raw_frame(peer, &ToPeer::Input, bytes, operation)?,
+            operation,
+        ),
+        Some(Dialect::Erlang) => peer
+            .check_running(operation)
+            .map(|()| peer.erlang.feed(bytes)),
         None => send_frame(peer, bytes, operation),
     }
 }
@@ -136,8 +188,12 @@ pub(crate) fn feed_end(peer: &Incarnation) -> Result<(), Error> {
     let operation = || "end of input".to_owned();
     match peer.identity.kind.dialect() {
         Some(Dialect::Rust) => send_frame(peer, &message::small(&ToPeer::EndOfInput), operation),
-        Some(Dialect::Erlang) => peer.check_running(operation).map(|()| peer.erlang.end_input()),
-        None => peer.check_running(operation).map(|()| peer.link.outbox.finish()),
+        Some(Dialect::Erlang) => peer
+            .check_running(operation)
+            .map(|()| peer.erlang.end_input()),
+        None => peer
+            .check_running(operation)
+            .map(|()| peer.link.outbox.finish()),
     }
 }
 
@@ -156,7 +212,11 @@ fn check_fed(peer: &Incarnation) -> Result<(), Error> {
     if peer.identity.options.given.input == Input::Fed {
         return Ok(());
     }
-    let error = peer.error(ErrorKind::BadOption, "input", "the peer was started with an empty standard input");
+    let error = peer.error(
+        ErrorKind::BadOption,
+        "input",
+        "the peer was started with an empty standard input",
+    );
     Err(error.hint("start it with `input: Input::Fed`"))
 }
 
@@ -166,12 +226,15 @@ fn check_typed<'a>(peer: &Incarnation, name: &'a str, what: &str) -> Result<Func
     check_node(peer, operation)?;
     let function = Function::Typed(name);
     registry::find(&function).map_err(|(_, problem)| {
-        peer.error(ErrorKind::Undef, operation(), problem).hint("put `#[remote]` on the function")
+        peer.error(ErrorKind::Undef, operation(), problem)
+            .hint("put `#[remote]` on the function")
     })?;
     if peer.link.hello.get().is_some() && !peer.link.same_build() {
-        let problem = "the node and its origin run different executables, so `call` cannot check the types";
+        let problem =
+            "the node and its origin run different executables, so `call` cannot check the types";
         let error = peer.error(ErrorKind::Undef, operation(), problem);
-        return Err(error.hint("call the function by name: `peer.apply(\"module\", \"function\", arguments)`"));
+        return Err(error
+            .hint("call the function by name: `peer.apply(\"module\", \"function\", arguments)`"));
     }
     Ok(function)
 }
@@ -189,7 +252,11 @@ fn frame(
         encoded = encode(out);
     });
     encoded.map_err(|problem| {
-        peer.error(ErrorKind::Codec, operation(), format!("cannot encode the arguments: {problem}"))
+        peer.error(
+            ErrorKind::Codec,
+            operation(),
+            format!("cannot encode the arguments: {problem}"),
+        )
     })?;
     fits.map_err(|length| too_large(peer, length, operation()))?;
     Ok(frame)
@@ -215,7 +282,11 @@ fn too_large(peer: &Incarnation, length: usize, operation: String) -> Error {
     peer.error(ErrorKind::TooLarge, operation, what)
 }
 
-fn send_frame(peer: &Incarnation, frame: &[u8], operation: impl Fn() -> String) -> Result<(), Error> {
+fn send_frame(
+    peer: &Incarnation,
+    frame: &[u8],
+    operation: impl Fn() -> String,
+) -> Result<(), Error> {
     peer.check_running(&operation)?;
     if peer.link.outbox.send(frame) {
         return Ok(());

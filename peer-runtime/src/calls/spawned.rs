@@ -23,7 +23,11 @@ pub(super) struct TaskId(u64);
 
 impl TaskId {
     /// Returns `None` outside a spawned task, and always with a tokio before 1.41, whose tasks have no ids.
-    #[allow(dead_code, unused_imports, reason = "the import shadows the local function, if tokio has one of that name")]
+    #[allow(
+        dead_code,
+        unused_imports,
+        reason = "the import shadows the local function, if tokio has one of that name"
+    )]
     pub(super) fn current() -> Option<Self> {
         fn try_id() -> Option<u64> {
             None
@@ -32,20 +36,36 @@ impl TaskId {
             use tokio::task::*;
             try_id()?
         };
-        Some(Self(BuildHasherDefault::<DefaultHasher>::default().hash_one(id)))
+        Some(Self(
+            BuildHasherDefault::<DefaultHasher>::default().hash_one(id),
+        ))
     }
 }
 
 /// Follows a failure that a call is about to return, if a spawned task polls that call. `created_in` is the task that
 /// has created the call. There is no `error` to follow if the function has returned an `Err` as its value.
-pub(super) fn watch(peer: &Incarnation, failure: LostError, error: Option<&mut Error>, created_in: Option<TaskId>) {
-    let Some(task) = TaskId::current() else { return };
+pub(super) fn watch(
+    peer: &Incarnation,
+    failure: LostError,
+    error: Option<&mut Error>,
+    created_in: Option<TaskId>,
+) {
+    let Some(task) = TaskId::current() else {
+        return;
+    };
     *failure.receipt.lock() = Receipt::Unknown;
-    let Some(lost) = lost::record(peer, failure) else { return };
+    let Some(lost) = lost::record(peer, failure) else {
+        return;
+    };
 
     if let Some(error) = error {
         let was_handed_over = created_in != Some(task);
-        error.add_watcher(Arc::new(TaskOutput { lost, task, was_handed_over, poller: Poller::current() }));
+        error.add_watcher(Arc::new(TaskOutput {
+            lost,
+            task,
+            was_handed_over,
+            poller: Poller::current(),
+        }));
     }
 }
 
@@ -65,8 +85,10 @@ impl ErrorWatcher for TaskOutput {
 
 impl Drop for TaskOutput {
     fn drop(&mut self) {
-        let is_dropped_with_handle = Poller::current() == Poller::Body && self.poller != Poller::Body;
-        let must_be_read = self.was_handed_over || is_dropped_with_handle || self.lost.kind == LostKind::Panic;
+        let is_dropped_with_handle =
+            Poller::current() == Poller::Body && self.poller != Poller::Body;
+        let must_be_read =
+            self.was_handed_over || is_dropped_with_handle || self.lost.kind == LostKind::Panic;
 
         let mut receipt = self.lost.receipt.lock();
         if TaskId::current() != Some(self.task) {

@@ -147,7 +147,13 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, membership: Me
             let _ = early.send(begun);
             drop(starting);
         });
-        let ended = || Error::new(ErrorKind::Io, Operation::Start, "the I/O thread has finished");
+        let ended = || {
+            Error::new(
+                ErrorKind::Io,
+                Operation::Start,
+                "the I/O thread has finished",
+            )
+        };
         let (mut unfinished, booted) = spawned.await.map_err(|_| ended())??;
         if let Some(booted) = booted {
             booted.await.map_err(|_| ended())??;
@@ -170,14 +176,27 @@ pub(crate) async fn begin(
     launch_spec: &LaunchSpec,
     is_restart: bool,
 ) -> Result<(Arc<Incarnation>, Option<BootResult>), Error> {
-    let mut request = if is_restart { launch_spec.request_again() } else { SpawnRequest::clone(&launch_spec.request) };
+    let mut request = if is_restart {
+        launch_spec.request_again()
+    } else {
+        SpawnRequest::clone(&launch_spec.request)
+    };
     let begun = Instant::now();
-    let LaunchSpec { name, id, options, kind, .. } = launch_spec;
-    if matches!(kind, PeerKind::Node | PeerKind::Server) && debugged().is_some_and(|part| name.contains(part)) {
+    let LaunchSpec {
+        name,
+        id,
+        options,
+        kind,
+        ..
+    } = launch_spec;
+    if matches!(kind, PeerKind::Node | PeerKind::Server)
+        && debugged().is_some_and(|part| name.contains(part))
+    {
         variables::mark_used("PEER_DEBUG");
     }
     let node = first_name(options, name);
-    let reservation = Reservation::take(&launch_spec.reserved_name()).map_err(|_| name_in_use(name))?;
+    let reservation =
+        Reservation::take(&launch_spec.reserved_name()).map_err(|_| name_in_use(name))?;
     let connected = tokio::select! {
         biased;
         connected = hosts::connect(name, options) => connected,
@@ -187,7 +206,11 @@ pub(crate) async fn begin(
         }
     };
     let host = connected.map_err(|failure| host_failed(failure).on(&*node))?;
-    let node = match host.as_ref().filter(|_| options.given.host.is_none()).map(|host| host.host_name()) {
+    let node = match host
+        .as_ref()
+        .filter(|_| options.given.host.is_none())
+        .map(|host| host.host_name())
+    {
         Some(full) if options.given.longnames == Some(true) => format!("{name}@{full}"),
         Some(full) => format!("{name}@{}", full.split('.').next().unwrap_or(full)),
         None => node,
@@ -201,11 +224,20 @@ pub(crate) async fn begin(
         }
     }
     // Copy the files only after the name is reserved. Until then, another peer may be running in this directory.
-    let kept = own_files::copy(options, &launch_spec.copied, host.as_ref(), request.current_dir.as_deref()).await;
+    let kept = own_files::copy(
+        options,
+        &launch_spec.copied,
+        host.as_ref(),
+        request.current_dir.as_deref(),
+    )
+    .await;
     let kept = kept.map_err(|error| error.on(&*node))?;
-    surroundings::hand_over(launch_spec).await.map_err(|error| error.on(&*node))?;
-    let erlang =
-        erlang::prepare(launch_spec, listener.as_ref(), &mut request).await.map_err(|error| error.on(&*node))?;
+    surroundings::hand_over(launch_spec)
+        .await
+        .map_err(|error| error.on(&*node))?;
+    let erlang = erlang::prepare(launch_spec, listener.as_ref(), &mut request)
+        .await
+        .map_err(|error| error.on(&*node))?;
     let spec = specification(launch_spec, listener.as_ref(), directory);
     let spec = erlang.complete(spec);
     // `erlang::prepare` has added flags to the request of an Erlang node, so rebuild the command line.
@@ -214,13 +246,24 @@ pub(crate) async fn begin(
     } else {
         Arc::clone(&launch_spec.command_line)
     };
-    table::enter(options, &mut request).await.map_err(|error| error.on(&*node))?;
+    table::enter(options, &mut request)
+        .await
+        .map_err(|error| error.on(&*node))?;
     let readiness = Readiness::before(launch_spec, host.as_ref(), &request).await?;
     let disk = launch_spec.disk.as_deref();
     let attached = table::intercept(disk, launch_spec.clock.as_deref(), &mut request).await?;
     let closed = surroundings::closed_above_program(&request);
-    let spawned = spawn(request, launch_spec, &node, host.as_ref(), closed.as_deref()).await?;
-    spawned.process.leave_segments_to(&launch_spec.owner.owned().segments);
+    let spawned = spawn(
+        request,
+        launch_spec,
+        &node,
+        host.as_ref(),
+        closed.as_deref(),
+    )
+    .await?;
+    spawned
+        .process
+        .leave_segments_to(&launch_spec.owner.owned().segments);
     if let Some(attached) = attached
         && let Err(error) = attached.await
     {
@@ -228,7 +271,10 @@ pub(crate) async fn begin(
         io_thread::within(Deadline::after(KILLED), spawned.process.gone()).await;
         return Err(error.on(node));
     }
-    let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };
+    let spec = BootSpec {
+        is_watched: spec.is_watched && !spawned.process.is_traced(),
+        ..spec
+    };
     let (since, (life, orders)) = (Instant::now(), Life::new());
     let peer = Arc::new(Incarnation {
         identity: Identity {
@@ -246,7 +292,10 @@ pub(crate) async fn begin(
         life,
         link: Link {
             frame_limit: spec.frame_limit as usize,
-            is_first_edition: options.exec.as_ref().is_some_and(first_edition::is_spoken_by),
+            is_first_edition: options
+                .exec
+                .as_ref()
+                .is_some_and(first_edition::is_spoken_by),
             ..Link::default()
         },
         process: Arc::clone(&spawned.process),
@@ -255,7 +304,11 @@ pub(crate) async fn begin(
             launch_spec.owner.clone(),
             since,
             Arc::clone(&launch_spec.journal),
-            Announcements::new(Arc::clone(&id.name), spawned.process.pid, options.given.crashes),
+            Announcements::new(
+                Arc::clone(&id.name),
+                spawned.process.pid,
+                options.given.crashes,
+            ),
         ),
         pause: Default::default(),
         is_sync_stalled: disk.as_ref().map(|disk| disk.stall_flag()),
@@ -266,18 +319,31 @@ pub(crate) async fn begin(
     });
     port_holders::add(launch_spec, &peer);
     if let Some(closed) = closed.filter(|_| !is_restart) {
-        peer.console.note(&format!("{closed}, so the program cannot open the libraries or files beside it\n"));
+        peer.console.note(&format!(
+            "{closed}, so the program cannot open the libraries or files beside it\n"
+        ));
     }
-    if let Some(own_files::KeptFiles { note, left_out, outdated }) = kept {
+    if let Some(own_files::KeptFiles {
+        note,
+        left_out,
+        outdated,
+    }) = kept
+    {
         note.inspect(|note| peer.console.note(note));
         for path in left_out {
-            let doubt = Doubt::LinkNotCopied { node: id.name.to_string(), path };
+            let doubt = Doubt::LinkNotCopied {
+                node: id.name.to_string(),
+                path,
+            };
             // The report of a failed test may leave out warnings, but shows the console.
             peer.console.note(&doubt.to_string());
             peer.incidents().raise(doubt);
         }
         if let Some(path) = outdated.filter(|_| is_restart) {
-            peer.incidents().raise(Doubt::FileNotCopied { node: id.name.to_string(), path });
+            peer.incidents().raise(Doubt::FileNotCopied {
+                node: id.name.to_string(),
+                path,
+            });
         }
     }
     if let Some(outdated) = cargo::outdated(&peer.identity.command_line).filter(|_| !is_restart) {
@@ -286,7 +352,13 @@ pub(crate) async fn begin(
     let (waiter, result) = match &options.given.wait_boot {
         WaitBoot::For(timeout) => {
             let (sender, receiver) = oneshot::channel();
-            (Some(BootWaiter::Start { sender, timeout: *timeout }), Some(receiver))
+            (
+                Some(BootWaiter::Start {
+                    sender,
+                    timeout: *timeout,
+                }),
+                Some(receiver),
+            )
         }
         WaitBoot::Notify(notify) => (Some(BootWaiter::Notify(notify.clone())), None),
         WaitBoot::No => (None, None),
@@ -297,9 +369,22 @@ pub(crate) async fn begin(
         message::small(&ToPeer::Boot(spec.clone()))
     };
     let launch_spec = launch_spec.clone();
-    let control =
-        Control { peer: Arc::clone(&peer), launch_spec, orders, waiter, readiness, reservation, begun, is_restart };
-    io_thread::spawn(control.run(Wiring { spawned, listener, spec, boot }));
+    let control = Control {
+        peer: Arc::clone(&peer),
+        launch_spec,
+        orders,
+        waiter,
+        readiness,
+        reservation,
+        begun,
+        is_restart,
+    };
+    io_thread::spawn(control.run(Wiring {
+        spawned,
+        listener,
+        spec,
+        boot,
+    }));
     Ok((peer, result))
 }
 
@@ -326,7 +411,16 @@ async fn spawn(
     host: Option<&Arc<HostConnection>>,
     closed: Option<&str>,
 ) -> Result<client::Spawned, Error> {
-    let (LaunchSpec { name, options, kind, location, .. }, reserved) = (launch_spec, launch_spec.reserved_name());
+    let (
+        LaunchSpec {
+            name,
+            options,
+            kind,
+            location,
+            ..
+        },
+        reserved,
+    ) = (launch_spec, launch_spec.reserved_name());
     let program = request.program.display().to_string();
     let option = match kind {
         PeerKind::Node | PeerKind::Server => "exec",
@@ -339,7 +433,12 @@ async fn spawn(
             // the plain peer name, without the location that `reserved` includes. The keeper on that machine can then
             // detect that two peers have the same name.
             let is_named = location.as_ref().is_some_and(HostLocation::is_named);
-            host.spawn(request, Some(if is_named { &reserved } else { name }), options.own_dir).await
+            host.spawn(
+                request,
+                Some(if is_named { &reserved } else { name }),
+                options.own_dir,
+            )
+            .await
         }
         None => client::spawn(request, Some(&reserved)).await,
     };
@@ -347,9 +446,13 @@ async fn spawn(
         (io::ErrorKind::AddrInUse, _) => name_in_use(name),
         (_, Some(host)) => host_failed(host.failure(program, &error)).on(node),
         (kind, None) => {
-            let failed = BootFailure::Spawn(SpawnProblem::execute(option, program, &error)).into_error().on(node);
+            let failed = BootFailure::Spawn(SpawnProblem::execute(option, program, &error))
+                .into_error()
+                .on(node);
             match closed.filter(|_| kind == io::ErrorKind::PermissionDenied) {
-                Some(closed) => failed.hint(format!("{closed}: move the program out of that directory")),
+                Some(closed) => {
+                    failed.hint(format!("{closed}: move the program out of that directory"))
+                }
                 None => failed,
             }
         }
@@ -358,8 +461,14 @@ async fn spawn(
 
 /// Returns the provisional full name of a peer, which is used until the peer reports its actual name.
 fn first_name(options: &Resolved, name: &str) -> String {
-    let own = if options.given.longnames == Some(true) { name::full_host() } else { name::short_host() };
-    let own = options.endpoint().map_or(own, |endpoint| endpoint.host_name());
+    let own = if options.given.longnames == Some(true) {
+        name::full_host()
+    } else {
+        name::short_host()
+    };
+    let own = options
+        .endpoint()
+        .map_or(own, |endpoint| endpoint.host_name());
     let host = match (&options.given.host, &options.exec) {
         (Some(host), _) => host.clone(),
         // A peer that is started through a command prefix may run on any host.
@@ -370,13 +479,21 @@ fn first_name(options: &Resolved, name: &str) -> String {
     format!("{name}@{host}")
 }
 
-fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, directory: Option<PathBuf>) -> BootSpec {
+fn specification(
+    launch_spec: &LaunchSpec,
+    listener: Option<&Listener>,
+    directory: Option<PathBuf>,
+) -> BootSpec {
     let LaunchSpec { name, options, .. } = launch_spec;
     let connect = match listener {
-        Some(listener) => Connect::Tcp { addresses: listener.addresses.clone(), heartbeat: listener.heartbeat },
+        Some(listener) => Connect::Tcp {
+            addresses: listener.addresses.clone(),
+            heartbeat: listener.heartbeat,
+        },
         None => Connect::StandardIo,
     };
-    let keeps_terminal = !options.given.relays_console() && options.connection != Connection::StandardIo;
+    let keeps_terminal =
+        !options.given.relays_console() && options.connection != Connection::StandardIo;
     let mut token = [0; 32];
     // `fill_bytes` needs one system call, whereas `random` would make one for each byte.
     UnwrapErr(SysRng).fill_bytes(&mut token);
@@ -390,7 +507,8 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
         connect,
         build: os::build_id(),
         // `verify` has already checked that the limit fits into a `u32`.
-        frame_limit: u32::try_from(options.given.frame_limit.unwrap_or(FRAME_LIMIT)).unwrap_or(u32::MAX),
+        frame_limit: u32::try_from(options.given.frame_limit.unwrap_or(FRAME_LIMIT))
+            .unwrap_or(u32::MAX),
         terminal: keeps_terminal.then(std::process::id),
         input: options.given.input == crate::options::Input::Fed,
         is_watched: peer_inspect::CAN_INSPECT

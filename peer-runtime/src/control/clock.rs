@@ -129,16 +129,25 @@ impl Clock {
     /// Ends all faults of the wall clock, which jumps to the true time plus the skipped time. It does so even if it
     /// reports a process that has missed the clock.
     pub async fn heal(&self) -> Result<(), Error> {
-        self.device("heal")?.heal().map_err(|error| error.on(self.0.node()))
+        self.device("heal")?
+            .heal()
+            .map_err(|error| error.on(self.0.node()))
     }
 
     /// Returns the time that the peer would read now. Without the option `clock`, that is the time of this machine.
     pub fn now(&self) -> SystemTime {
-        self.0.handle.launch_spec().clock.as_ref().map_or_else(SystemTime::now, |clock| clock.now())
+        self.0
+            .handle
+            .launch_spec()
+            .clock
+            .as_ref()
+            .map_or_else(SystemTime::now, |clock| clock.now())
     }
 
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error> {
-        self.device(operation)?.inject(operation, fault).map_err(|error| error.on(self.0.node()))
+        self.device(operation)?
+            .inject(operation, fault)
+            .map_err(|error| error.on(self.0.node()))
     }
 
     #[doc(hidden)]
@@ -179,18 +188,35 @@ impl Clocks {
 
     /// Like [`Clock::skip`], for all these peers.
     pub async fn skip(&self, by: Duration) -> Result<(), Error> {
-        self.pass(Passage { time: by, is_stepped: false }).await
+        self.pass(Passage {
+            time: by,
+            is_stepped: false,
+        })
+        .await
     }
 
     /// Like [`Clock::run_for`]. Each step leads to the next timer of any of these peers.
     pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
-        self.pass(Passage { time, is_stepped: true }).await
+        self.pass(Passage {
+            time,
+            is_stepped: true,
+        })
+        .await
     }
 
     async fn pass(&self, passage: Passage) -> Result<(), Error> {
         let all = self.devices(passage)?;
-        let empty = || Error::new(ErrorKind::BadOption, passage.operation(), "the list of peers is empty");
-        all.first().ok_or_else(empty)?.skip(all.clone(), passage).await
+        let empty = || {
+            Error::new(
+                ErrorKind::BadOption,
+                passage.operation(),
+                "the list of peers is empty",
+            )
+        };
+        all.first()
+            .ok_or_else(empty)?
+            .skip(all.clone(), passage)
+            .await
     }
 
     /// Fails unless this time can pass on each clock.
@@ -198,9 +224,15 @@ impl Clocks {
     pub fn devices(&self, passage: Passage) -> Result<Vec<Arc<dyn ClockDevice>>, Error> {
         let checked = |clock: &Clock| {
             let device = clock.device(passage.operation())?;
-            device.check_skip(passage).map(|()| Arc::clone(device)).map_err(|error| error.on(clock.0.node()))
+            device
+                .check_skip(passage)
+                .map(|()| Arc::clone(device))
+                .map_err(|error| error.on(clock.0.node()))
         };
-        let (mut all, mut seen) = (self.0.iter().map(checked).collect::<Result<Vec<_>, _>>()?, HashSet::new());
+        let (mut all, mut seen) = (
+            self.0.iter().map(checked).collect::<Result<Vec<_>, _>>()?,
+            HashSet::new(),
+        );
         all.retain(|device| seen.insert(Arc::as_ptr(device).addr()));
         Ok(all)
     }

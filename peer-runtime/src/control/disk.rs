@@ -138,7 +138,8 @@ impl Disk {
     /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The fault also ends when the
     /// process exits. In that case the blocked syncs have no effect.
     pub async fn hold_syncs(&self) -> Result<(), Error> {
-        self.change("hold_syncs", Change::Inject(SyncFault::Hold)).await
+        self.change("hold_syncs", Change::Inject(SyncFault::Hold))
+            .await
     }
 
     /// Waits until `hold_syncs` is blocking a sync. Returns the path of the file being synced, relative to the peer's
@@ -148,7 +149,8 @@ impl Disk {
     /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if that fault ends during the
     /// wait.
     pub async fn held(&self) -> Result<PathBuf, Error> {
-        self.wait_for_held("held", self.device("held")?.held(false)).await
+        self.wait_for_held("held", self.device("held")?.held(false))
+            .await
     }
 
     /// Completes the oldest held sync, and keeps holding all others. If no sync is held yet, waits for one. Returns the
@@ -165,7 +167,8 @@ impl Disk {
     /// # Ok(()) }
     /// ```
     pub async fn step(&self) -> Result<PathBuf, Error> {
-        self.wait_for_held("step", self.device("step")?.held(true)).await
+        self.wait_for_held("step", self.device("step")?.held(true))
+            .await
     }
 
     async fn wait_for_held(
@@ -175,22 +178,32 @@ impl Disk {
     ) -> Result<PathBuf, Error> {
         let held = io_thread::within(Deadline::of_user(HELD), held).await;
         let error = |kind, what| self.0.current().error(kind, operation, what);
-        held.ok_or_else(|| error(ErrorKind::Timeout, format!("no sync began within {}", timeouts::display(HELD))))?
-            .ok_or_else(|| {
-                error(ErrorKind::Io, "`hold_syncs` was not called, or the disk no longer holds back syncs".to_owned())
-            })
+        held.ok_or_else(|| {
+            error(
+                ErrorKind::Timeout,
+                format!("no sync began within {}", timeouts::display(HELD)),
+            )
+        })?
+        .ok_or_else(|| {
+            error(
+                ErrorKind::Io,
+                "`hold_syncs` was not called, or the disk no longer holds back syncs".to_owned(),
+            )
+        })
     }
 
     /// Makes every sync wait for `delay` before it takes effect. The fault lasts until [`heal`](Self::heal), even
     /// across a restart.
     pub async fn delay_syncs(&self, delay: Duration) -> Result<(), Error> {
-        self.change("delay_syncs", Change::Inject(SyncFault::Delay(delay))).await
+        self.change("delay_syncs", Change::Inject(SyncFault::Delay(delay)))
+            .await
     }
 
     /// Makes every sync fail with `EIO` without saving anything. A later successful sync saves the whole file. The
     /// fault lasts until [`heal`](Self::heal), even across a restart.
     pub async fn fail_syncs(&self) -> Result<(), Error> {
-        self.change("fail_syncs", Change::Inject(SyncFault::Fail)).await
+        self.change("fail_syncs", Change::Inject(SyncFault::Fail))
+            .await
     }
 
     /// Makes every sync fail with `EIO` as Linux does after a write error: the unsynced pages count as clean, although
@@ -209,7 +222,11 @@ impl Disk {
     /// that passes prints a warning. The disk does not see the result of the call, so this also holds if the file
     /// system refuses it.
     pub async fn fail_syncs_and_drop_pages(&self) -> Result<(), Error> {
-        self.change("fail_syncs_and_drop_pages", Change::Inject(SyncFault::DropPages)).await
+        self.change(
+            "fail_syncs_and_drop_pages",
+            Change::Inject(SyncFault::DropPages),
+        )
+        .await
     }
 
     /// Makes each [power loss](Peer::power_off) keep a part of the unsynced changes, until [`heal`](Self::heal). The
@@ -258,9 +275,13 @@ impl Disk {
     /// `is_bad_option` if the peer lacks the option [`fillable`](crate::StartOptions::fillable).
     pub async fn fill(&self) -> Result<(), Error> {
         if !self.0.handle.launch_spec().options.given.fillable {
-            return Err(Error::new(ErrorKind::BadOption, "fill", "the node has no disk that can be filled")
-                .on(self.0.node())
-                .hint("add `fillable` to `#[peer_test]`, or `fillable: true` to `ct_peer!`"));
+            return Err(Error::new(
+                ErrorKind::BadOption,
+                "fill",
+                "the node has no disk that can be filled",
+            )
+            .on(self.0.node())
+            .hint("add `fillable` to `#[peer_test]`, or `fillable: true` to `ct_peer!`"));
         }
         self.change("fill", Change::Fill).await
     }
@@ -294,38 +315,64 @@ impl Disk {
     async fn kill_and_restore(&self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         let (device, handle) = (self.device(POWER_OFF)?, &self.0.handle);
         let refusal = |kind, what| Error::new(kind, POWER_OFF, what).on(self.0.node());
-        let _exclusive = Restarting::new(handle)
-            .ok_or_else(|| refusal(ErrorKind::NoProcess(None), "a restart or power loss of the node is in progress"))?;
+        let _exclusive = Restarting::new(handle).ok_or_else(|| {
+            refusal(
+                ErrorKind::NoProcess(None),
+                "a restart or power loss of the node is in progress",
+            )
+        })?;
         // An ending scope waits for this guard to be dropped before it removes the peer's directory.
         let _starting = handle.launch_spec().owner.starting();
-        handle.adopt().map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
+        handle
+            .adopt()
+            .map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
         let current = self.0.current();
         device.cut_power();
         if tear.is_some() {
             io_thread::within(Deadline::after(NEXT_SYNC), device.held(false)).await;
         }
         current.kill(POWER_OFF).await;
-        let leaked = io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
+        let leaked =
+            io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
         if leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive)) {
-            return Err(refusal(ErrorKind::Timeout, "one of its processes has survived SIGKILL"));
+            return Err(refusal(
+                ErrorKind::Timeout,
+                "one of its processes has survived SIGKILL",
+            ));
         }
-        let _name = Reservation::take(&handle.launch_spec().reserved_name())
-            .map_err(|_| refusal(ErrorKind::NameInUse, "another peer has taken this node's name and directory"))?;
-        let loss = device.lose_power(tear).await.map_err(self.failed(POWER_OFF))?;
+        let _name = Reservation::take(&handle.launch_spec().reserved_name()).map_err(|_| {
+            refusal(
+                ErrorKind::NameInUse,
+                "another peer has taken this node's name and directory",
+            )
+        })?;
+        let loss = device
+            .lose_power(tear)
+            .await
+            .map_err(self.failed(POWER_OFF))?;
         current.console.note(&loss.to_string());
         Ok(loss)
     }
 
     async fn change(&self, operation: &str, change: Change) -> Result<(), Error> {
-        self.device(operation)?.change(change).await.map_err(self.failed(operation))
+        self.device(operation)?
+            .change(change)
+            .await
+            .map_err(self.failed(operation))
     }
 
     #[doc(hidden)]
     pub fn device(&self, operation: &str) -> Result<&dyn Device, Error> {
         self.0.handle.launch_spec().disk.as_deref().ok_or_else(|| {
-            Error::new(ErrorKind::BadOption, operation, "the node has no disk of its own")
-                .on(self.0.node())
-                .hint("add `disks` to `#[peer_test]`; a peer from `ct_peer!` needs `disk: true` instead")
+            Error::new(
+                ErrorKind::BadOption,
+                operation,
+                "the node has no disk of its own",
+            )
+            .on(self.0.node())
+            .hint(
+                "add `disks` to `#[peer_test]`; a peer from `ct_peer!` needs `disk: true` instead",
+            )
         })
     }
 
@@ -338,12 +385,16 @@ impl Handle {
     /// Returns the working directory that the options give the peer on this machine.
     pub fn working_dir(&self) -> Option<&Path> {
         let options = &self.launch_spec().options;
-        options.current_dir.as_deref().filter(|_| options.on.is_none())
+        options
+            .current_dir
+            .as_deref()
+            .filter(|_| options.on.is_none())
     }
 
     /// Returns the directory of the option `own_dir`, if it is on this machine.
     pub fn own_dir(&self) -> Option<&Path> {
-        self.working_dir().filter(|_| self.launch_spec().options.own_dir)
+        self.working_dir()
+            .filter(|_| self.launch_spec().options.own_dir)
     }
 
     /// Calls `edit` with the peer's own directory, on a thread that may block. No restart can begin meanwhile. Returns
@@ -356,7 +407,14 @@ impl Handle {
         let guards = (Restarting::new(self)?, self.launch_spec().owner.starting());
         self.adopt().ok()?;
         let (directory, current) = (self.own_dir()?.to_owned(), self.current());
-        current.life.is_down().then(|| current.life.wait_gone())?.await;
-        io_thread::handle().spawn_blocking(move || (edit(&directory), drop(guards)).0).await.ok()
+        current
+            .life
+            .is_down()
+            .then(|| current.life.wait_gone())?
+            .await;
+        io_thread::handle()
+            .spawn_blocking(move || (edit(&directory), drop(guards)).0)
+            .await
+            .ok()
     }
 }

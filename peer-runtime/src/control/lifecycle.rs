@@ -106,7 +106,11 @@ impl Peer {
             // Run on the I/O thread, because the caller may be a thread-local destructor, in which waiting with tokio
             // panics.
             let killed = io_thread::run(async move {
-                if current.kill("kill").await { Ok(()) } else { Err(went_down(&current, "kill").await) }
+                if current.kill("kill").await {
+                    Ok(())
+                } else {
+                    Err(went_down(&current, "kill").await)
+                }
             });
             killed.await.ok_or_else(|| io_thread_ended("kill"))?
         }
@@ -137,7 +141,8 @@ impl Peer {
     /// ```
     pub fn power_off(
         &self,
-    ) -> impl Future<Output = Result<peer_report::facts::disk::loss::PowerLoss, Error>> + Send + use<> {
+    ) -> impl Future<Output = Result<peer_report::facts::disk::loss::PowerLoss, Error>> + Send + use<>
+    {
         self.disk().power_off(None)
     }
 
@@ -182,8 +187,15 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn signal(&self, signal: Signal) -> Result<(), Error> {
-        let ends = matches!(signal, Signal::Int | Signal::Quit | Signal::Term | Signal::Kill);
-        let current = if ends { self.to_be_ended() } else { self.current() };
+        let ends = matches!(
+            signal,
+            Signal::Int | Signal::Quit | Signal::Term | Signal::Kill
+        );
+        let current = if ends {
+            self.to_be_ended()
+        } else {
+            self.current()
+        };
         current.observe(Observation::Attempt);
         check_alive(&current, "signal", true)?;
         address::check_here(&current, "signal")?;
@@ -248,10 +260,14 @@ impl Peer {
 /// Builds the error that `operation` returns when the peer is down or stopping.
 fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
     let (reason, what) = match status.state {
-        PeerState::Down(reason) => {
-            (Some(reason.clone()), format!("the node is already down: {}", peer.explain(&reason)))
-        }
-        _ => (None, "the node is already stopping; call `gone()` to wait until the node is down".to_owned()),
+        PeerState::Down(reason) => (
+            Some(reason.clone()),
+            format!("the node is already down: {}", peer.explain(&reason)),
+        ),
+        _ => (
+            None,
+            "the node is already stopping; call `gone()` to wait until the node is down".to_owned(),
+        ),
     };
     peer.error(ErrorKind::NoProcess(reason), operation, what)
 }
@@ -302,7 +318,8 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
             // Only SIGKILL ends a paused process. Any other end shows that it has resumed.
             let resumes = !pauses && current.pause.is_paused();
             let has_run = |reason| {
-                matches!(reason, Reason::Exited(_) | Reason::Killed(_)) && reason != Reason::Killed(libc::SIGKILL)
+                matches!(reason, Reason::Exited(_) | Reason::Killed(_))
+                    && reason != Reason::Killed(libc::SIGKILL)
             };
             let signal = async {
                 if pauses {
@@ -320,7 +337,11 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
         };
         match changed {
             Some(Ok(())) => {
-                current.console.fault(if pauses { "paused by `pause`" } else { "resumed by `resume`" });
+                current.console.fault(if pauses {
+                    "paused by `pause`"
+                } else {
+                    "resumed by `resume`"
+                });
                 Ok(())
             }
             Some(Err(error)) => {
@@ -367,9 +388,15 @@ fn describe(error: &io::Error) -> (ErrorKind, String) {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::TIMEDOUT) => (
             ErrorKind::Timeout,
-            format!("one of the peer's processes did not pause within {}", timeouts::display(PAUSED)),
+            format!(
+                "one of the peer's processes did not pause within {}",
+                timeouts::display(PAUSED)
+            ),
         ),
-        Some(Errno::PERM) => (ErrorKind::Io, "another user owns one of the peer's processes".to_owned()),
+        Some(Errno::PERM) => (
+            ErrorKind::Io,
+            "another user owns one of the peer's processes".to_owned(),
+        ),
         _ if error.kind() == io::ErrorKind::TimedOut => (ErrorKind::Timeout, error.to_string()),
         _ => (ErrorKind::Io, error.to_string()),
     }

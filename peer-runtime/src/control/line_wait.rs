@@ -79,7 +79,13 @@ impl From<String> for LinePattern {
     fn from(text: String) -> Self {
         let (name, length) = (format!("a line that contains {text:?}"), text.len());
         let matches = Box::new(move |line: &str| line.contains(&text));
-        Self { matches, name, is_stateless: true, length, begun: Default::default() }
+        Self {
+            matches,
+            name,
+            is_stateless: true,
+            length,
+            begun: Default::default(),
+        }
     }
 }
 
@@ -145,9 +151,19 @@ pub struct LineWait {
 type RunningWait = Pin<Box<dyn Future<Output = Result<Line, Error>> + Send>>;
 
 impl LineWait {
-    pub(crate) fn new(peer: Arc<Incarnation>, reader: Arc<Mutex<LineReader>>, pattern: Option<LinePattern>) -> Self {
+    pub(crate) fn new(
+        peer: Arc<Incarnation>,
+        reader: Arc<Mutex<LineReader>>,
+        pattern: Option<LinePattern>,
+    ) -> Self {
         peer.observe(Observation::Output);
-        Self { peer, reader, pattern, timeout: CALL, running: None }
+        Self {
+            peer,
+            reader,
+            pattern,
+            timeout: CALL,
+            running: None,
+        }
     }
 
     /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
@@ -195,13 +211,23 @@ async fn search(
     loop {
         let next = reader.lock().next(peer.console.journal(), end, is_complete);
         match next {
-            Next::Line(line) if pattern.as_mut().is_none_or(|pattern| pattern.accepts(&line)) => return Some(Ok(line)),
+            Next::Line(line)
+                if pattern
+                    .as_mut()
+                    .is_none_or(|pattern| pattern.accepts(&line)) =>
+            {
+                return Some(Ok(line));
+            }
             Next::Line(_) => {}
             // Yield, so that a long search does not block the test's other tasks.
             Next::More => yield_now().await,
             Next::Lost(loss) => return Some(Err(NoLine::Lost(loss))),
             Next::End => {
-                return if let PeerState::Down(reason) = state { Some(Err(NoLine::Down(reason))) } else { None };
+                return if let PeerState::Down(reason) = state {
+                    Some(Err(NoLine::Down(reason)))
+                } else {
+                    None
+                };
             }
         }
     }
@@ -241,25 +267,40 @@ async fn wait(
         Some(found) => found,
         // The time limit is for the peer to print the line, not for the search to find it. So finish searching the
         // output that has arrived, however long that takes.
-        None => search(&peer, &reader, &mut pattern).await.unwrap_or(Err(NoLine::TimedOut)),
+        None => search(&peer, &reader, &mut pattern)
+            .await
+            .unwrap_or(Err(NoLine::TimedOut)),
     };
     let operation = |pattern: &Option<LinePattern>| {
-        format!("waiting for {}", pattern.as_ref().map_or("the next line", |pattern| &pattern.name))
+        format!(
+            "waiting for {}",
+            pattern
+                .as_ref()
+                .map_or("the next line", |pattern| &pattern.name)
+        )
     };
     let (kind, what) = match found {
         Ok(line) => return Ok(line),
-        Err(NoLine::Lost(loss)) => return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string())),
+        Err(NoLine::Lost(loss)) => {
+            return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string()));
+        }
         Err(NoLine::Down(reason)) => {
             peer.observe(Observation::Error);
             let what = format!("the node went down first: {}", peer.explain(&reason));
             (ErrorKind::NoProcess(Some(reason)), what)
         }
-        Err(NoLine::TimedOut) => {
-            (ErrorKind::Timeout, format!("the node did not print such a line within {}", display(timeout)))
-        }
+        Err(NoLine::TimedOut) => (
+            ErrorKind::Timeout,
+            format!(
+                "the node did not print such a line within {}",
+                display(timeout)
+            ),
+        ),
     };
     let unfinished = reader.lock().unfinished();
-    let is_unfinished = unfinished.iter().any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
+    let is_unfinished = unfinished
+        .iter()
+        .any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
     let error = peer.error(kind, operation(&pattern), what);
     Err(if is_unfinished {
         error.hint("the node has printed the text, but no line break yet: poll `output()` with `eventually`")
@@ -272,15 +313,30 @@ impl Future for LineWait {
     type Output = Result<Line, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { peer, reader, pattern, timeout, running } = &mut *self;
-        let start = || Box::pin(wait(Arc::clone(peer), Arc::clone(reader), pattern.take(), *timeout)) as _;
+        let Self {
+            peer,
+            reader,
+            pattern,
+            timeout,
+            running,
+        } = &mut *self;
+        let start = || {
+            Box::pin(wait(
+                Arc::clone(peer),
+                Arc::clone(reader),
+                pattern.take(),
+                *timeout,
+            )) as _
+        };
         running.get_or_insert_with(start).as_mut().poll(cx)
     }
 }
 
 impl fmt::Debug for LineWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LineWait").field("pattern", &self.pattern).finish_non_exhaustive()
+        f.debug_struct("LineWait")
+            .field("pattern", &self.pattern)
+            .finish_non_exhaustive()
     }
 }
 

@@ -101,7 +101,9 @@ impl Peer {
         // Only the type name of `function` is needed, not its value.
         let _ = function;
         let current = self.current();
-        let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| Ok(F::encode(&args, out)?));
+        let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| {
+            Ok(F::encode(&args, out)?)
+        });
         Call::new(current, shown, frame, |bytes| Ok(value::decode(bytes)?))
     }
 
@@ -142,8 +144,16 @@ impl Peer {
         A: Serialize,
         R: DeserializeOwned,
     {
-        let signature = format!("{name}{} -> {}", std::any::type_name::<A>(), std::any::type_name::<R>());
-        let function = Function::Named { module, name, signature: &signature };
+        let signature = format!(
+            "{name}{} -> {}",
+            std::any::type_name::<A>(),
+            std::any::type_name::<R>()
+        );
+        let function = Function::Named {
+            module,
+            name,
+            signature: &signature,
+        };
         let current = self.current();
         let encoding = send::names_encoding(&current);
         let frame = send::named_call(&current, function, encoding, &args);
@@ -152,7 +162,12 @@ impl Peer {
             Encoding::Term => codec::from_term,
             _ => codec::from_message_pack,
         };
-        Call::new(current, CallName::of(format!("{module}::{name}")), frame, decode)
+        Call::new(
+            current,
+            CallName::of(format!("{module}::{name}")),
+            frame,
+            decode,
+        )
     }
 
     /// Calls a function in an Erlang node by module and name, without waiting for the result.
@@ -173,7 +188,15 @@ impl Peer {
     #[cfg(feature = "erlang")]
     pub fn apply_cast<A: Serialize>(&self, module: &str, name: &str, args: A) {
         let current = self.current();
-        if let Err(error) = send::cast_named(&current, Function::Named { module, name, signature: "" }, &args) {
+        if let Err(error) = send::cast_named(
+            &current,
+            Function::Named {
+                module,
+                name,
+                signature: "",
+            },
+            &args,
+        ) {
             lost::unsent(&current, &error);
         }
     }
@@ -211,7 +234,9 @@ impl Peer {
     {
         let _ = function;
         let current = self.current();
-        if let Err(error) = send::cast(&current, std::any::type_name::<F>(), &|out| Ok(F::encode(&args, out)?)) {
+        if let Err(error) = send::cast(&current, std::any::type_name::<F>(), &|out| {
+            Ok(F::encode(&args, out)?)
+        }) {
             lost::unsent(&current, &error);
         }
     }
@@ -310,10 +335,17 @@ impl Peer {
     /// ```
     pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
         if let Some(host) = address::other_host(&self.current()) {
-            let what = format!("the node's directory is on {host}; call `peer::priv_dir()` in the node itself");
-            return Err(Error::new(peer_node::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
+            let what = format!(
+                "the node's directory is on {host}; call `peer::priv_dir()` in the node itself"
+            );
+            return Err(
+                Error::new(peer_node::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()),
+            );
         }
-        self.handle.launch_spec().owner.make_short_dir(&self.id().name)
+        self.handle
+            .launch_spec()
+            .owner
+            .make_short_dir(&self.id().name)
     }
 
     /// Returns the port with this name, as declared in the `ports` of `#[peer_test]` or [in the start
@@ -539,7 +571,11 @@ impl Peer {
         };
         // Panic only if this thread is not already panicking, because a second panic would abort the process.
         assert!(std::thread::panicking(), "{problem}");
-        vec![Line::new(format!("[peer] {problem}\n").into(), std::time::Duration::ZERO, false)]
+        vec![Line::new(
+            format!("[peer] {problem}\n").into(),
+            std::time::Duration::ZERO,
+            false,
+        )]
     }
 
     /// Returns the peer's label, such as `nodes[0]`, and its unique name within its scope. That name includes the host

@@ -27,7 +27,11 @@ pub(crate) async fn first(
     given: StartOptions,
     mut options: StartOptions,
     owner: Arc<dyn Adopter>,
-    Membership { linked, label, loan }: Membership,
+    Membership {
+        linked,
+        label,
+        loan,
+    }: Membership,
 ) -> Result<LaunchSpec, Error> {
     static SERIAL: AtomicU64 = AtomicU64::new(1);
     options.imply();
@@ -37,24 +41,38 @@ pub(crate) async fn first(
     options.serial = SERIAL.fetch_add(1, Ordering::Relaxed);
     let location = HostLocation::of(&options);
     let id = owner.names().of(&name, location.as_ref(), label);
-    let program = || nickname::program(&options.given).filter(|_| name::chosen_part(&name).is_none()).map(Arc::from);
+    let program = || {
+        nickname::program(&options.given)
+            .filter(|_| name::chosen_part(&name).is_none())
+            .map(Arc::from)
+    };
     if let Some(label) = id.label.clone().or_else(program) {
         owner.event(&id.name, PeerEvent::Labelled(&label));
     }
     if options.account.is_some() {
         // The directory must not move while another peer runs in it.
-        let reserved = location.as_ref().map_or_else(|| name.clone(), |location| location.qualify(&name));
+        let reserved = location
+            .as_ref()
+            .map_or_else(|| name.clone(), |location| location.qualify(&name));
         let _reservation = Reservation::take(&reserved).map_err(|_| name_in_use(&name))?;
         surroundings::move_to_annex(&id.name, owner.owned()).await?;
     }
-    options.tmp_dir = if options.given.own_tmp { Some(surroundings::make_tmp(owner.owned()).await?) } else { None };
+    options.tmp_dir = if options.given.own_tmp {
+        Some(surroundings::make_tmp(owner.owned()).await?)
+    } else {
+        None
+    };
     if options.own_dir && options.on.is_none() {
         options.current_dir = Some(owner.make_dir(&id.name)?);
     }
     let request = request(&options)?;
     Ok(LaunchSpec {
-        disk: has_disk.then(|| table::create_disk(&id, &options, owner.clone())).transpose()?,
-        clock: has_clock.then(|| table::create_clock(&id, &options, owner.clone())).transpose()?,
+        disk: has_disk
+            .then(|| table::create_disk(&id, &options, owner.clone()))
+            .transpose()?,
+        clock: has_clock
+            .then(|| table::create_clock(&id, &options, owner.clone()))
+            .transpose()?,
         name: name.into(),
         id,
         location,
@@ -78,8 +96,17 @@ pub(crate) async fn first(
 pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
     let given = restart::inherit(given, &old.options)?;
     same_prefix(&given, &old.options.given)?;
-    let (name, on, network) = (Some(old.name.to_string()), old.options.on.clone(), old.options.given.network);
-    let mut options = StartOptions { name, on, network, ..given.clone() };
+    let (name, on, network) = (
+        Some(old.name.to_string()),
+        old.options.on.clone(),
+        old.options.given.network,
+    );
+    let mut options = StartOptions {
+        name,
+        on,
+        network,
+        ..given.clone()
+    };
     options.imply();
     if options.endpoint().is_some() {
         old.owner.place(&mut options, None)?;
@@ -99,11 +126,19 @@ pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<Lau
 }
 
 /// Rejects invalid options. Returns the peer's name and its resolved options.
-async fn checked(given: StartOptions, options: StartOptions, linked: bool) -> Result<(String, Resolved), Error> {
+async fn checked(
+    given: StartOptions,
+    options: StartOptions,
+    linked: bool,
+) -> Result<(String, Resolved), Error> {
     options.verify()?;
     if let Some(crashes) = options.crashes.filter(|_| !linked) {
-        return Err(Error::option("crashes", format!("{crashes:?}"), "the peer is not linked to a test")
-            .hint("start it with `ct_peer!`"));
+        return Err(Error::option(
+            "crashes",
+            format!("{crashes:?}"),
+            "the peer is not linked to a test",
+        )
+        .hint("start it with `ct_peer!`"));
     }
     let name = match (&options.name, &options.host) {
         (Some(name), _) => name.clone(),
@@ -124,20 +159,34 @@ pub(super) fn name_in_use(name: &str) -> Error {
 }
 
 fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
-    options.erlang.as_ref().map_or_else(|| launch::request(options), |erlang| erlang::request(erlang, options))
+    options.erlang.as_ref().map_or_else(
+        || launch::request(options),
+        |erlang| erlang::request(erlang, options),
+    )
 }
 
 /// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other parts of the prefix,
 /// such as the container image, may change.
 fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
-    let host =
-        |options: &StartOptions| options.exec.as_ref().and_then(HostLocation::of_prefix).map(|host| host.to_string());
+    let host = |options: &StartOptions| {
+        options
+            .exec
+            .as_ref()
+            .and_then(HostLocation::of_prefix)
+            .map(|host| host.to_string())
+    };
     let (new_host, old_host) = (host(new), host(now));
     if new_host == old_host {
         return Ok(());
     }
-    let value = new.exec.as_ref().map_or_else(|| "None".to_owned(), Exec::to_string);
-    let old_host = old_host.map_or_else(|| "without such a prefix".to_owned(), |host| format!("behind `{host}`"));
+    let value = new
+        .exec
+        .as_ref()
+        .map_or_else(|| "None".to_owned(), Exec::to_string);
+    let old_host = old_host.map_or_else(
+        || "without such a prefix".to_owned(),
+        |host| format!("behind `{host}`"),
+    );
     Err(restart::cannot_change(
         "exec",
         &value,

@@ -104,7 +104,10 @@ async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), E
 pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
     let Some(restarting) = Restarting::new(&peer.handle) else {
         let what = "another restart of the node is in progress";
-        return Err(peer.current().error(ErrorKind::NoProcess(None), RESTART, what).hint("wait for it to finish"));
+        return Err(peer
+            .current()
+            .error(ErrorKind::NoProcess(None), RESTART, what)
+            .hint("wait for it to finish"));
     };
     let (handle, old) = (Arc::clone(&peer.handle), peer.current());
     let changed = match options {
@@ -121,19 +124,24 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
         drop(restarting);
         restarted
     });
-    restarted.await.ok_or_else(|| io_thread_ended(RESTART))?.inspect_err(|_| {
-        // Mark the failure as seen by the test, but only if a new process exists. The error says nothing about the old
-        // process, so a crash of the old process must still be reported.
-        let current = handle.current();
-        if !Arc::ptr_eq(&current, &old) {
-            current.observe(Observation::Error);
-        }
-    })
+    restarted
+        .await
+        .ok_or_else(|| io_thread_ended(RESTART))?
+        .inspect_err(|_| {
+            // Mark the failure as seen by the test, but only if a new process exists. The error says nothing about the old
+            // process, so a crash of the old process must still be reported.
+            let current = handle.current();
+            if !Arc::ptr_eq(&current, &old) {
+                current.observe(Observation::Error);
+            }
+        })
 }
 
 /// The second half of a restart, which runs the test's `each` function.
 pub async fn run_each(Peer { handle }: &Peer) -> Result<(), Error> {
-    let Some(prepare) = handle.after_restart.get() else { return Ok(()) };
+    let Some(prepare) = handle.after_restart.get() else {
+        return Ok(());
+    };
     // Do not run the callback on the I/O thread, because the callback may need the test's runtime.
     prepare().await.map_err(|problem| {
         let what = format!("the node started, but its `each` function failed: {problem}");
@@ -156,18 +164,27 @@ async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(),
     old.life.wait_gone().await;
     drop(old);
     handle.adopt()?;
-    let operation = if changed.is_some() { "restart_with" } else { RESTART };
+    let operation = if changed.is_some() {
+        "restart_with"
+    } else {
+        RESTART
+    };
     if let Some(changed) = changed {
         handle.revise(changed);
     }
     let begun = boot::begin(handle.launch_spec(), true).await;
-    let (current, booted) = begun.inspect_err(|error| handle.launch_spec().owner.incidents().start_failed(error))?;
-    current.console.fault(&format!("restarted by `{operation}`"));
+    let (current, booted) =
+        begun.inspect_err(|error| handle.launch_spec().owner.incidents().start_failed(error))?;
+    current
+        .console
+        .fault(&format!("restarted by `{operation}`"));
     handle.replace(current);
     if let Err(error) = handle.adopt() {
         let current = peer.current();
         // The request fails if the ending scope has already stopped the new process.
-        let _ = current.life.request_stop(Request::Abandon(Reason::ScopeEnded));
+        let _ = current
+            .life
+            .request_stop(Request::Abandon(Reason::ScopeEnded));
         current.life.wait_gone().await;
         return Err(error);
     }

@@ -17,46 +17,82 @@ use crate::state::handle::LaunchSpec;
 pub async fn move_to_annex(name: &str, resources: Arc<Resources>) -> Result<(), Error> {
     let annex = &resources.priv_dir.annex;
     client::remove_at_exit(annex.plan().to_owned()).await;
-    annex.take_in(&resources.priv_dir.make_at_usual_place(name)?).map_err(|error| failed("user", annex.plan(), &error))
+    annex
+        .take_in(&resources.priv_dir.make_at_usual_place(name)?)
+        .map_err(|error| failed("user", annex.plan(), &error))
 }
 
 pub(super) async fn make_tmp(resources: Arc<Resources>) -> Result<PathBuf, Error> {
     let annex = &resources.priv_dir.annex;
     client::remove_at_exit(annex.plan().to_owned()).await;
-    annex.make_tmp().map_err(|error| failed("own_tmp", annex.plan(), &error))
+    annex
+        .make_tmp()
+        .map_err(|error| failed("own_tmp", annex.plan(), &error))
 }
 
 /// Gives the directories to the peer's user. Call it before each spawn, while the peer's name is reserved.
-pub(super) async fn hand_over(LaunchSpec { options, owner, id, .. }: &LaunchSpec) -> Result<(), Error> {
+pub(super) async fn hand_over(
+    LaunchSpec {
+        options, owner, id, ..
+    }: &LaunchSpec,
+) -> Result<(), Error> {
     if options.given.own_tmp || options.account.is_some() {
         // The keeper of the first start may have been replaced.
         client::remove_at_exit(owner.owned().priv_dir.annex.plan().to_owned()).await;
     }
-    let Some(user) = options.credentials() else { return Ok(()) };
-    for directory in [owner.make_dir(&id.name)?].into_iter().chain(options.tmp_dir.clone()) {
+    let Some(user) = options.credentials() else {
+        return Ok(());
+    };
+    for directory in [owner.make_dir(&id.name)?]
+        .into_iter()
+        .chain(options.tmp_dir.clone())
+    {
         let (path, user) = (directory.clone(), user.clone());
-        let done = io_thread::handle().spawn_blocking(move || foreign_tree::hand_over(&path, &user)).await;
-        done.map_err(io::Error::other).and_then(|done| done).map_err(|error| failed("user", &directory, &error))?;
+        let done = io_thread::handle()
+            .spawn_blocking(move || foreign_tree::hand_over(&path, &user))
+            .await;
+        done.map_err(io::Error::other)
+            .and_then(|done| done)
+            .map_err(|error| failed("user", &directory, &error))?;
     }
     Ok(())
 }
 
 fn failed(option: &str, directory: &Path, error: &io::Error) -> Error {
-    let what = format!("cannot prepare `{}` for the option `{option}`: {error}", directory.display());
+    let what = format!(
+        "cannot prepare `{}` for the option `{option}`: {error}",
+        directory.display()
+    );
     Error::new(ErrorKind::Io, Operation::Start, what)
 }
 
 /// Says which directory above the program its user cannot enter, if any.
 pub(super) fn closed_above_program(request: &SpawnRequest) -> Option<String> {
-    let user = request.user.as_ref().filter(|user| user.uid != 0 && request.program != processes::own_executable())?;
+    let user = request
+        .user
+        .as_ref()
+        .filter(|user| user.uid != 0 && request.program != processes::own_executable())?;
     let is_name = request.program.parent() == Some(Path::new(""));
-    let search = request.variable("PATH", std::env::var_os("PATH")).filter(|_| is_name).unwrap_or_default();
-    let programs = std::env::split_paths(&search).filter_map(|it| it.join(&request.program).canonicalize().ok());
-    let closed =
-        programs.map(|program| program.ancestors().skip(1).filter(|it| is_closed(it, user)).last().map(Path::to_owned));
+    let search = request
+        .variable("PATH", std::env::var_os("PATH"))
+        .filter(|_| is_name)
+        .unwrap_or_default();
+    let programs = std::env::split_paths(&search)
+        .filter_map(|it| it.join(&request.program).canonicalize().ok());
+    let closed = programs.map(|program| {
+        program
+            .ancestors()
+            .skip(1)
+            .filter(|it| is_closed(it, user))
+            .last()
+            .map(Path::to_owned)
+    });
     // The search prefers a program that the user can reach.
     let closed: Vec<_> = closed.collect::<Option<_>>()?;
-    Some(format!("the peer's `user` cannot enter `{}`", closed.first()?.display()))
+    Some(format!(
+        "the peer's `user` cannot enter `{}`",
+        closed.first()?.display()
+    ))
 }
 
 fn is_closed(directory: &Path, user: &Credentials) -> bool {

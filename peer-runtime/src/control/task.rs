@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::name::Reservation;
-use peer_base::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, UNLIMITED, display};
+use peer_base::util::timeouts::{
+    Deadline, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, UNLIMITED, display,
+};
 use peer_base::util::{io_thread, setting};
 use peer_node::protocol::wire::message::{BootSpec, Connect};
 use peer_report::facts::timeline::ActivityKind;
@@ -88,7 +90,9 @@ struct Waits {
 }
 
 async fn finished(job: &mut Option<Job>) -> Event {
-    let Some(running) = job else { return pending().await };
+    let Some(running) = job else {
+        return pending().await;
+    };
     let event = running.await;
     *job = None;
     event
@@ -101,8 +105,19 @@ impl Control {
         let mut machine = StateMachine::new(self.rules());
         let (events, mut inbox) = mpsc::unbounded_channel();
         let (ended, ending) = watch::channel(false);
-        let (token, is_watched, heard) = (wiring.spec.token, wiring.spec.is_watched, Arc::new(AtomicBool::new(true)));
-        let context = ConnectionContext { peer: Arc::clone(&peer), token, events, heard, ending, intercept: None };
+        let (token, is_watched, heard) = (
+            wiring.spec.token,
+            wiring.spec.is_watched,
+            Arc::new(AtomicBool::new(true)),
+        );
+        let context = ConnectionContext {
+            peer: Arc::clone(&peer),
+            token,
+            events,
+            heard,
+            ending,
+            intercept: None,
+        };
         let upkeep = begin_upkeep(context.clone(), &wiring.spec);
         let mut readers = Vec::new();
         if let Err(error) = self.attach(context.clone(), wiring, &mut readers) {
@@ -110,10 +125,18 @@ impl Control {
         }
         let mut waits = Waits::default();
         let (mut ending, is_orderly) = self.live(&mut machine, &mut inbox, &mut waits).await;
-        ending.requests.may_end = self.launch_spec.leniency.exits.are_allowed() || peer.life.exits.are_allowed();
-        let signs =
-            [*peer.life.ending_since.lock(), waits.link_lost_at, peer.crash_site.announced_within(2 * LOOK_AT_CRASH)];
-        let at = signs.into_iter().flatten().min().unwrap_or_else(Instant::now);
+        ending.requests.may_end =
+            self.launch_spec.leniency.exits.are_allowed() || peer.life.exits.are_allowed();
+        let signs = [
+            *peer.life.ending_since.lock(),
+            waits.link_lost_at,
+            peer.crash_site.announced_within(2 * LOOK_AT_CRASH),
+        ];
+        let at = signs
+            .into_iter()
+            .flatten()
+            .min()
+            .unwrap_or_else(Instant::now);
         // Determine the exit time `at` before releasing the waiting callers. One of them may be a scope that is ending,
         // and the scope's end time must be later than `at`.
         peer.life.refuse_orders(&mut self.orders);
@@ -131,7 +154,11 @@ impl Control {
         if !has_leaked {
             self.complete_boot(&mut machine, &mut inbox, &ending);
         }
-        ending.requests.stop.iter_mut().for_each(|stop| stop.has_halted = peer.link.has_halted.load(Ordering::Acquire));
+        ending
+            .requests
+            .stop
+            .iter_mut()
+            .for_each(|stop| stop.has_halted = peer.link.has_halted.load(Ordering::Acquire));
         peer.console.finish();
         self.add_announcement(&mut ending);
         post_mortem::examine(&peer, &ending, is_watched).await;
@@ -156,7 +183,8 @@ impl Control {
             waiter.fail(&peer, self.readiness.as_deref(), &reason);
         }
         peer.life.publish_gone();
-        if let Some(stop) = stop.filter(|_| matches!(reason, Reason::Stopped | Reason::ScopeEnded)) {
+        if let Some(stop) = stop.filter(|_| matches!(reason, Reason::Stopped | Reason::ScopeEnded))
+        {
             // The send fails if the `Stop` future was dropped.
             let _ = stop.send(());
         }
@@ -170,8 +198,9 @@ impl Control {
         ending: &Ending,
     ) {
         let Ending { exit, requests, .. } = ending;
-        let is_own_exit =
-            matches!(exit, Reason::Exited(_) | Reason::Killed(_)) && !requests.kill && requests.stop.is_none();
+        let is_own_exit = matches!(exit, Reason::Exited(_) | Reason::Killed(_))
+            && !requests.kill
+            && requests.stop.is_none();
         if !is_own_exit
             || self.peer.identity.options.given.ready.is_none()
             || self.peer.life.state() != PeerState::Booting
@@ -190,14 +219,19 @@ impl Control {
 
     /// Completes `ending` with what the process did before the origin asked it to end.
     fn add_announcement(&self, ending: &mut Ending) {
-        let is_server = self.peer.identity.kind != PeerKind::Tool && self.peer.life.state() == PeerState::Running;
+        let is_server = self.peer.identity.kind != PeerKind::Tool
+            && self.peer.life.state() == PeerState::Running;
         let (announcements, exit) = (self.peer.console.announcements.lock(), &ending.exit);
-        ending.is_announced = announcements.announce(exit) || is_server && announcements.has_failed_unasked(exit);
+        ending.is_announced =
+            announcements.announce(exit) || is_server && announcements.has_failed_unasked(exit);
         // A stop may still have been waiting for the process to become idle.
         if !announcements.is_asked() {
             ending.withdraw_stop();
         }
-        if let Some(printed) = announcements.fatal(&ending.exit).filter(|_| ending.cause() != Cause::Requested) {
+        if let Some(printed) = announcements
+            .fatal(&ending.exit)
+            .filter(|_| ending.cause() != Cause::Requested)
+        {
             printed.is_fatal.store(true, Ordering::Release);
         }
     }
@@ -205,7 +239,8 @@ impl Control {
     fn rules(&self) -> Rules {
         let (identity, options) = (&self.peer.identity, &self.peer.identity.options);
         Rules {
-            boot_reports: u8::from(identity.kind.dialect().is_some()) + u8::from(self.readiness.is_some()),
+            boot_reports: u8::from(identity.kind.dialect().is_some())
+                + u8::from(self.readiness.is_some()),
             grace: identity.grace(),
             // With a command prefix such as `ssh`, the origin sees only the exit status of the prefix. That status does
             // not show whether the node stopped gracefully.
@@ -213,7 +248,11 @@ impl Control {
                 && options.exec.as_ref().and_then(Exec::launcher).is_none(),
             has_shutdown: options.given.has_shutdown,
             usual_stops: stopping::usual_exits(identity),
-            exit_after_link: if options.exec.is_some() { EXIT_AFTER_SERVER_LINK } else { EXIT_AFTER_LINK },
+            exit_after_link: if options.exec.is_some() {
+                EXIT_AFTER_SERVER_LINK
+            } else {
+                EXIT_AFTER_LINK
+            },
             // An Erlang node exits slowly because it stops its applications first.
             is_exit_slow: !self.peer.process.is_here() || identity.kind == PeerKind::Erlang,
             unknown_end: match &options.on {
@@ -230,15 +269,32 @@ impl Control {
         wiring: Wiring,
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> std::io::Result<()> {
-        let Wiring { spawned: Spawned { stdin, frames, mut console, .. }, listener, spec, boot } = wiring;
+        let Wiring {
+            spawned:
+                Spawned {
+                    stdin,
+                    frames,
+                    mut console,
+                    ..
+                },
+            listener,
+            spec,
+            boot,
+        } = wiring;
         let dialect = self.peer.identity.kind.dialect();
         match (&self.readiness, dialect) {
-            (Some(readiness), None) => return readiness.attach(context, stdin, frames, console, tasks),
-            (Some(readiness), Some(_)) => readiness.observe(context.clone(), None, console.take(), tasks)?,
+            (Some(readiness), None) => {
+                return readiness.attach(context, stdin, frames, console, tasks);
+            }
+            (Some(readiness), Some(_)) => {
+                readiness.observe(context.clone(), None, console.take(), tasks)?
+            }
             (None, _) => {}
         }
         match (dialect, spec.connect) {
-            (Some(Dialect::Erlang), _) => erlang::attach(context, stdin, frames, console, listener, tasks),
+            (Some(Dialect::Erlang), _) => {
+                erlang::attach(context, stdin, frames, console, listener, tasks)
+            }
             (_, Connect::Distribution { .. }) => erlang::attach_tunnel(context.clone(), tasks)
                 .and_then(|()| context.attach(stdin, None, console, None, &boot, tasks)),
             _ => context.attach(stdin, frames, console, listener, &boot, tasks),
@@ -305,7 +361,10 @@ impl Control {
             }
             ConnectionEvent::Started => Some(Event::Booted),
             // Both standard output and standard error may report readiness, so only the first report counts.
-            ConnectionEvent::Ready => self.readiness.take_if(|it| !it.is_concluded()).map(|_| Event::Booted),
+            ConnectionEvent::Ready => self
+                .readiness
+                .take_if(|it| !it.is_concluded())
+                .map(|_| Event::Booted),
             ConnectionEvent::Silent => Some(Event::Failed(Reason::Silent)),
             ConnectionEvent::Ended(why) => {
                 waits.link_lost_at.get_or_insert_with(Instant::now);
@@ -322,11 +381,17 @@ impl Control {
         match action {
             Action::ReportStart => self.started(),
             Action::Examine(look) => {
-                waits.examination =
-                    Some(Box::pin(async move { Event::Examined(condition::examine(&peer, look).await) }));
+                waits.examination = Some(Box::pin(async move {
+                    Event::Examined(condition::examine(&peer, look).await)
+                }));
             }
             // The send fails if the caller has stopped waiting.
-            Action::Confirm => drop(waits.confirmations.pop_front().map(|waiter| waiter.send(()))),
+            Action::Confirm => drop(
+                waits
+                    .confirmations
+                    .pop_front()
+                    .map(|waiter| waiter.send(())),
+            ),
             Action::Signal(signal) => {
                 if !matches!(signal, Signal::Hup | Signal::Usr1 | Signal::Usr2) {
                     peer.record_end_request();
@@ -341,17 +406,24 @@ impl Control {
                 if let Some(disk) = &self.launch_spec.disk {
                     disk.before_stop(why == Reason::ScopeEnded);
                 }
-                waits.step = Some(Box::pin(async move { Event::Asked(stopping::ask(&peer, &why).await) }));
+                waits.step = Some(Box::pin(async move {
+                    Event::Asked(stopping::ask(&peer, &why).await)
+                }));
             }
             Action::Wait(time) => {
                 let deadline = Deadline::after(time);
                 waits.step = Some(Box::pin(async move {
                     deadline.passed().await;
-                    Event::Waited { is_suspended: peer.process.is_stopped(), is_ending: condition::look_for_end(&peer) }
+                    Event::Waited {
+                        is_suspended: peer.process.is_stopped(),
+                        is_ending: condition::look_for_end(&peer),
+                    }
                 }));
             }
             Action::Kill => {
-                self.readiness.iter().for_each(|readiness| readiness.conclude());
+                self.readiness
+                    .iter()
+                    .for_each(|readiness| readiness.conclude());
                 peer.record_end_request();
                 peer.process.kill();
             }
@@ -381,7 +453,11 @@ impl Control {
     fn started(&mut self) {
         let identity = &self.peer.identity;
         self.peer.life.publish(PeerState::Running, false);
-        self.peer.history.add(ActivityKind::Boot, Arc::clone(&identity.name), identity.since);
+        self.peer.history.add(
+            ActivityKind::Boot,
+            Arc::clone(&identity.name),
+            identity.since,
+        );
         self.debug("started");
         if let Some(waiter) = self.waiter.take() {
             waiter.succeed(&self.peer);
@@ -398,11 +474,26 @@ impl Control {
 
 /// Spawns the task that sends queued frames, times out calls, and sends heartbeats while the peer is alive.
 fn begin_upkeep(context: ConnectionContext, spec: &BootSpec) -> JoinHandle<()> {
-    let ConnectionContext { peer, heard, events, .. } = context;
+    let ConnectionContext {
+        peer,
+        heard,
+        events,
+        ..
+    } = context;
     // An Erlang node does not answer heartbeats.
-    let beats = matches!(spec.connect, Connect::Tcp { heartbeat: true, .. }) && peer.identity.kind != PeerKind::Erlang;
+    let beats = matches!(
+        spec.connect,
+        Connect::Tcp {
+            heartbeat: true,
+            ..
+        }
+    ) && peer.identity.kind != PeerKind::Erlang;
     io_thread::spawn(async move {
         let expire = peer.link.calls.expire(|| peer.process.is_exiting());
-        tokio::join!(peer.link.outbox.drive(), expire, beat(&peer, beats, &heard, &events));
+        tokio::join!(
+            peer.link.outbox.drive(),
+            expire,
+            beat(&peer, beats, &heard, &events)
+        );
     })
 }

@@ -14,16 +14,24 @@ const NAME: usize = 40;
 /// Completes the options of a tool, or refuses those that cannot apply to it.
 pub(crate) fn options(mut options: StartOptions) -> Result<StartOptions, Error> {
     if options.program.is_none() {
-        return Err(Error::bad_option("`peer::run` needs the option `program`".to_owned())
-            .hint("pass a `Command`, or `StartOptions::new().program(..)`"));
+        return Err(
+            Error::bad_option("`peer::run` needs the option `program`".to_owned())
+                .hint("pass a `Command`, or `StartOptions::new().program(..)`"),
+        );
     }
     if let Some(ready) = &options.ready {
-        return Err(Error::option("ready", ready, "`peer::run` waits for the end of the program")
-            .hint("remove this option, or start a server with `ct_peer!`"));
+        return Err(Error::option(
+            "ready",
+            ready,
+            "`peer::run` waits for the end of the program",
+        )
+        .hint("remove this option, or start a server with `ct_peer!`"));
     }
     if options.input == Input::Fed {
-        return Err(Error::option("input", "Fed", "`peer::run` returns no handle to write to")
-            .hint("start the program with `ct_peer!`, and write with `Peer::input`"));
+        return Err(
+            Error::option("input", "Fed", "`peer::run` returns no handle to write to")
+                .hint("start the program with `ct_peer!`, and write with `Peer::input`"),
+        );
     }
     if options.name.is_none() {
         let prefix = name::for_file(&program_name(&options), NAME);
@@ -40,16 +48,33 @@ pub(crate) async fn output(start: Start) -> Result<String, Error> {
     unfinished.0 = None;
     tool.observe(Observation::Output);
     // A test may expect the error, but hardly a crash behind it.
-    tool.observe(if tool.has_crashed() { Observation::Error } else { Observation::ExitStatus });
+    tool.observe(if tool.has_crashed() {
+        Observation::Error
+    } else {
+        Observation::ExitStatus
+    });
     let operation = format!("running `{}`", program_name(&tool.identity.options.given));
     if reason != Reason::Exited(0) {
         let what = tool.explain(&reason);
         return Err(tool.error(ErrorKind::ToolFailed(reason), operation, what));
     }
-    let lines = tool.console.lines().map_err(|loss| tool.error(ErrorKind::Io, operation, loss.to_string()))?;
-    Ok(lines.iter().filter(|line| !line.is_stderr()).map(|line| String::from_utf8_lossy(line.bytes())).collect())
+    let lines = tool
+        .console
+        .lines()
+        .map_err(|loss| tool.error(ErrorKind::Io, operation, loss.to_string()))?;
+    Ok(lines
+        .iter()
+        .filter(|line| !line.is_stderr())
+        .map(|line| String::from_utf8_lossy(line.bytes()))
+        .collect())
 }
 
 fn program_name(options: &StartOptions) -> String {
-    options.program.as_ref().and_then(|exec| exec.program.file_name()).unwrap_or_default().display().to_string()
+    options
+        .program
+        .as_ref()
+        .and_then(|exec| exec.program.file_name())
+        .unwrap_or_default()
+        .display()
+        .to_string()
 }

@@ -37,13 +37,23 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
         }
     }
     let node = peer.erlang.node.get().cloned().unwrap_or_default();
-    if let Some(member) = peer.identity.options.erlang.as_ref().and_then(|erlang| erlang.cluster.as_ref()) {
+    if let Some(member) = peer
+        .identity
+        .options
+        .erlang
+        .as_ref()
+        .and_then(|erlang| erlang.cluster.as_ref())
+    {
         // Connect the cluster to the node, so that node monitors will report the node's exit. Connecting fails if the
         // node has already exited.
         member.connect(&node).await;
     }
     // Every non-distributed node is named `nonode@nohost`, so reports use the peer's name instead.
-    let name = if node.starts_with("nonode@") { peer.identity.node() } else { node };
+    let name = if node.starts_with("nonode@") {
+        peer.identity.node()
+    } else {
+        node
+    };
     *peer.identity.node.lock() = name;
     true
 }
@@ -60,22 +70,30 @@ async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
     let deadline = Deadline::at(None);
     // OTP reports a successful start even if a permanent application has failed. Calling `application:info/0` detects
     // that case, because the application controller then no longer answers.
-    let info = match call_encoded(peer, "application", "info", &encoded::list(&[]), deadline).await {
+    let info = match call_encoded(peer, "application", "info", &encoded::list(&[]), deadline).await
+    {
         CallAnswer::Reply(info) => term::decode(&info).ok(),
         // The application controller has answered, but the answer exceeds a small `frame_limit`.
         CallAnswer::Refused(..) => None,
         _ => return None,
     };
     if let Some(Applications { running }) = info
-        && let Some(app) = peer.erlang.booted.iter().find(|app| !running.iter().any(|(name, _)| name == *app))
+        && let Some(app) = peer
+            .erlang
+            .booted
+            .iter()
+            .find(|app| !running.iter().any(|(name, _)| name == *app))
     {
-        return Some(Err(format!("the application `{app}` of the release did not start")));
+        return Some(Err(format!(
+            "the application `{app}` of the release did not start"
+        )));
     }
     for app in &erlang.apps {
         // Start the application as permanent, so that the node exits if the application stops, as it would in a
         // release.
         let args = (Atom::new(app.clone()), Atom::constant("permanent"));
-        let problem = match call(peer, "application", "ensure_all_started", &args, deadline).await? {
+        let problem = match call(peer, "application", "ensure_all_started", &args, deadline).await?
+        {
             Ok(result) => match result.get::<Result<Term, Term>>() {
                 Ok(Ok(_)) => continue,
                 Ok(Err(reason)) => reason.to_string(),
@@ -89,7 +107,9 @@ async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
             _ if erlang.is_elixir => "; install Elixir, or add its directories with `.pa(..)`",
             _ => "; add `.elixir()`",
         };
-        return Some(Err(format!("the application `{app}` did not start: {problem}{help}")));
+        return Some(Err(format!(
+            "the application `{app}` did not start: {problem}{help}"
+        )));
     }
     Some(Ok(()))
 }
@@ -121,20 +141,37 @@ pub(super) async fn call_encoded(
     deadline: Deadline,
 ) -> CallAnswer {
     let seq = peer.link.calls.number();
-    let head = ToPeer::Call { seq, function: Function::Named { module, name, signature: "" } };
+    let head = ToPeer::Call {
+        seq,
+        function: Function::Named {
+            module,
+            name,
+            signature: "",
+        },
+    };
     let mut frame = Vec::new();
     if let Err(error) = message::append(&mut frame, peer.link.frame_limit, &head, arguments) {
         return CallAnswer::Refused(Refusal::TooLarge, error.to_string());
     }
-    let answer = peer.link.calls.add(seq, CallName::of(QUESTION), Caller::Library, deadline);
+    let answer = peer
+        .link
+        .calls
+        .add(seq, CallName::of(QUESTION), Caller::Library, deadline);
     peer.link.outbox.send(&frame);
     // The fallback should never be needed, because every pending call is answered before its sender is dropped.
-    answer.await.map_or(CallAnswer::TimedOut, |arrival| arrival.answer)
+    answer
+        .await
+        .map_or(CallAnswer::TimedOut, |arrival| arrival.answer)
 }
 
 /// Builds the exception that stands in for a term that cannot be decoded.
 fn invalid(problem: &str) -> Exception {
-    Exception { class: Class::Error, reason: Term::Binary(problem.into()), stack: Term::List(Vec::new()), text: None }
+    Exception {
+        class: Class::Error,
+        reason: Term::Binary(problem.into()),
+        stack: Term::List(Vec::new()),
+        text: None,
+    }
 }
 
 /// Completes a call whose function raised an exception. The node itself is asked to format the exception as text.
@@ -147,14 +184,24 @@ pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[
             let mut stack = items.pop().unwrap_or_else(|| Term::List(Vec::new()));
             if let Term::List(frames) = &mut stack {
                 // Drop the last frame, which belongs to the process that OTP spawns for each call.
-                frames.pop_if(|frame| matches!(frame, Term::Tuple(parts) if parts.first() == Some(&PEER)));
+                frames.pop_if(
+                    |frame| matches!(frame, Term::Tuple(parts) if parts.first() == Some(&PEER)),
+                );
             }
             (items.pop().unwrap_or_else(|| Term::List(Vec::new())), stack)
         }
         Ok(reason) => (reason, Term::List(Vec::new())),
-        Err(problem) => (Term::Binary(problem.to_string().into_bytes()), Term::List(Vec::new())),
+        Err(problem) => (
+            Term::Binary(problem.to_string().into_bytes()),
+            Term::List(Vec::new()),
+        ),
     };
-    let mut exception = Box::new(Exception { class, reason, stack, text: None });
+    let mut exception = Box::new(Exception {
+        class,
+        reason,
+        stack,
+        text: None,
+    });
     if peer.link.calls.is_question(seq) {
         // Do not format exceptions of internal calls. Otherwise a failed formatting call would trigger another
         // formatting call, without end.
@@ -171,9 +218,24 @@ pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[
 const PEER: Term = Term::Atom(Atom::constant("peer"));
 
 async fn text(peer: &Incarnation, exception: &Exception) -> Option<String> {
-    let args = (Atom::new(exception.class.to_string()), &exception.reason, &exception.stack);
-    let has_elixir = peer.identity.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir);
-    let (module, name) = if has_elixir { ("Exception", "format") } else { ("erl_error", "format_exception") };
-    let text = call(peer, module, name, &args, Deadline::after(EXCEPTION_TEXT)).await?.ok()?;
+    let args = (
+        Atom::new(exception.class.to_string()),
+        &exception.reason,
+        &exception.stack,
+    );
+    let has_elixir = peer
+        .identity
+        .options
+        .erlang
+        .as_ref()
+        .is_some_and(|erlang| erlang.is_elixir);
+    let (module, name) = if has_elixir {
+        ("Exception", "format")
+    } else {
+        ("erl_error", "format_exception")
+    };
+    let text = call(peer, module, name, &args, Deadline::after(EXCEPTION_TEXT))
+        .await?
+        .ok()?;
     Some(text.characters()?.trim().to_owned())
 }

@@ -51,17 +51,33 @@ pub(crate) fn request(erlang: &Erlang, options: &Resolved) -> Result<SpawnReques
         args = post_process(args);
     }
     let (mut env, current_dir) = (options.env_changes(), options.current_dir.clone());
-    if let Some(ssh) = options.exec.as_ref().filter(|exec| exec.launcher() == Some("ssh")) {
+    if let Some(ssh) = options
+        .exec
+        .as_ref()
+        .filter(|exec| exec.launcher() == Some("ssh"))
+    {
         if options.given.post_process_args.is_none() {
             // Quote the arguments, because `ssh` joins them into one command for the remote shell.
-            args[ssh.args.len()..].iter_mut().for_each(|arg| *arg = quoted(arg));
+            args[ssh.args.len()..]
+                .iter_mut()
+                .for_each(|arg| *arg = quoted(arg));
         }
         // Do not let other `ssh` sessions share this connection, because it closes when this peer exits.
         args.insert(0, "-oControlMaster=no".into());
         env.extend(proxy_shell::variables());
     }
-    let output = if options.connection == Connection::StandardIo { Output::Separate } else { Output::Console };
-    Ok(SpawnRequest { env, current_dir, stdin: Stdin::Pipe, output, ..SpawnRequest::new(program, args) })
+    let output = if options.connection == Connection::StandardIo {
+        Output::Separate
+    } else {
+        Output::Console
+    };
+    Ok(SpawnRequest {
+        env,
+        current_dir,
+        stdin: Stdin::Pipe,
+        output,
+        ..SpawnRequest::new(program, args)
+    })
 }
 
 /// Returns the program, such as `ssh`, that starts the node on another machine, or `None` for a local node.
@@ -106,14 +122,21 @@ fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), SetupError> {
              arguments of `exec`",
         ),
     ];
-    faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, problem)| Err(SetupError::Conflict(problem)))
+    faults
+        .into_iter()
+        .find(|(is_so, _)| *is_so)
+        .map_or(Ok(()), |(_, problem)| Err(SetupError::Conflict(problem)))
 }
 
 /// Builds the `erl` command with all its flags, but without the arguments from the option `args`. If an emulator flag
 /// appears twice, the later value wins.
 fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
     let release = release(erlang, options)?;
-    let mut args: Vec<OsString> = ["-noshell"].into_iter().chain(start::ANCHOR).map(Into::into).collect();
+    let mut args: Vec<OsString> = ["-noshell"]
+        .into_iter()
+        .chain(start::ANCHOR)
+        .map(Into::into)
+        .collect();
     if options.connection != Connection::StandardIo {
         // Without this flag, newer OTP releases use the node's own standard I/O instead of sending I/O through the
         // control connection.
@@ -121,23 +144,50 @@ fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
     }
     args.extend(release.iter().flat_map(Release::boot_flags));
     for directory in &erlang.code_paths {
-        let is_own =
-            launcher(options).is_some() || options.current_dir.as_ref().is_some_and(|own| own.join(directory).exists());
-        args.extend(["-pa".into(), if is_own { directory.into() } else { absolute(directory)?.into() }]);
+        let is_own = launcher(options).is_some()
+            || options
+                .current_dir
+                .as_ref()
+                .is_some_and(|own| own.join(directory).exists());
+        args.extend([
+            "-pa".into(),
+            if is_own {
+                directory.into()
+            } else {
+                absolute(directory)?.into()
+            },
+        ]);
     }
     args.extend(erlang.flags.iter().cloned());
     if let Some(exec) = &options.exec {
         // Add no default flags with `exec`, because a script or a container image may set its own flags.
-        return Ok(Exec { program: exec.program.clone(), args: [exec.args.clone(), args].concat() });
+        return Ok(Exec {
+            program: exec.program.clone(),
+            args: [exec.args.clone(), args].concat(),
+        });
     }
     let given = given_flags(&args, &options.given.env);
     // Normalize the flag names before comparing them. `+S4` means `+S 4`, so drop the digits. `+SP` sets the same value
     // as `+S`, but as a percentage, so drop the `P`.
-    let is_given =
-        |name| given.iter().any(|flag| flag.name.replace('P', "").split(char::is_numeric).next() == Some(name));
-    let defaults = DEFAULTS.into_iter().filter(|[name, _]| !is_given(name)).flatten().map(OsString::from);
-    let program = erlang.install.as_ref().map(|root| root.join("bin/erl")).or_else(|| release?.erl);
-    Ok(Exec { program: program.unwrap_or_else(|| "erl".into()), args: defaults.chain(args).collect() })
+    let is_given = |name| {
+        given
+            .iter()
+            .any(|flag| flag.name.replace('P', "").split(char::is_numeric).next() == Some(name))
+    };
+    let defaults = DEFAULTS
+        .into_iter()
+        .filter(|[name, _]| !is_given(name))
+        .flatten()
+        .map(OsString::from);
+    let program = erlang
+        .install
+        .as_ref()
+        .map(|root| root.join("bin/erl"))
+        .or_else(|| release?.erl);
+    Ok(Exec {
+        program: program.unwrap_or_else(|| "erl".into()),
+        args: defaults.chain(args).collect(),
+    })
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, SetupError> {
@@ -146,7 +196,9 @@ fn absolute(path: &Path) -> Result<PathBuf, SetupError> {
 
 /// Reads the release of the node, if it has one.
 pub(crate) fn release(erlang: &Erlang, options: &Resolved) -> Result<Option<Release>, SetupError> {
-    let Some(directory) = &erlang.release else { return Ok(None) };
+    let Some(directory) = &erlang.release else {
+        return Ok(None);
+    };
     let release = Release::read(absolute(directory)?)?;
     if options.connection != Connection::StandardIo && release.reboots() {
         let problem = "the release has `reboot_system_after_config` set, and `peer` can control the node across that \
@@ -161,8 +213,13 @@ pub(crate) fn release(erlang: &Erlang, options: &Resolved) -> Result<Option<Rele
 pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Vec<Flag> {
     let mut given = flags::group(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
     for name in flags::VARIABLES {
-        given
-            .extend(flags::parse(&variable(env, name).unwrap_or_default().to_string_lossy(), name).unwrap_or_default());
+        given.extend(
+            flags::parse(
+                &variable(env, name).unwrap_or_default().to_string_lossy(),
+                name,
+            )
+            .unwrap_or_default(),
+        );
     }
     flags::expand(given.clone()).unwrap_or(given)
 }

@@ -21,14 +21,27 @@ use crate::calls::connection::{ConnectionContext, ConnectionEvent};
 
 /// Returns the Erlang node that the origin itself runs for peers whose options name no cluster. There is one such node
 /// for each combination of cookie and name type (short or long). The default cookie is random.
-pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<distribution::Member, Error> {
-    static NODES: Mutex<Vec<(Option<String>, bool, distribution::Node)>> = Mutex::const_new(Vec::new());
+pub(super) async fn own_node(
+    cookie: Option<&str>,
+    is_long: bool,
+) -> Result<distribution::Member, Error> {
+    static NODES: Mutex<Vec<(Option<String>, bool, distribution::Node)>> =
+        Mutex::const_new(Vec::new());
     let mut nodes = NODES.lock().await;
-    if let Some((.., node)) = nodes.iter().find(|node| (node.0.as_deref(), node.1) == (cookie, is_long)) {
+    if let Some((.., node)) = nodes
+        .iter()
+        .find(|node| (node.0.as_deref(), node.1) == (cookie, is_long))
+    {
         return Ok(node.member());
     }
-    let name = format!("{}@{}", name::random_name(None), if is_long { "127.0.0.1" } else { "localhost" });
-    let options = cookie.map_or_else(distribution::node, |cookie| distribution::node().cookie(cookie));
+    let name = format!(
+        "{}@{}",
+        name::random_name(None),
+        if is_long { "127.0.0.1" } else { "localhost" }
+    );
+    let options = cookie.map_or_else(distribution::node, |cookie| {
+        distribution::node().cookie(cookie)
+    });
     // Disable the timeout for ticks, which are Erlang's heartbeats. These peers run on this machine, so the kernel
     // reports when one exits. A peer that stops sending ticks is merely paused.
     let node = options.name(name).ticktime(UNLIMITED).start().await?;
@@ -48,7 +61,11 @@ pub(super) fn carry(
     let mut socket = Packets::new(socket)?;
     let mut nodes = member.monitor_nodes();
     io_thread::spawn(async move {
-        let mut control = Carrier { member: Arc::new(member), node: None, calls: Pending::new() };
+        let mut control = Carrier {
+            member: Arc::new(member),
+            node: None,
+            calls: Pending::new(),
+        };
         loop {
             let answer = tokio::select! {
                 sent = socket.next() => match sent {
@@ -92,10 +109,16 @@ impl Carrier {
     /// Reports to the control process that the node has missed its ticks (Erlang's heartbeats). The origin then kills
     /// the node. Without this report, the node would exit with status 0, as if it had finished normally.
     fn report_silence(&self, change: NodeChange, context: &ConnectionContext) {
-        if let NodeChange { event: NodeEvent::Down { node, reason }, was_silent: true } = change
+        if let NodeChange {
+            event: NodeEvent::Down { node, reason },
+            was_silent: true,
+        } = change
             && self.node == Some(node)
         {
-            context.peer.console.note(&format!("lost the control connection: {reason}"));
+            context
+                .peer
+                .console
+                .note(&format!("lost the control connection: {reason}"));
             context.report(ConnectionEvent::Silent);
         }
     }
@@ -110,7 +133,9 @@ impl Carrier {
                 // The request is `{starting, Node}`, which OTP 27 and later send.
                 _ => writer::atom(&mut answer, "ok"),
             }
-            self.member.send(&from, gen_server::reply(tag, &answer)).await;
+            self.member
+                .send(&from, gen_server::reply(tag, &answer))
+                .await;
             return None;
         }
         let mut parts = Reader::new(&message);
@@ -132,11 +157,20 @@ impl Carrier {
         match &*parts.atom().ok()? {
             "call" => {
                 let seq = parts.skip().ok()?.to_vec();
-                let (module, function) = (parts.atom().ok()?.into_owned(), parts.atom().ok()?.into_owned());
-                let (member, node, arguments) = (Arc::clone(&self.member), self.node.clone()?, parts.rest().to_vec());
+                let (module, function) = (
+                    parts.atom().ok()?.into_owned(),
+                    parts.atom().ok()?.into_owned(),
+                );
+                let (member, node, arguments) = (
+                    Arc::clone(&self.member),
+                    self.node.clone()?,
+                    parts.rest().to_vec(),
+                );
                 let leader = process.pid().clone();
                 self.calls.push(Box::pin(async move {
-                    let outcome = member.call(leader, &node, [&module, &function], &arguments, UNLIMITED).await;
+                    let outcome = member
+                        .call(leader, &node, [&module, &function], &arguments, UNLIMITED)
+                        .await;
                     if outcome.as_ref().is_err_and(Error::is_noconnection) {
                         // Never reply here: when the node goes down, all its calls are answered with the reason.
                         return std::future::pending().await;
@@ -145,8 +179,16 @@ impl Carrier {
                 }));
             }
             "cast" => {
-                let (module, function) = (parts.atom().ok()?.into_owned(), parts.atom().ok()?.into_owned());
-                self.member.cast(process, self.node.as_ref()?, [&module, &function], parts.rest());
+                let (module, function) = (
+                    parts.atom().ok()?.into_owned(),
+                    parts.atom().ok()?.into_owned(),
+                );
+                self.member.cast(
+                    process,
+                    self.node.as_ref()?,
+                    [&module, &function],
+                    parts.rest(),
+                );
             }
             "message" => {
                 let to = Term::decode(parts.skip().ok()?).ok()?;
@@ -204,7 +246,11 @@ fn reply(seq: &[u8], outcome: Result<Outcome, Error>) -> Vec<u8> {
             writer::atom(&mut reply, "ok");
             reply.extend(value);
         }
-        Ok(Outcome::Raised { class, reason, stack }) => {
+        Ok(Outcome::Raised {
+            class,
+            reason,
+            stack,
+        }) => {
             writer::atom(&mut reply, class.name());
             writer::tuple(&mut reply, 2);
             reply.extend(reason);

@@ -29,11 +29,16 @@ pub(crate) enum SetupError {
     NoVersions(PathBuf),
     #[error("`{0}` is not a valid boot script: {1}")]
     BootScript(PathBuf, InvalidTerm),
-    #[error("nodes with long and short names cannot connect: set `host` and `longnames` to match `{member}`")]
+    #[error(
+        "nodes with long and short names cannot connect: set `host` and `longnames` to match `{member}`"
+    )]
     MixedNames { member: String },
     #[error("`-setcookie` would replace the cookie of the cluster: remove it from {} or `exec`", flags::VARIABLES.join(", "))]
     OtherCookie,
-    #[error("`host: {host:?}` is not an address of this machine (`{}`): {error}", name::full_host())]
+    #[error(
+        "`host: {host:?}` is not an address of this machine (`{}`): {error}",
+        name::full_host()
+    )]
     ForeignHost { host: String, error: io::Error },
     #[error("`host: {host:?}` has no IPv4 address")]
     NoIpv4 { host: String },

@@ -51,7 +51,12 @@ pub struct Eval<R> {
 
 impl<R> Eval<R> {
     pub(crate) fn new(peer: Arc<Incarnation>, code: String) -> Self {
-        Self { peer, code, timeout: CALL, result: PhantomData }
+        Self {
+            peer,
+            code,
+            timeout: CALL,
+            result: PhantomData,
+        }
     }
 
     /// Sets the time limit. It can be [`UNLIMITED`](crate::UNLIMITED).
@@ -60,10 +65,24 @@ impl<R> Eval<R> {
         self
     }
 
-    async fn call(&self, module: &str, name: &str, args: impl Serialize) -> Result<Vec<Term>, Error> {
-        let frame =
-            send::named_call(&self.peer, Function::Named { module, name, signature: "" }, Encoding::Term, &args);
-        let decode = |bytes: &[u8]| Term::decode(bytes).map_err(|problem| CodecError::Term(problem.into()));
+    async fn call(
+        &self,
+        module: &str,
+        name: &str,
+        args: impl Serialize,
+    ) -> Result<Vec<Term>, Error> {
+        let frame = send::named_call(
+            &self.peer,
+            Function::Named {
+                module,
+                name,
+                signature: "",
+            },
+            Encoding::Term,
+            &args,
+        );
+        let decode =
+            |bytes: &[u8]| Term::decode(bytes).map_err(|problem| CodecError::Term(problem.into()));
         let call = Call::new(Arc::clone(&self.peer), CallName::of(EVAL), frame, decode);
         match call.timeout(self.timeout).await? {
             Term::Tuple(items) => Ok(items),
@@ -72,18 +91,35 @@ impl<R> Eval<R> {
     }
 
     fn invalid(&self, what: &Term) -> Error {
-        self.peer.error(ErrorKind::BadArg, EVAL, format!("the source code is not valid: {what}"))
+        self.peer.error(
+            ErrorKind::BadArg,
+            EVAL,
+            format!("the source code is not valid: {what}"),
+        )
     }
 
     /// Evaluates the code as Elixir if the node was started with Elixir, and otherwise as Erlang.
     async fn run(&self) -> Result<Term, Error> {
-        if self.peer.identity.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir) {
+        if self
+            .peer
+            .identity
+            .options
+            .erlang
+            .as_ref()
+            .is_some_and(|erlang| erlang.is_elixir)
+        {
             // `eval_string` returns the value together with all variable bindings. Run the user's code in a nested
             // `eval_string` and keep only its value, so that its variables are not sent back.
-            let args = ("elem(Code.eval_string(code), 0)", [(Atom::new("code"), &self.code)]);
+            let args = (
+                "elem(Code.eval_string(code), 0)",
+                [(Atom::new("code"), &self.code)],
+            );
             return Ok(self.call("Code", "eval_string", args).await?.swap_remove(0));
         }
-        let mut tokens = self.valid(self.call("erl_scan", "string", (Charlist::new(&self.code),)).await?)?;
+        let mut tokens = self.valid(
+            self.call("erl_scan", "string", (Charlist::new(&self.code),))
+                .await?,
+        )?;
         let dot = Term::Atom(Atom::new("dot"));
         if let Term::List(tokens) = &mut tokens
             && !matches!(tokens.last(), Some(Term::Tuple(last)) if last.first() == Some(&dot))
@@ -95,8 +131,22 @@ impl<R> Eval<R> {
         // `exprs` returns `{value, Value, Variables}`. Wrap the code in `(fun() -> Body end)()`, so that its variables
         // are not sent back.
         let none = &Term::List(Vec::new());
-        let function = (Atom::new("fun"), 1, (Atom::new("clauses"), [(Atom::new("clause"), 1, none, none, body)]));
-        Ok(self.call("erl_eval", "exprs", ([(Atom::new("call"), 1, function, none)], none)).await?.swap_remove(1))
+        let function = (
+            Atom::new("fun"),
+            1,
+            (
+                Atom::new("clauses"),
+                [(Atom::new("clause"), 1, none, none, body)],
+            ),
+        );
+        Ok(self
+            .call(
+                "erl_eval",
+                "exprs",
+                ([(Atom::new("call"), 1, function, none)], none),
+            )
+            .await?
+            .swap_remove(1))
     }
 
     /// Returns the second element of a tuple that begins with `ok`, and an error for any other tuple.
@@ -115,13 +165,18 @@ impl<R: DeserializeOwned + 'static> IntoFuture for Eval<R> {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let value = self.run().await?;
-            value.get().map_err(|error| self.peer.error(ErrorKind::Codec, EVAL, error.to_string()))
+            value
+                .get()
+                .map_err(|error| self.peer.error(ErrorKind::Codec, EVAL, error.to_string()))
         })
     }
 }
 
 impl<R> fmt::Debug for Eval<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Eval").field("code", &self.code).field("timeout", &self.timeout).finish_non_exhaustive()
+        f.debug_struct("Eval")
+            .field("code", &self.code)
+            .field("timeout", &self.timeout)
+            .finish_non_exhaustive()
     }
 }

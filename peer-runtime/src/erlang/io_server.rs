@@ -30,7 +30,9 @@ fn error(reason: &'static str) -> Term {
 pub(super) fn request(peer: &Arc<Incarnation>, payload: &[u8]) {
     let mut reader = Reader::new(payload);
     let (Ok(from), Ok(reference)) = (reader.skip(), reader.skip()) else {
-        return peer.console.note("dropped an invalid I/O request of the node");
+        return peer
+            .console
+            .note("dropped an invalid I/O request of the node");
     };
     let id = [from, reference].concat();
     // Fast path: most requests only print text, which does not need a separate task.
@@ -51,7 +53,14 @@ pub(super) fn request(peer: &Arc<Incarnation>, payload: &[u8]) {
 fn reply(peer: &Incarnation, mut payload: Vec<u8>, answer: &Term) {
     answer.append(&mut payload);
     let mut frame = Vec::new();
-    if message::append(&mut frame, peer.link.frame_limit, &ToPeer::IoReply, &payload).is_ok() {
+    if message::append(
+        &mut frame,
+        peer.link.frame_limit,
+        &ToPeer::IoReply,
+        &payload,
+    )
+    .is_ok()
+    {
         peer.link.outbox.send(&frame);
     }
 }
@@ -72,16 +81,24 @@ async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
     let _printing = peer.erlang.io.printing.lock().await;
     let text = match printed {
         Printed::Text(chars) => term::characters(chars),
-        Printed::Result { module, function, arguments } => {
+        Printed::Result {
+            module,
+            function,
+            arguments,
+        } => {
             match call_encoded(peer, &module, &function, arguments, Deadline::after(CALL)).await {
                 CallAnswer::Reply(chars) => term::characters(&chars),
                 CallAnswer::Raised(_) => None,
                 // The node has exited and cannot format the text, so print the function name and its arguments instead.
-                _ => Term::decode(arguments).ok().map(|arguments| format!("{module}:{function}{arguments}\n")),
+                _ => Term::decode(arguments)
+                    .ok()
+                    .map(|arguments| format!("{module}:{function}{arguments}\n")),
             }
         }
     };
-    let Some(text) = text else { return error("badarg") };
+    let Some(text) = text else {
+        return error("badarg");
+    };
     peer.console.print(Source::Console, text.as_bytes());
     atom("ok")
 }
@@ -90,7 +107,9 @@ async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
     if let Some(printed) = Printed::of(request) {
         return print(peer, printed).await;
     }
-    let Ok(request) = Term::decode(request) else { return error("request") };
+    let Ok(request) = Term::decode(request) else {
+        return error("request");
+    };
     let io = &peer.erlang.io;
     if let Term::Tuple(items) = &request
         && let [Term::Atom(name), Term::List(requests)] = &items[..]
@@ -111,24 +130,50 @@ async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
         Some(("setopts", [Term::List(options)])) => {
             let is_binary = |option: &Term| match option {
                 Term::Atom(name) if name == "binary" || name == "list" => Some(name == "binary"),
-                Term::Tuple(pair) if pair.first() == Some(&atom("binary")) => Some(pair.last() == Some(&atom("true"))),
+                Term::Tuple(pair) if pair.first() == Some(&atom("binary")) => {
+                    Some(pair.last() == Some(&atom("true")))
+                }
                 _ => None,
             };
-            options.iter().filter_map(is_binary).for_each(|binary| io.binary.store(binary, Ordering::Relaxed));
+            options
+                .iter()
+                .filter_map(is_binary)
+                .for_each(|binary| io.binary.store(binary, Ordering::Relaxed));
             atom("ok")
         }
         Some(("getopts", _)) => {
-            let binary = if io.binary.load(Ordering::Relaxed) { "true" } else { "false" };
+            let binary = if io.binary.load(Ordering::Relaxed) {
+                "true"
+            } else {
+                "false"
+            };
             let option = |name, value| Term::Tuple(vec![atom(name), atom(value)]);
-            Term::List(vec![option("binary", binary), option("encoding", "unicode"), option("echo", "false")])
+            Term::List(vec![
+                option("binary", binary),
+                option("encoding", "unicode"),
+                option("echo", "false"),
+            ])
         }
-        Some(("get_line" | "get_password", parameters)) => input(peer, parameters.get(1), line).await,
+        Some(("get_line" | "get_password", parameters)) => {
+            input(peer, parameters.get(1), line).await
+        }
         Some(("get_chars", [_, prompt, Term::Integer(count)])) => {
             let count = usize::try_from(*count).unwrap_or_default();
-            let take = move |text: &mut VecDeque<char>| (text.len() >= count).then(|| text.drain(..count).collect());
+            let take = move |text: &mut VecDeque<char>| {
+                (text.len() >= count).then(|| text.drain(..count).collect())
+            };
             input(peer, Some(prompt), take).await
         }
-        Some(("get_until", [_, prompt, Term::Atom(module), Term::Atom(name), Term::List(args)])) => {
+        Some((
+            "get_until",
+            [
+                _,
+                prompt,
+                Term::Atom(module),
+                Term::Atom(name),
+                Term::List(args),
+            ],
+        )) => {
             prompted(peer, Some(prompt));
             get_until(peer, module.as_str(), name.as_str(), args).await
         }
@@ -145,7 +190,10 @@ fn line(text: &mut VecDeque<char>) -> Option<String> {
 
 /// Prints the prompt of an input request. Returns `false` if the test does not feed input to the node.
 fn prompted(peer: &Incarnation, prompt: Option<&Term>) -> bool {
-    if let Some(prompt) = prompt.and_then(Term::characters).filter(|prompt| !prompt.is_empty()) {
+    if let Some(prompt) = prompt
+        .and_then(Term::characters)
+        .filter(|prompt| !prompt.is_empty())
+    {
         peer.console.print(Source::Console, prompt.as_bytes());
     }
     peer.identity.options.given.input == Input::Fed
@@ -168,7 +216,11 @@ async fn input(
 }
 
 fn characters(text: &str) -> Term {
-    Term::List(text.chars().map(|char| Term::Integer(u32::from(char).into())).collect())
+    Term::List(
+        text.chars()
+            .map(|char| Term::Integer(u32::from(char).into()))
+            .collect(),
+    )
 }
 
 /// Reads input until the function `module:name` in the node reports that it has received enough.
@@ -176,17 +228,25 @@ async fn get_until(peer: &Incarnation, module: &str, name: &str, extra: &[Term])
     let io = &peer.erlang.io;
     let mut state = Term::List(Vec::new());
     loop {
-        let read = if peer.identity.options.given.input == Input::Fed { io.read(line).await } else { None };
+        let read = if peer.identity.options.given.input == Input::Fed {
+            io.read(line).await
+        } else {
+            None
+        };
         let chars = read.as_deref().map_or_else(|| atom("eof"), characters);
         let args = [&[state, chars], extra].concat();
-        let Some(Ok(Term::Tuple(mut answer))) = call(peer, module, name, &args, Deadline::after(CALL)).await else {
+        let Some(Ok(Term::Tuple(mut answer))) =
+            call(peer, module, name, &args, Deadline::after(CALL)).await
+        else {
             return error("badarg");
         };
         match (&answer[..], answer.len()) {
             ([Term::Atom(done), _, rest], _) if done == "done" => {
                 if let Some(rest) = rest.characters() {
                     let mut input = io.input.lock();
-                    rest.chars().rev().for_each(|char| input.text.push_front(char));
+                    rest.chars()
+                        .rev()
+                        .for_each(|char| input.text.push_front(char));
                 }
                 return answer.swap_remove(1);
             }

@@ -20,7 +20,11 @@ pub(crate) fn verify(_: &str, _: &Resolved) -> Result<(), Error> {
     Ok(())
 }
 
-pub(crate) async fn prepare(_: &LaunchSpec, _: Option<&Listener>, _: &mut SpawnRequest) -> Result<ErlangPeer, Error> {
+pub(crate) async fn prepare(
+    _: &LaunchSpec,
+    _: Option<&Listener>,
+    _: &mut SpawnRequest,
+) -> Result<ErlangPeer, Error> {
     Ok(ErlangPeer)
 }
 

@@ -14,22 +14,37 @@ use crate::state::handle::LaunchSpec;
 
 fn is_distributed(options: &Resolved) -> bool {
     options.connection == Connection::Distribution
-        || options.erlang.as_ref().is_some_and(|erlang| erlang.cookie.is_some() || erlang.is_distributed)
+        || options
+            .erlang
+            .as_ref()
+            .is_some_and(|erlang| erlang.cookie.is_some() || erlang.is_distributed)
 }
 
 /// Refuses a node that cannot join the cluster that its options ask for.
 pub(crate) fn verify(name: &str, options: &Resolved) -> Result<(), Error> {
-    if !is_distributed(options) && options.erlang.as_ref().is_none_or(|erlang| erlang.cluster.is_none()) {
+    if !is_distributed(options)
+        && options
+            .erlang
+            .as_ref()
+            .is_none_or(|erlang| erlang.cluster.is_none())
+    {
         return Ok(());
     }
     if options.endpoint().is_some() {
         return Err(Error::bad_option(
-            "a peer in a `network` cannot join the Erlang cluster of the process that starts it".to_owned(),
+            "a peer in a `network` cannot join the Erlang cluster of the process that starts it"
+                .to_owned(),
         )
-        .hint("start `erl -sname NAME` with the option `program`, or add the option `network: None`"));
+        .hint(
+            "start `erl -sname NAME` with the option `program`, or add the option `network: None`",
+        ));
     }
-    if !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-')) {
-        let problem = "in an Erlang cluster, a name may contain only the characters a-z, A-Z, 0-9, _ and -";
+    if !name
+        .chars()
+        .all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-'))
+    {
+        let problem =
+            "in an Erlang cluster, a name may contain only the characters a-z, A-Z, 0-9, _ and -";
         return Err(Error::option("name", name, problem));
     }
     Ok(())
@@ -41,7 +56,9 @@ pub(crate) async fn prepare(
     listener: Option<&Listener>,
     request: &mut SpawnRequest,
 ) -> Result<ErlangPeer, Error> {
-    let LaunchSpec { name, id, options, .. } = launch_spec;
+    let LaunchSpec {
+        name, id, options, ..
+    } = launch_spec;
     let is_control = options.connection == Connection::Distribution;
     let erlang = options.erlang.as_ref();
     let is_here = command::launcher(options).is_none();
@@ -52,31 +69,63 @@ pub(crate) async fn prepare(
         None if is_distributed && is_here => Some(distribution::own_node(cookie, is_long).await?),
         member => member,
     };
-    let control = member.as_ref().filter(|_| is_control).map(|member| (member.clone(), member.process()));
+    let control = member
+        .as_ref()
+        .filter(|_| is_control)
+        .map(|member| (member.clone(), member.process()));
     let Some(erlang) = erlang else {
-        return Ok(ErlangPeer { control: Mutex::new(control), ..ErlangPeer::default() });
+        return Ok(ErlangPeer {
+            control: Mutex::new(control),
+            ..ErlangPeer::default()
+        });
     };
     let is_none_nil = erlang.is_none_nil;
     if !is_here {
         let name = is_distributed.then(|| setup::name_elsewhere(name, options));
-        *request = StartFlags { name, ..StartFlags::default() }.request(request);
-        return Ok(ErlangPeer { is_none_nil, ..ErlangPeer::default() });
+        *request = StartFlags {
+            name,
+            ..StartFlags::default()
+        }
+        .request(request);
+        return Ok(ErlangPeer {
+            is_none_nil,
+            ..ErlangPeer::default()
+        });
     }
     let directory = launch_spec.owner.make_dir(&id.name)?;
     // Choose an unused file name, so that the crash dump of an earlier process is not overwritten.
     let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
-    let dump = dumps.into_iter().find(|dump| !dump.exists()).unwrap_or_default();
+    let dump = dumps
+        .into_iter()
+        .find(|dump| !dump.exists())
+        .unwrap_or_default();
     let origin = match &control {
         Some((_, process)) => Some(Origin::Process(distribution::origin(process.pid()))),
         None => listener.map(|listener| Origin::Tcp(listener.addresses.clone())),
     };
-    let start = StartFlags { dump: Some(dump.clone()), origin, ..StartFlags::default() };
+    let start = StartFlags {
+        dump: Some(dump.clone()),
+        origin,
+        ..StartFlags::default()
+    };
     let invalid = |problem| Error::option("erlang", erlang, problem);
-    let mut setup = setup::Setup { name, options, directory: &directory, base: request, start };
+    let mut setup = setup::Setup {
+        name,
+        options,
+        directory: &directory,
+        base: request,
+        start,
+    };
     let booted = setup.add_code(erlang).await.map_err(invalid)?;
     if let Some(member) = member {
         setup.join(&member).await.map_err(invalid)?;
     }
     *request = setup.start.request(request);
-    Ok(ErlangPeer { dump: Some(dump), booted, is_none_nil, control: Mutex::new(control), ..ErlangPeer::default() })
+    Ok(ErlangPeer {
+        dump: Some(dump),
+        booted,
+        is_none_nil,
+        control: Mutex::new(control),
+        ..ErlangPeer::default()
+    })
 }

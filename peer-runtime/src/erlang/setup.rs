@@ -18,15 +18,25 @@ use crate::process::client::SpawnRequest;
 
 /// Whether the node uses a long name. `None` if its options do not determine that.
 pub(super) fn has_long_name(options: &Resolved) -> Option<bool> {
-    options.given.longnames.or_else(|| Some(options.given.host.as_ref()?.contains('.')))
+    options
+        .given
+        .longnames
+        .or_else(|| Some(options.given.host.as_ref()?.contains('.')))
 }
 
 /// Builds the name of a node that runs on another machine, in the same way as OTP's `peer` module.
 pub(super) fn name_elsewhere(name: &str, options: &Resolved) -> Name {
     Name {
-        text: options.given.host.as_ref().map_or_else(|| name.to_owned(), |host| format!("{name}@{host}")),
+        text: options
+            .given
+            .host
+            .as_ref()
+            .map_or_else(|| name.to_owned(), |host| format!("{name}@{host}")),
         is_long: has_long_name(options) == Some(true),
-        needs_loopback_flag: matches!(options.given.host.as_deref(), Some("localhost" | "127.0.0.1")),
+        needs_loopback_flag: matches!(
+            options.given.host.as_deref(),
+            Some("localhost" | "127.0.0.1")
+        ),
     }
 }
 
@@ -62,18 +72,34 @@ impl Setup<'_> {
     async fn configure(&mut self, release: &Release) -> Result<(), SetupError> {
         self.start.release.defaults = release.variables(self.name, self.directory).into();
         let script = release.file("env.sh");
-        let script_flags = if script.exists() { self.source(&script).await? } else { Vec::new() };
+        let script_flags = if script.exists() {
+            self.source(&script).await?
+        } else {
+            Vec::new()
+        };
         let SpawnRequest { program, env, .. } = self.start.request(self.base);
         let given = launch::given_flags(&self.base.args, &self.options.given.env);
         let vm_args = release.vm_args(script_flags, &given, &env)?;
         self.start.release.vm_args = Some(self.write("peer_vm.args", vm_args.as_bytes())?);
         // Give the node a copy of `sys.config`, because Elixir may write the result of `config/runtime.exs` into that
         // file.
-        self.start.release.config = release.config(&env)?.map(|text| self.write("sys.config", &text)).transpose()?;
-        let erl = if self.options.exec.is_some() { "erl".as_ref() } else { &*program };
+        self.start.release.config = release
+            .config(&env)?
+            .map(|text| self.write("sys.config", &text))
+            .transpose()?;
+        let erl = if self.options.exec.is_some() {
+            "erl".as_ref()
+        } else {
+            &*program
+        };
         let is_included = release.erl.as_deref() == Some(erl);
-        self.start.release.system_libraries = tools::root(erl, self.options)
-            .map(|root| if is_included { root.with_file_name("lib") } else { root.join("lib") });
+        self.start.release.system_libraries = tools::root(erl, self.options).map(|root| {
+            if is_included {
+                root.with_file_name("lib")
+            } else {
+                root.join("lib")
+            }
+        });
         Ok(())
     }
 
@@ -102,22 +128,39 @@ impl Setup<'_> {
     /// Configures the node to join the cluster that `member` belongs to.
     pub(super) async fn join(&mut self, member: &Member) -> Result<(), SetupError> {
         self.check_cluster(member)?;
-        let of_cluster = member.name().split_once('@').map_or("localhost", |(_, host)| host);
+        let of_cluster = member
+            .name()
+            .split_once('@')
+            .map_or("localhost", |(_, host)| host);
         let is_long = of_cluster.contains('.');
         if has_long_name(self.options).is_some_and(|own| own != is_long) {
-            return Err(SetupError::MixedNames { member: member.name().to_owned() });
+            return Err(SetupError::MixedNames {
+                member: member.name().to_owned(),
+            });
         }
         let host = self.options.given.host.as_deref().unwrap_or(of_cluster);
         let interface = match self.address(host, member).await? {
-            Some(IpAddr::V4(ip)) => Some(self.write("peer_interface.config", launch::interface_config(ip).as_bytes())?),
+            Some(IpAddr::V4(ip)) => Some(self.write(
+                "peer_interface.config",
+                launch::interface_config(ip).as_bytes(),
+            )?),
             _ => None,
         };
         // Pass the cookie in a file, because other processes can read a command line or an environment.
         self.write(".erlang.cookie", member.cookie().as_bytes())?;
         let home = variable(&self.options.given.env, "HOME").filter(|_| self.has_variable("HOME"));
         let (epmd_port, cookie_home) = (member.epmd_port(), self.directory.to_owned());
-        self.start.name = Some(Name { text: format!("{}@{host}", self.name), is_long, needs_loopback_flag: false });
-        self.start.cluster = Some(Cluster { epmd_port, interface, cookie_home, home });
+        self.start.name = Some(Name {
+            text: format!("{}@{host}", self.name),
+            is_long,
+            needs_loopback_flag: false,
+        });
+        self.start.cluster = Some(Cluster {
+            epmd_port,
+            interface,
+            cookie_home,
+            home,
+        });
         Ok(())
     }
 
@@ -125,15 +168,21 @@ impl Setup<'_> {
     fn check_cluster(&self, member: &Member) -> Result<(), SetupError> {
         let env = &self.options.given.env;
         if self.has_variable("ERL_EPMD_PORT")
-            && variable(env, "ERL_EPMD_PORT").is_some_and(|port| port != *member.epmd_port().to_string())
+            && variable(env, "ERL_EPMD_PORT")
+                .is_some_and(|port| port != *member.epmd_port().to_string())
         {
             return Err(SetupError::Conflict(
                 "the option `env` sets ERL_EPMD_PORT to a port that the cluster does not use: to choose the port, \
                  use `.cluster(&node)` with `erlang::node().epmd_port(..)`",
             ));
         }
-        let cookies = launch::given_flags(&self.base.args, env).into_iter().filter(|flag| flag.name == "-setcookie");
-        if cookies.into_iter().any(|flag| matches!(&flag.values[..], [cookie] if cookie != member.cookie())) {
+        let cookies = launch::given_flags(&self.base.args, env)
+            .into_iter()
+            .filter(|flag| flag.name == "-setcookie");
+        if cookies
+            .into_iter()
+            .any(|flag| matches!(&flag.values[..], [cookie] if cookie != member.cookie()))
+        {
             return Err(SetupError::OtherCookie);
         }
         Ok(())
@@ -146,10 +195,15 @@ impl Setup<'_> {
         if self.options.given.host.is_none() {
             return Ok(address.ok().filter(IpAddr::is_loopback));
         }
-        let unknown = |error| SetupError::ForeignHost { host: host.to_owned(), error };
+        let unknown = |error| SetupError::ForeignHost {
+            host: host.to_owned(),
+            error,
+        };
         let ip = address.map_err(unknown)?;
         if ip.is_ipv6() {
-            return Err(SetupError::NoIpv4 { host: host.to_owned() });
+            return Err(SetupError::NoIpv4 {
+                host: host.to_owned(),
+            });
         }
         member.admit_host(ip).await.map_err(unknown)?;
         Ok(Some(ip))
@@ -157,7 +211,11 @@ impl Setup<'_> {
 
     /// Whether the option `env` has this variable.
     fn has_variable(&self, name: &str) -> bool {
-        self.options.given.env.iter().any(|(given, _)| given == name)
+        self.options
+            .given
+            .env
+            .iter()
+            .any(|(given, _)| given == name)
     }
 
     /// Writes a file into the node's directory, and returns its path.
@@ -175,7 +233,12 @@ fn write_private(path: &Path, content: &[u8]) -> Result<(), SetupError> {
             // Either there was no file, or the file from before a restart has now been removed.
             _ => {}
         }
-        std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(content)
+        std::fs::OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path)?
+            .write_all(content)
     };
     write().map_err(|error| SetupError::Write(path.to_owned(), error))
 }

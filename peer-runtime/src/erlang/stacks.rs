@@ -77,25 +77,33 @@ impl Frame {
             Some(module) => format!("in {module}.{}/{arity}", function.as_str()),
             None => format!("in {module}:{function}/{arity}"),
         };
-        file.as_ref().zip(*line).map_or_else(|| function.clone(), |(file, line)| format!("at {file}:{line} {function}"))
+        file.as_ref().zip(*line).map_or_else(
+            || function.clone(),
+            |(file, line)| format!("at {file}:{line} {function}"),
+        )
     }
 }
 
 impl Info {
     /// Whether the process is waiting for a reply from another process, which it monitors during the wait.
     fn is_calling(&self) -> bool {
-        self.current_stacktrace.first().is_some_and(|Frame(module, function, ..)| match module.as_str() {
-            "gen" => function == "do_call",
-            "erpc" => function == "call",
-            "Elixir.Task" => function.as_str().starts_with("await"),
-            _ => false,
-        })
+        self.current_stacktrace
+            .first()
+            .is_some_and(|Frame(module, function, ..)| match module.as_str() {
+                "gen" => function == "do_call",
+                "erpc" => function == "call",
+                "Elixir.Task" => function.as_str().starts_with("await"),
+                _ => false,
+            })
     }
 
     /// Formats the innermost frame of user code, followed by all frames of the stack.
     fn stack(&self) -> String {
         let frames = &self.current_stacktrace;
-        let own = frames.iter().find(|frame| !PLUMBING.contains(&frame.0.as_str())).or(frames.first());
+        let own = frames
+            .iter()
+            .find(|frame| !PLUMBING.contains(&frame.0.as_str()))
+            .or(frames.first());
         let all = frames.iter().map(|frame| format!("\n    {}", frame.text()));
         own.map(Frame::text).into_iter().chain(all).collect()
     }
@@ -116,20 +124,48 @@ struct Inspector<'a> {
 }
 
 impl Inspector<'_> {
-    async fn ask<T: DeserializeOwned>(&self, module: &str, function: &str, args: impl Serialize) -> Option<T> {
-        call(self.peer, module, function, &args, self.deadline).await?.ok()?.get().ok()
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        module: &str,
+        function: &str,
+        args: impl Serialize,
+    ) -> Option<T> {
+        call(self.peer, module, function, &args, self.deadline)
+            .await?
+            .ok()?
+            .get()
+            .ok()
     }
 
     /// Calls a function of the module `erlang` on any node of the peer's cluster.
-    async fn ask_on<T: DeserializeOwned>(&self, node: &Atom, function: &'static str, args: Vec<Term>) -> Option<T> {
-        self.ask("erpc", "call", (node, Atom::new("erlang"), Atom::new(function), args, ANSWER.as_millis())).await
+    async fn ask_on<T: DeserializeOwned>(
+        &self,
+        node: &Atom,
+        function: &'static str,
+        args: Vec<Term>,
+    ) -> Option<T> {
+        self.ask(
+            "erpc",
+            "call",
+            (
+                node,
+                Atom::new("erlang"),
+                Atom::new(function),
+                args,
+                ANSWER.as_millis(),
+            ),
+        )
+        .await
     }
 
     async fn places(&self) -> Option<Vec<(String, String)>> {
-        let (_, tokens, _): (Atom, Term, Term) = self.ask("erl_scan", "string", (Charlist::new(CALLS),)).await?;
+        let (_, tokens, _): (Atom, Term, Term) = self
+            .ask("erl_scan", "string", (Charlist::new(CALLS),))
+            .await?;
         let (_, code): (Atom, Term) = self.ask("erl_parse", "parse_exprs", (tokens,)).await?;
-        let (_, pids, _): (Atom, Vec<Pid>, Term) =
-            self.ask("erl_eval", "exprs", (code, Term::List(Vec::new()))).await?;
+        let (_, pids, _): (Atom, Vec<Pid>, Term) = self
+            .ask("erl_eval", "exprs", (code, Term::List(Vec::new())))
+            .await?;
         let mut calls = self.peer.link.calls.in_flight();
         // Processes can be matched to calls only by their order, so the two counts must be equal.
         if calls.len() != pids.len() {
@@ -138,14 +174,24 @@ impl Inspector<'_> {
         calls.sort_by_key(|call| std::cmp::Reverse(call.time));
         let mut places = Vec::new();
         for (call, pid) in calls.iter().zip(pids).take(SHOWN) {
-            places.extend(self.chain(pid).await.map(|chain| (call.name.function.to_string(), chain)));
+            places.extend(
+                self.chain(pid)
+                    .await
+                    .map(|chain| (call.name.function.to_string(), chain)),
+            );
         }
         Some(places)
     }
 
     async fn info(&self, pid: &Pid) -> Option<Info> {
-        let items = ["registered_name", "current_stacktrace", "monitors"].map(|item| Term::Atom(Atom::new(item)));
-        self.ask_on(&pid.node, "process_info", vec![Term::Pid(pid.clone()), Term::List(items.into())]).await
+        let items = ["registered_name", "current_stacktrace", "monitors"]
+            .map(|item| Term::Atom(Atom::new(item)));
+        self.ask_on(
+            &pid.node,
+            "process_info",
+            vec![Term::Pid(pid.clone()), Term::List(items.into())],
+        )
+        .await
     }
 
     /// Resolves the target of a monitor, which is a pid or `{Name, Node}`, to a pid.
@@ -183,11 +229,16 @@ impl Inspector<'_> {
             let is_certain = info.is_calling() && info.monitors.len() == 1;
             is_chain &= is_certain;
             let verb = if is_certain { "waits for" } else { "monitors" };
-            let others = self.most_suspect(&info, SHOWN.saturating_sub(seen.len())).await;
+            let others = self
+                .most_suspect(&info, SHOWN.saturating_sub(seen.len()))
+                .await;
             let omitted = info.monitors.len() - others.len();
             for (pid, info) in others {
                 if let Some((_, name)) = seen.iter().find(|(known, _)| *known == pid) {
-                    text += &format!("\n  {waiter} {verb} {name}{}", if is_chain { ": a deadlock" } else { "" });
+                    text += &format!(
+                        "\n  {waiter} {verb} {name}{}",
+                        if is_chain { ": a deadlock" } else { "" }
+                    );
                     continue;
                 }
                 let Some(info) = info else {

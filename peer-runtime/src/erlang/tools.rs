@@ -27,7 +27,10 @@ const KEPT: usize = 4 << 20;
 
 /// Searches for a program in the node's `PATH`, and then in the origin's `PATH`.
 fn find(program: &Path, options: &Resolved) -> Option<PathBuf> {
-    let paths = [variable(&options.given.env, "PATH"), std::env::var_os("PATH")];
+    let paths = [
+        variable(&options.given.env, "PATH"),
+        std::env::var_os("PATH"),
+    ];
     paths
         .iter()
         .flatten()
@@ -38,27 +41,56 @@ fn find(program: &Path, options: &Resolved) -> Option<PathBuf> {
 
 /// Returns the root directory of the installation that contains `program`.
 pub(super) fn root(program: &Path, options: &Resolved) -> Option<PathBuf> {
-    Some(find(program, options)?.canonicalize().ok()?.ancestors().nth(2)?.to_owned())
+    Some(
+        find(program, options)?
+            .canonicalize()
+            .ok()?
+            .ancestors()
+            .nth(2)?
+            .to_owned(),
+    )
 }
 
 /// If the `erl` in `PATH` is a version manager's shim, returns the real `erl` behind it. The node cannot run the shim
 /// itself, because a shim needs the user's home directory and working directory.
 pub(super) async fn erl_behind_shim(options: &Resolved) -> Result<Option<PathBuf>, SetupError> {
-    let Some(shim) = find("erl".as_ref(), options).filter(|erl| erl.ends_with("shims/erl")) else { return Ok(None) };
+    let Some(shim) = find("erl".as_ref(), options).filter(|erl| erl.ends_with("shims/erl")) else {
+        return Ok(None);
+    };
     let print = "io:format(\"~n~ts\", [code:root_dir()]), halt().";
-    let root = ask_path((shim, ["-noshell", "-boot", "no_dot_erlang", "-eval", print]).into(), options).await?;
+    let root = ask_path(
+        (shim, ["-noshell", "-boot", "no_dot_erlang", "-eval", print]).into(),
+        options,
+    )
+    .await?;
     Ok(Some(root.join("bin/erl")))
 }
 
 /// Returns the module directories of the `elixir` in `PATH`. The list is empty if `PATH` has no `elixir`.
 pub(super) async fn elixir_libraries(options: &Resolved) -> Result<Vec<PathBuf>, SetupError> {
-    let Some(elixir) = find("elixir".as_ref(), options) else { return Ok(Vec::new()) };
+    let Some(elixir) = find("elixir".as_ref(), options) else {
+        return Ok(Vec::new());
+    };
     let home = match root(&elixir, options).map(|root| root.join("lib")) {
         Some(home) if home.join("elixir/ebin").is_dir() => home,
-        _ => ask_path((elixir, ["-e", "IO.write([10, Path.dirname(:code.lib_dir(:elixir))])"]).into(), options).await?,
+        _ => {
+            ask_path(
+                (
+                    elixir,
+                    ["-e", "IO.write([10, Path.dirname(:code.lib_dir(:elixir))])"],
+                )
+                    .into(),
+                options,
+            )
+            .await?
+        }
     };
     let libraries = std::fs::read_dir(&home).map_err(|error| SetupError::Read(home, error))?;
-    Ok(libraries.flatten().map(|entry| entry.path().join("ebin")).filter(|library| library.is_dir()).collect())
+    Ok(libraries
+        .flatten()
+        .map(|entry| entry.path().join("ebin"))
+        .filter(|library| library.is_dir())
+        .collect())
 }
 
 /// Runs a command, and returns the last line of its output as a path.
@@ -68,27 +100,66 @@ async fn ask_path(command: Exec, options: &Resolved) -> Result<PathBuf, SetupErr
     // directory.
     request.current_dir.take_if(|_| options.own_dir);
     let printed = run(request, &command.program).await?;
-    Ok(OsStr::from_bytes(printed.rsplit(|byte| *byte == b'\n').next().unwrap_or_default()).into())
+    Ok(OsStr::from_bytes(
+        printed
+            .rsplit(|byte| *byte == b'\n')
+            .next()
+            .unwrap_or_default(),
+    )
+    .into())
 }
 
 /// Runs a shell script in the environment of `node`, and returns the variables that the script changes.
-pub(super) async fn exported(script: &Path, node: &SpawnRequest) -> Result<Vec<(String, OsString)>, SetupError> {
+pub(super) async fn exported(
+    script: &Path,
+    node: &SpawnRequest,
+) -> Result<Vec<(String, OsString)>, SetupError> {
     const SOURCE: &str = r#"REL_VSN_DIR=${0%/*}; . "$0" >&2; exec /usr/bin/env -0"#;
     let args = vec!["-ec".into(), SOURCE.into(), script.into(), "start".into()];
-    let printed = run(SpawnRequest { program: "/bin/sh".into(), args, ..node.clone() }, script).await?;
+    let printed = run(
+        SpawnRequest {
+            program: "/bin/sh".into(),
+            args,
+            ..node.clone()
+        },
+        script,
+    )
+    .await?;
     let changed = |line: &[u8]| {
         let mut parts = line.splitn(2, |byte| *byte == b'=');
-        let (name, value) = (str::from_utf8(parts.next()?).ok()?, OsStr::from_bytes(parts.next()?));
-        (variable(&node.env, name).as_deref() != Some(value)).then(|| (name.to_owned(), value.to_owned()))
+        let (name, value) = (
+            str::from_utf8(parts.next()?).ok()?,
+            OsStr::from_bytes(parts.next()?),
+        );
+        (variable(&node.env, name).as_deref() != Some(value))
+            .then(|| (name.to_owned(), value.to_owned()))
     };
-    Ok(printed.split(|byte| *byte == 0).filter_map(changed).collect())
+    Ok(printed
+        .split(|byte| *byte == 0)
+        .filter_map(changed)
+        .collect())
 }
 
 /// Runs a command and returns its standard output. Error messages refer to the command as `name`.
 async fn run(request: SpawnRequest, name: &Path) -> Result<Vec<u8>, SetupError> {
-    let failed = |why| SetupError::Tool { program: name.to_owned(), why };
-    let spawned = client::spawn(SpawnRequest { output: Output::Separate, ..request }, None).await;
-    let Spawned { process, stdin, frames, console } = spawned.map_err(|error| failed(error.to_string()))?;
+    let failed = |why| SetupError::Tool {
+        program: name.to_owned(),
+        why,
+    };
+    let spawned = client::spawn(
+        SpawnRequest {
+            output: Output::Separate,
+            ..request
+        },
+        None,
+    )
+    .await;
+    let Spawned {
+        process,
+        stdin,
+        frames,
+        console,
+    } = spawned.map_err(|error| failed(error.to_string()))?;
     drop(stdin);
     let ended = async {
         let reason = process.ended().await;
@@ -99,10 +170,16 @@ async fn run(request: SpawnRequest, name: &Path) -> Result<Vec<u8>, SetupError> 
     let ran = async { tokio::join!(ended, read(frames), read(console)) };
     match io_thread::within(Deadline::after(ERLANG_TOOL), ran).await {
         Some((Reason::Exited(0), printed, _)) => Ok(printed),
-        Some((reason, _, errors)) => Err(failed(format!("{reason}\n{}", String::from_utf8_lossy(&errors).trim()))),
+        Some((reason, _, errors)) => Err(failed(format!(
+            "{reason}\n{}",
+            String::from_utf8_lossy(&errors).trim()
+        ))),
         None => {
             process.kill();
-            Err(failed(format!("it did not end within {}", timeouts::display(ERLANG_TOOL))))
+            Err(failed(format!(
+                "it did not end within {}",
+                timeouts::display(ERLANG_TOOL)
+            )))
         }
     }
 }

@@ -19,8 +19,15 @@ use crate::calls::connection::{ConnectionContext, FrameReader};
 
 /// Spawns a task that forwards a node's frames through Erlang distribution. The node's first message is its pid. The
 /// task finishes when all frames are handled.
-pub(crate) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
-    let (member, mut process) = context.peer.erlang.take_control().ok_or(io::ErrorKind::NotConnected)?;
+pub(crate) fn attach(
+    mut context: ConnectionContext,
+    tasks: &mut Vec<JoinHandle<()>>,
+) -> io::Result<()> {
+    let (member, mut process) = context
+        .peer
+        .erlang
+        .take_control()
+        .ok_or(io::ErrorKind::NotConnected)?;
     let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
     for fd in [&input, &output] {
         rustix::io::ioctl_fionbio(fd, true)?;
@@ -31,9 +38,16 @@ pub(crate) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<
     let mut ending = std::mem::replace(&mut context.ending, closed);
     let stream = Stream::text(context.peer.link.frame_limit);
     let peer = Arc::clone(&context.peer);
-    let broke =
-        move |error: io::Error| peer.console.note(&format!("the control connection over distribution broke: {error}"));
-    let frames = FrameReader { reader: Reader::new(input)?, stream, context };
+    let broke = move |error: io::Error| {
+        peer.console.note(&format!(
+            "the control connection over distribution broke: {error}"
+        ))
+    };
+    let frames = FrameReader {
+        reader: Reader::new(input)?,
+        stream,
+        context,
+    };
     let carry = async move {
         let _open = open;
         let first = tokio::select! {
@@ -41,7 +55,9 @@ pub(crate) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<
             first = process.message(Deadline::at(None)) => first,
             () = io_thread::is_set(&mut ending) => None,
         };
-        let Some(Ok(Term::Pid(node))) = first.as_deref().map(Term::decode) else { return };
+        let Some(Ok(Term::Pid(node))) = first.as_deref().map(Term::decode) else {
+            return;
+        };
         process.watch_connected(&node.node, Item::Pid(node.clone()));
         let mut exited = ending.clone();
         // Any error closes the connection, which the control process then reports.
@@ -56,7 +72,9 @@ pub(crate) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<
             io_thread::is_set(&mut exited).await;
         };
         let send = async {
-            tunnel::send(sent, &member, &node).await.unwrap_or_else(&broke);
+            tunnel::send(sent, &member, &node)
+                .await
+                .unwrap_or_else(&broke);
             pending().await
         };
         let give_up = async {

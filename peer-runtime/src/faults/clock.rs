@@ -29,7 +29,11 @@ pub trait ClockDevice: Any + Send + Sync {
     fn check_skip(&self, passage: Passage) -> Result<(), Error>;
 
     /// Lets time pass on `all` clocks at once. This clock is one of them.
-    fn skip(&self, all: Vec<Arc<dyn ClockDevice>>, passage: Passage) -> Answer<'static, Result<(), Error>>;
+    fn skip(
+        &self,
+        all: Vec<Arc<dyn ClockDevice>>,
+        passage: Passage,
+    ) -> Answer<'static, Result<(), Error>>;
 
     fn heal(&self) -> Result<(), Error>;
 

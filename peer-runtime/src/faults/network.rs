@@ -20,7 +20,9 @@ impl ScopeNetwork {
     /// Creates the state for a nested scope, which shares the network of the `outer` scope.
     pub(crate) fn inside(outer: Option<&Self>) -> Self {
         let outer = outer.and_then(|outer| outer.0.lock().clone());
-        Self(Mutex::new(outer.map(|session| session.map(|session| session.inner()))))
+        Self(Mutex::new(
+            outer.map(|session| session.map(|session| session.inner())),
+        ))
     }
 
     /// Starts a separate network for this scope. If the start fails, every later use of the network in this scope
@@ -36,8 +38,12 @@ impl ScopeNetwork {
         let mut own = self.0.lock();
         let ready = match *own {
             None => session.redirect_thread(),
-            Some(_) => Err(Error::new(ErrorKind::BadOption, "creating a network", "this scope has one already")
-                .hint("use `Net::current()`")),
+            Some(_) => Err(Error::new(
+                ErrorKind::BadOption,
+                "creating a network",
+                "this scope has one already",
+            )
+            .hint("use `Net::current()`")),
         };
         ready.inspect_err(|_| session.end())?;
         *own = Some(Ok(session));
@@ -51,7 +57,8 @@ impl ScopeNetwork {
     /// Makes test networks reachable from this thread, and from the threads and processes that this thread starts. Does
     /// nothing if the scope has no network.
     pub fn redirect_thread(&self) -> Result<(), Error> {
-        self.session()?.map_or(Ok(()), |session| session.redirect_thread())
+        self.session()?
+            .map_or(Ok(()), |session| session.redirect_thread())
     }
 
     pub fn reserve(&self) -> Result<Option<Endpoint>, Error> {
@@ -59,7 +66,11 @@ impl ScopeNetwork {
     }
 
     /// Reserves a network endpoint for a new peer, unless its option `network` is already set.
-    pub(crate) fn place(&self, options: &mut StartOptions, label: Option<&Arc<str>>) -> Result<(), Error> {
+    pub(crate) fn place(
+        &self,
+        options: &mut StartOptions,
+        label: Option<&Arc<str>>,
+    ) -> Result<(), Error> {
         match (options.network, self.session()?) {
             (Some(None), _) | (None, None) => {}
             (Some(Some(_)), _) => verify(options)?,
@@ -68,7 +79,9 @@ impl ScopeNetwork {
                 options.network = Some(Some(session.reserve()?));
             }
         }
-        if let (Some(session), Some(endpoint), Some(label)) = (self.session()?, options.endpoint(), label) {
+        if let (Some(session), Some(endpoint), Some(label)) =
+            (self.session()?, options.endpoint(), label)
+        {
             session.label(endpoint, label);
         }
         Ok(())
@@ -76,8 +89,12 @@ impl ScopeNetwork {
 
     /// Builds the network's part of the test report. Blocks until the switch answers, and fails if the switch is lost.
     pub fn report(&self, has_failed: bool) -> Result<NetworkReport, Error> {
-        let Ok(Some(session)) = self.session() else { return Ok(NetworkReport::default()) };
-        session.report(has_failed).map_err(|error| Error::new(ErrorKind::Io, "the network", error.to_string()))
+        let Ok(Some(session)) = self.session() else {
+            return Ok(NetworkReport::default());
+        };
+        session
+            .report(has_failed)
+            .map_err(|error| Error::new(ErrorKind::Io, "the network", error.to_string()))
     }
 
     /// Returns the seed of the network's random packet losses.
@@ -102,7 +119,11 @@ impl ScopeNetwork {
 /// Refuses the options that a peer in a network cannot have.
 fn verify(options: &StartOptions) -> Result<(), Error> {
     let elsewhere = "a peer in a `network` must run on this machine";
-    if let Some(host) = options.on.as_ref().filter(|host| host.launcher != Launcher::Here) {
+    if let Some(host) = options
+        .on
+        .as_ref()
+        .filter(|host| host.launcher != Launcher::Here)
+    {
         return Err(Error::option("on", host, elsewhere).hint(OUTSIDE));
     }
     for (option, command) in [("exec", &options.exec), ("program", &options.program)] {
@@ -113,11 +134,15 @@ fn verify(options: &StartOptions) -> Result<(), Error> {
     if options.connection != Connection::StandardIo {
         let problem = "a peer in a `network` must be controlled over standard I/O, which network faults do not affect";
         return Err(
-            Error::option("connection", format!("{:?}", options.connection), problem).hint("remove this option")
+            Error::option("connection", format!("{:?}", options.connection), problem)
+                .hint("remove this option"),
         );
     }
     if options.env.iter().any(|(name, _)| name == ip::VARIABLE) {
-        return Err(Error::option("env", ip::VARIABLE, "the `network` sets the address").hint("remove this variable"));
+        return Err(
+            Error::option("env", ip::VARIABLE, "the `network` sets the address")
+                .hint("remove this variable"),
+        );
     }
     Ok(())
 }

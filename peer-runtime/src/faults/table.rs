@@ -42,7 +42,11 @@ pub trait Faults: Sync {
         owner: Arc<dyn Owner>,
     ) -> Result<Arc<dyn Device>, Error>;
 
-    fn create_clock(&self, peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn ClockDevice>, Error>;
+    fn create_clock(
+        &self,
+        peer: &NodeId,
+        owner: Arc<dyn Owner>,
+    ) -> Result<Arc<dyn ClockDevice>, Error>;
 
     /// Modifies `request` so that the disk and the clock intercept the system calls of the process.
     fn intercept<'a>(
@@ -52,7 +56,11 @@ pub trait Faults: Sync {
         request: &'a mut SpawnRequest,
     ) -> Answer<'a, Result<Attached, Error>>;
 
-    fn start_network(&self, on_lost: OnLost, seed: Option<u64>) -> Answer<'static, Result<Arc<dyn Session>, Error>>;
+    fn start_network(
+        &self,
+        on_lost: OnLost,
+        seed: Option<u64>,
+    ) -> Answer<'static, Result<Arc<dyn Session>, Error>>;
 
     /// Modifies `request` so that the process `name` starts in the namespaces of `endpoint`.
     fn enter<'a>(
@@ -70,18 +78,31 @@ pub(crate) fn linked() -> Option<&'static dyn Faults> {
 }
 
 pub(crate) fn prepare_interception(request: &[u8]) -> io::Result<Interception> {
-    linked().ok_or(io::ErrorKind::Unsupported)?.prepare_interception(request)
+    linked()
+        .ok_or(io::ErrorKind::Unsupported)?
+        .prepare_interception(request)
 }
 
-pub(crate) fn create_disk(peer: &NodeId, options: &Resolved, owner: Arc<dyn Owner>) -> Result<Arc<dyn Device>, Error> {
-    let missing =
-        || Error::option("disk", true, "it needs the feature `faults` of `peer`, and Linux with the GNU C library");
+pub(crate) fn create_disk(
+    peer: &NodeId,
+    options: &Resolved,
+    owner: Arc<dyn Owner>,
+) -> Result<Arc<dyn Device>, Error> {
+    let missing = || {
+        Error::option(
+            "disk",
+            true,
+            "it needs the feature `faults` of `peer`, and Linux with the GNU C library",
+        )
+    };
     let disk = DiskOptions {
         directory: options.current_dir.clone().unwrap_or_default(),
         fillable: options.given.fillable,
         incremental_syncs: options.given.incremental_syncs,
     };
-    linked().ok_or_else(missing)?.create_disk(peer, &disk, owner)
+    linked()
+        .ok_or_else(missing)?
+        .create_disk(peer, &disk, owner)
 }
 
 pub(crate) fn create_clock(
@@ -93,8 +114,17 @@ pub(crate) fn create_clock(
     let clock = linked().ok_or_else(missing)?.create_clock(peer, owner)?;
     if let Some(time) = options.given.clock_at {
         let ahead = time.duration_since(clock.now());
-        let jump = ahead.map_or_else(|behind| ClockFault::SetBack(behind.duration()), ClockFault::Advance);
-        let refused = |_| Error::option("clock_at", date(time), "a clock shows only the years 1970 to 2199");
+        let jump = ahead.map_or_else(
+            |behind| ClockFault::SetBack(behind.duration()),
+            ClockFault::Advance,
+        );
+        let refused = |_| {
+            Error::option(
+                "clock_at",
+                date(time),
+                "a clock shows only the years 1970 to 2199",
+            )
+        };
         clock.inject("clock_at", jump).map_err(refused)?;
     }
     Ok(clock)
@@ -112,24 +142,41 @@ pub(crate) async fn intercept(
     }
 }
 
-pub(super) async fn start_network(on_lost: OnLost, seed: Option<u64>) -> Result<Arc<dyn Session>, Error> {
+pub(super) async fn start_network(
+    on_lost: OnLost,
+    seed: Option<u64>,
+) -> Result<Arc<dyn Session>, Error> {
     let missing = || {
-        Error::new(ErrorKind::NotAvailable, "creating a network", "`network` needs a feature")
-            .hint("add `features = [\"faults\"]` to the dependency `peer`")
+        Error::new(
+            ErrorKind::NotAvailable,
+            "creating a network",
+            "`network` needs a feature",
+        )
+        .hint("add `features = [\"faults\"]` to the dependency `peer`")
     };
-    linked().ok_or_else(missing)?.start_network(on_lost, seed).await
+    linked()
+        .ok_or_else(missing)?
+        .start_network(on_lost, seed)
+        .await
 }
 
 /// If the peer has a network endpoint, modifies `request` so that the process starts in that endpoint's namespaces.
 pub(crate) async fn enter(options: &Resolved, request: &mut SpawnRequest) -> Result<(), Error> {
     match options.endpoint().zip(linked()) {
-        Some((endpoint, faults)) => faults.enter(endpoint, options.given.name.clone(), request).await,
+        Some((endpoint, faults)) => {
+            faults
+                .enter(endpoint, options.given.name.clone(), request)
+                .await
+        }
         None => Ok(()),
     }
 }
 
 /// Connects to `to` from the given endpoint, or from this machine if there is none. Call it on the I/O thread.
-pub(crate) async fn connect_from(endpoint: Option<Endpoint>, to: SocketAddr) -> io::Result<TcpStream> {
+pub(crate) async fn connect_from(
+    endpoint: Option<Endpoint>,
+    to: SocketAddr,
+) -> io::Result<TcpStream> {
     match endpoint.zip(linked()) {
         Some((endpoint, faults)) => faults.connect(endpoint, to).await,
         None => TcpStream::connect(to).await,

@@ -4,9 +4,17 @@ use crate::util::cargo::test_target::{features, of_metadata};
 
 /// Checks that what is read begins with a flag, so that cargo cannot take it for the name of a test.
 pub fn cargo(input: &[u8]) -> bool {
-    let read = [of_metadata(input, "kv", "kv", Some(&"src/lib.rs".into())), features(input)];
-    assert!(read.iter().flatten().all(|flags| flags.first().is_none_or(|flag| flag.starts_with("--"))));
-    read.iter().any(Option::is_some) || crate::util::cargo::executable_in(&String::from_utf8_lossy(input)).is_some()
+    let read = [
+        of_metadata(input, "kv", "kv", Some(&"src/lib.rs".into())),
+        features(input),
+    ];
+    assert!(
+        read.iter()
+            .flatten()
+            .all(|flags| flags.first().is_none_or(|flag| flag.starts_with("--")))
+    );
+    read.iter().any(Option::is_some)
+        || crate::util::cargo::executable_in(&String::from_utf8_lossy(input)).is_some()
 }
 
 #[cfg(test)]
@@ -15,5 +23,9 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
         br#"{"packages":[{"name":"kv","targets":[{"kind":["bin"],"name":"kv","src_path":"/kv/src/main.rs"}]}]}"#;
     let fingerprint =
         br#"{"rustc":7,"features":"[\"a\"]","declared_features":"[\"a\", \"default\"]","deps":[[1,"b"]]}"#;
-    vec![metadata.into(), fingerprint.into(), br#"{"reason":"compiler-artifact","executable":"/kv/a\"b"}"#.into()]
+    vec![
+        metadata.into(),
+        fingerprint.into(),
+        br#"{"reason":"compiler-artifact","executable":"/kv/a\"b"}"#.into(),
+    ]
 }

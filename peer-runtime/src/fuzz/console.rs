@@ -19,7 +19,9 @@ const LIMIT: usize = 100_000;
 /// size of the `Tail` buffer that keeps the last output, and the number of lines to show from that buffer. The rest is
 /// the node's standard output.
 pub fn console(input: &[u8]) -> bool {
-    let Some((&[cuts, longest, keeps, last], bytes)) = input.split_first_chunk() else { return false };
+    let Some((&[cuts, longest, keeps, last], bytes)) = input.split_first_chunk() else {
+        return false;
+    };
     let (cuts, longest) = (Cuts::new(cuts), 4 + usize::from(longest));
     let found = checked(false, LIMIT, bytes, cuts.clone());
     let text = found.text();
@@ -40,15 +42,24 @@ fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
         print("one", cuts.piece(&mut one));
         print("other", cuts.piece(&mut other));
         let unfinished = console.unfinished();
-        assert!(unfinished <= 2 * 2 * longest, "room for {unfinished} bytes of unfinished lines");
+        assert!(
+            unfinished <= 2 * 2 * longest,
+            "room for {unfinished} bytes of unfinished lines"
+        );
     }
     console.flush();
     assert_eq!(console.unfinished(), 0, "a line was not shown");
     let kept = console.kept();
     assert!(kept.is_sorted_by_key(|line| line.at), "{kept:?}");
     for node in ["one", "other"] {
-        let mut shown = kept.iter().filter(|line| line.node == node).map(|line| &*line.text);
-        let lines = text.strip_suffix(b"\n").unwrap_or(text).split(|byte| *byte == b'\n');
+        let mut shown = kept
+            .iter()
+            .filter(|line| line.node == node)
+            .map(|line| &*line.text);
+        let lines = text
+            .strip_suffix(b"\n")
+            .unwrap_or(text)
+            .split(|byte| *byte == b'\n');
         for line in lines.filter(|_| !text.is_empty()) {
             let (whole, mut joined) = (String::from_utf8_lossy(line), String::new());
             loop {
@@ -72,26 +83,44 @@ fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
         tail.push(cuts.piece(&mut rest));
     }
     let end = String::from_utf8_lossy(&text[text.len().saturating_sub(keeps)..]).into_owned();
-    assert_eq!(tail.lines(usize::MAX), end.lines().collect::<Vec<_>>().join("\n"));
+    assert_eq!(
+        tail.lines(usize::MAX),
+        end.lines().collect::<Vec<_>>().join("\n")
+    );
     let some = tail.lines(count);
-    assert!(some.split('\n').count() <= count + 1, "{count} lines were asked for: {some}");
+    assert!(
+        some.split('\n').count() <= count + 1,
+        "{count} lines were asked for: {some}"
+    );
 }
 
 /// Checks that the panic parsers return only substrings of their input.
 fn check_panics(text: &str) {
-    assert!(Listed::parse(text, std::time::UNIX_EPOCH).is_none_or(|panic| text.contains(panic.location)));
+    assert!(
+        Listed::parse(text, std::time::UNIX_EPOCH)
+            .is_none_or(|panic| text.contains(panic.location))
+    );
     assert!(users_location(text, "").is_none_or(|location| text.contains(&location.file)));
 }
 
 /// Checks that the reports of crashes do not depend on how the output is cut into pieces.
 fn check_reports(text: &[u8], mut cuts: Cuts) {
-    let starts =
-        ["", "panicked at ", "panic.file=", "Traceback (most recent call last):\n", "==7==ERROR: AddressSanitizer: "];
+    let starts = [
+        "",
+        "panicked at ",
+        "panic.file=",
+        "Traceback (most recent call last):\n",
+        "==7==ERROR: AddressSanitizer: ",
+    ];
     for text in starts.map(|start| [start.as_bytes(), text].concat()) {
         let [whole, in_pieces] = [true, false].map(|is_whole| {
             let (mut reader, mut all, mut rest) = (Reader::default(), Vec::new(), &text[..]);
             while !rest.is_empty() {
-                let piece = if is_whole { std::mem::take(&mut rest) } else { cuts.piece(&mut rest) };
+                let piece = if is_whole {
+                    std::mem::take(&mut rest)
+                } else {
+                    cuts.piece(&mut rest)
+                };
                 reader.read(piece, &mut |found| all.push(found));
             }
             reader.finish(&mut |found| all.push(found));

@@ -12,33 +12,58 @@ pub(super) const TOKEN: [u8; 32] = *b"\xfftoken of the fuzzed hello 0123\xfe";
 /// Fuzzes the handshake. The first input byte seeds the read sizes, the second selects a bit of the token to flip, and
 /// the rest is the data that the connecting side sends.
 pub fn hello(input: &[u8]) -> bool {
-    let Some((&[cuts, bit], bytes)) = input.split_first_chunk() else { return false };
+    let Some((&[cuts, bit], bytes)) = input.split_first_chunk() else {
+        return false;
+    };
     let checked = offered(bytes, &TOKEN, Cuts::new(cuts));
     for cuts in [Cuts::WHOLE, Cuts::SINGLE] {
         assert_eq!(checked, offered(bytes, &TOKEN, cuts));
     }
     // Strip `MAGIC` and the length prefix. `read_hello` does not get them either when the `Hello` message arrives over
     // standard output.
-    let frame = bytes.strip_prefix(MAGIC).and_then(|bytes| bytes.get(4..)).unwrap_or(bytes);
+    let frame = bytes
+        .strip_prefix(MAGIC)
+        .and_then(|bytes| bytes.get(4..))
+        .unwrap_or(bytes);
     let read = read_hello(frame, &TOKEN);
-    assert!(read.as_ref().err().is_none_or(|why| why.len() < 1000), "{read:?}");
-    let length = bytes.strip_prefix(MAGIC).and_then(|bytes| bytes.first_chunk()).map(|four| u32::from_be_bytes(*four));
-    assert!(length <= Some(1024) || checked == HandshakeStep::Refused, "a hello of {length:?} bytes: {checked:?}");
+    assert!(
+        read.as_ref().err().is_none_or(|why| why.len() < 1000),
+        "{read:?}"
+    );
+    let length = bytes
+        .strip_prefix(MAGIC)
+        .and_then(|bytes| bytes.first_chunk())
+        .map(|four| u32::from_be_bytes(*four));
+    assert!(
+        length <= Some(1024) || checked == HandshakeStep::Refused,
+        "a hello of {length:?} bytes: {checked:?}"
+    );
 
     let HandshakeStep::Proved(hello) = checked else {
         return false;
     };
     assert!(bytes.starts_with(MAGIC), "accepted without the magic");
     assert_eq!(read, Ok(hello));
-    let accepts = |bytes: &[u8], token| matches!(offered(bytes, token, Cuts::WHOLE), HandshakeStep::Proved(_));
+    let accepts = |bytes: &[u8], token| {
+        matches!(offered(bytes, token, Cuts::WHOLE), HandshakeStep::Proved(_))
+    };
     let (at, bit) = (usize::from(bit) / 8, 1 << (bit % 8));
     let mut other = TOKEN;
     other[at] ^= bit;
-    assert!(!accepts(bytes, &other) && read_hello(frame, &other).is_err(), "another token was as good");
+    assert!(
+        !accepts(bytes, &other) && read_hello(frame, &other).is_err(),
+        "another token was as good"
+    );
     let mut forged = bytes.to_vec();
-    let places = bytes.windows(TOKEN.len()).enumerate().filter(|(_, window)| *window == TOKEN);
+    let places = bytes
+        .windows(TOKEN.len())
+        .enumerate()
+        .filter(|(_, window)| *window == TOKEN);
     places.for_each(|(place, _)| forged[place + at] ^= bit);
-    assert!(!accepts(&forged, &TOKEN), "accepted without the token, or with one that is wrong in one bit");
+    assert!(
+        !accepts(&forged, &TOKEN),
+        "accepted without the token, or with one that is wrong in one bit"
+    );
     true
 }
 
@@ -51,11 +76,19 @@ fn offered(mut bytes: &[u8], token: &[u8; 32], mut cuts: Cuts) -> HandshakeStep 
             checked => return checked,
         }
         let spare = handshake.spare();
-        assert!(!spare.is_empty(), "nowhere to put {} more bytes", bytes.len());
+        assert!(
+            !spare.is_empty(),
+            "nowhere to put {} more bytes",
+            bytes.len()
+        );
         let piece = cuts.next().min(spare.len()).min(bytes.len());
         spare[..piece].copy_from_slice(&bytes[..piece]);
         bytes = &bytes[piece..];
         handshake.filled(piece);
-        assert!(handshake.room() <= ROOM, "a stranger was given room for {} bytes", handshake.room());
+        assert!(
+            handshake.room() <= ROOM,
+            "a stranger was given room for {} bytes",
+            handshake.room()
+        );
     }
 }

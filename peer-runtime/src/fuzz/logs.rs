@@ -1,7 +1,9 @@
 //! Fuzzes the parsers of other programs' output: log lines, and the final output of a process.
 
 use peer_base::diag::reason::Reason;
-use peer_report::foreign::log_lines::{Level, Logged, begins_record, pattern, structured, without_time};
+use peer_report::foreign::log_lines::{
+    Level, Logged, begins_record, pattern, structured, without_time,
+};
 use peer_report::foreign::{backtraces, log_groups, timestamps, titles};
 
 use crate::output::last_words::LastWords;
@@ -12,7 +14,9 @@ pub fn logs(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<&str> = text.lines().collect();
     for reason in [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6)] {
-        assert!(LastWords::find(&text, &reason).is_none_or(|words| !words.to_string().contains('\n')));
+        assert!(
+            LastWords::find(&text, &reason).is_none_or(|words| !words.to_string().contains('\n'))
+        );
     }
     assert_eq!(log_groups::sort(lines.iter().copied()).len(), lines.len());
     assert!(backtraces::cut(&text).lines().count() <= lines.len());
@@ -24,7 +28,14 @@ pub fn logs(input: &[u8]) -> bool {
             titles::state(line),
             timestamps::delay(line, std::time::UNIX_EPOCH),
         ));
-        let Logged { level: Level::Error | Level::Warning, message, .. } = Logged::of(line) else { return false };
+        let Logged {
+            level: Level::Error | Level::Warning,
+            message,
+            ..
+        } = Logged::of(line)
+        else {
+            return false;
+        };
         assert!(!message.is_empty(), "{line:?}");
         assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));
         true

@@ -42,23 +42,40 @@ pub fn messages(input: &[u8]) -> bool {
     let to_origin = check!(ToOrigin<'_>, input);
     if let Some((ToPeer::Boot(spec), _)) = &to_peer {
         let shown = format!("{spec:?}");
-        assert!(!shown.contains(&format!("{:?}", spec.token)), "the token is shown: {shown}");
+        assert!(
+            !shown.contains(&format!("{:?}", spec.token)),
+            "the token is shown: {shown}"
+        );
     }
-    let payload = to_peer.map(|(_, payload)| payload).or(to_origin.map(|(_, payload)| payload));
+    let payload = to_peer
+        .map(|(_, payload)| payload)
+        .or(to_origin.map(|(_, payload)| payload));
     payload.inspect(|payload| check_payload(payload)).is_some()
 }
 
 /// A payload type that resembles users' types and contains many kinds of values.
-pub(super) type Payload = (String, Vec<u64>, i16, BTreeMap<String, Vec<Option<f64>>>, Result<(bool, u128), char>);
+pub(super) type Payload = (
+    String,
+    Vec<u64>,
+    i16,
+    BTreeMap<String, Vec<Option<f64>>>,
+    Result<(bool, u128), char>,
+);
 
 /// A decoded value must survive another round trip, in either encoding. Compares bytes, since NaN does not equal
 /// itself.
 fn check_payload(bytes: &[u8]) {
     for encoding in [Encoding::Postcard, Encoding::MessagePack] {
-        let Ok(value) = encoding.decode::<Payload>(bytes) else { continue };
+        let Ok(value) = encoding.decode::<Payload>(bytes) else {
+            continue;
+        };
         let (mut once, mut twice) = (Vec::new(), Vec::new());
-        encoding.append(&value, &mut once).expect("what was decoded can be encoded");
-        let again: Payload = encoding.decode(&once).expect("what was encoded can be decoded");
+        encoding
+            .append(&value, &mut once)
+            .expect("what was decoded can be encoded");
+        let again: Payload = encoding
+            .decode(&once)
+            .expect("what was encoded can be decoded");
         encoding.append(&again, &mut twice).expect("and again");
         assert_eq!(once, twice, "{encoding:?}: {value:?}");
     }

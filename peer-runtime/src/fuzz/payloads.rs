@@ -21,7 +21,12 @@ enum Value {
     Structs(Structs),
     Integers((i8, i16, i32, i64, i128), (u16, u32, u64, u128)),
     Scalars(bool, char, f32, f64, IpAddr),
-    NotByteVectors(Vec<i8>, VecDeque<u8>, [u8; 2], #[serde(deserialize_with = "reversed")] Vec<u8>),
+    NotByteVectors(
+        Vec<i8>,
+        VecDeque<u8>,
+        [u8; 2],
+        #[serde(deserialize_with = "reversed")] Vec<u8>,
+    ),
     Options(Option<Option<()>>, Option<Box<Value>>),
     Tagged(Tagged),
     Renamed {
@@ -84,13 +89,18 @@ pub fn payloads(bytes: &[u8]) -> bool {
     drop(value::decode_by_name::<IgnoredAny>(bytes));
     drop(value::decode_same_type::<Value>(bytes));
 
-    let Ok(decoded) = value::decode::<Value>(bytes) else { return false };
+    let Ok(decoded) = value::decode::<Value>(bytes) else {
+        return false;
+    };
     let round_trip = |sent: &Value| {
         let bytes = value::encode(sent).expect("what was decoded can be encoded");
         value::decode::<Value>(&bytes).expect("what was encoded can be decoded")
     };
     // The second trip undoes `reversed`. Compare the debug output, since NaN does not equal itself.
-    assert_eq!(format!("{:?}", round_trip(&round_trip(&decoded))), format!("{decoded:?}"));
+    assert_eq!(
+        format!("{:?}", round_trip(&round_trip(&decoded))),
+        format!("{decoded:?}")
+    );
     true
 }
 
@@ -99,20 +109,45 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
     let values = [
         Value::Unit,
         Value::Rows([0, 1, 127, 128].map(|length| vec![200; length]).into()),
-        Value::Entry { key: "é".to_owned(), data: Some(vec![1, 255]) },
-        Value::Entry { key: String::new(), data: None },
+        Value::Entry {
+            key: "é".to_owned(),
+            data: Some(vec![1, 255]),
+        },
+        Value::Entry {
+            key: String::new(),
+            data: None,
+        },
         Value::Map([(vec![1], Ok([2, 200].into())), (vec![3], Err(()))].into()),
-        Value::Structs(Structs { pair: Pair(Marker, Wrapper(vec![9])) }),
-        Value::Integers((-1, -300, i32::MIN, i64::MAX, i128::MIN), (300, 1, u64::MAX, u128::MAX)),
+        Value::Structs(Structs {
+            pair: Pair(Marker, Wrapper(vec![9])),
+        }),
+        Value::Integers(
+            (-1, -300, i32::MIN, i64::MAX, i128::MIN),
+            (300, 1, u64::MAX, u128::MAX),
+        ),
         Value::Scalars(true, '日', 0.5, -2.0, [127, 0, 0, 1].into()),
         Value::NotByteVectors(vec![-1], [1, 200].into(), [3, 4], vec![5, 6]),
-        Value::Options(Some(None), Some(Value::Options(Some(Some(())), None).into())),
+        Value::Options(
+            Some(None),
+            Some(Value::Options(Some(Some(())), None).into()),
+        ),
         Value::Tagged(Tagged::Table {
             by_number: [(-1, 'a')].into(),
-            structs: Structs { pair: Pair(Marker, Wrapper(vec![])) },
+            structs: Structs {
+                pair: Pair(Marker, Wrapper(vec![])),
+            },
         }),
-        Value::Renamed { skipped: None, name: 1 },
-        Value::Renamed { skipped: Some(2), name: 1 },
+        Value::Renamed {
+            skipped: None,
+            name: 1,
+        },
+        Value::Renamed {
+            skipped: Some(2),
+            name: 1,
+        },
     ];
-    values.iter().map(|seed| value::encode(seed).unwrap()).collect()
+    values
+        .iter()
+        .map(|seed| value::encode(seed).unwrap())
+        .collect()
 }

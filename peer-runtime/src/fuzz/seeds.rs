@@ -9,7 +9,9 @@ use peer_node::api::codec::Encoding;
 use peer_node::api::mailbox::Target;
 use peer_node::diag::error::Break;
 use peer_node::diag::panic::caught;
-use peer_node::protocol::wire::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
+use peer_node::protocol::wire::message::{
+    self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer,
+};
 use peer_node::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
 use serde::Serialize;
 
@@ -46,16 +48,31 @@ fn frame<M: Serialize>(message: &M, payload: &[u8]) -> Vec<u8> {
 }
 
 fn first_words() -> ToOrigin<'static> {
-    ToOrigin::Hello { protocol: PROTOCOL, token: TOKEN, build: 1 << 99, os_pid: 4711, host: "host", home: u128::MAX }
+    ToOrigin::Hello {
+        protocol: PROTOCOL,
+        token: TOKEN,
+        build: 1 << 99,
+        os_pid: 4711,
+        host: "host",
+        home: u128::MAX,
+    }
 }
 
 /// A payload in both encodings.
 fn payloads() -> [Vec<u8>; 2] {
     let table = [("key".to_owned(), vec![None, Some(0.5), Some(f64::NAN)])].into();
-    let payload: Payload = ("some text".to_owned(), vec![0, 300, u64::MAX], -2, table, Err('é'));
+    let payload: Payload = (
+        "some text".to_owned(),
+        vec![0, 300, u64::MAX],
+        -2,
+        table,
+        Err('é'),
+    );
     [Encoding::Postcard, Encoding::MessagePack].map(|encoding| {
         let mut bytes = Vec::new();
-        encoding.append(&payload, &mut bytes).expect("it can be encoded");
+        encoding
+            .append(&payload, &mut bytes)
+            .expect("it can be encoded");
         bytes
     })
 }
@@ -80,52 +97,136 @@ fn to_peer() -> Vec<Vec<u8>> {
             directory: Some("/tmp/suite-case-4710-1/suite-case-1-4711".into()),
         })
     };
-    let addresses: Vec<SocketAddr> =
-        ["127.0.0.1:4000", "[::1]:65535"].iter().map(|text| text.parse().expect("an address")).collect();
-    let named = Function::Named { module: "mydb::admin", name: "rows", signature: "rows(String) -> u64" };
+    let addresses: Vec<SocketAddr> = ["127.0.0.1:4000", "[::1]:65535"]
+        .iter()
+        .map(|text| text.parse().expect("an address"))
+        .collect();
+    let named = Function::Named {
+        module: "mydb::admin",
+        name: "rows",
+        signature: "rows(String) -> u64",
+    };
     let to = Target::Name("inbox".to_owned());
     let broken = Broken {
         node: Some("suite-case-2-4711@host".to_owned()),
         output: "no quorum".to_owned(),
-        ..Broken::new(Break::Down(Reason::Protocol("no magic".to_owned())), "the node went down").hint("look")
+        ..Broken::new(
+            Break::Down(Reason::Protocol("no magic".to_owned())),
+            "the node went down",
+        )
+        .hint("look")
     };
     vec![
         frame(&boot(Connect::StandardIo), &[]),
-        frame(&boot(Connect::Tcp { addresses, heartbeat: true }), &[]),
-        frame(&ToPeer::Call { seq: 1, function: Function::Typed("suite::sum") }, &postcard),
+        frame(
+            &boot(Connect::Tcp {
+                addresses,
+                heartbeat: true,
+            }),
+            &[],
+        ),
+        frame(
+            &ToPeer::Call {
+                seq: 1,
+                function: Function::Typed("suite::sum"),
+            },
+            &postcard,
+        ),
         frame(&ToPeer::Cast { function: named }, &message_pack),
-        frame(&ToPeer::Message { to, type_name: "suite::Ping", encoding: Encoding::Postcard }, &postcard),
+        frame(
+            &ToPeer::Message {
+                to,
+                type_name: "suite::Ping",
+                encoding: Encoding::Postcard,
+            },
+            &postcard,
+        ),
         frame(&ToPeer::Halt, &[]),
         frame(&ToPeer::Shutdown, &[]),
         frame(&ToPeer::Input, b"a line\n"),
         frame(&ToPeer::EndOfInput, &[]),
         frame(&ToPeer::Ping, &[]),
-        frame(&ToPeer::Barrier { id: 1, verdict: BarrierOutcome::Passed }, &[]),
-        frame(&ToPeer::Barrier { id: u64::MAX, verdict: BarrierOutcome::Broken(broken) }, &[]),
+        frame(
+            &ToPeer::Barrier {
+                id: 1,
+                verdict: BarrierOutcome::Passed,
+            },
+            &[],
+        ),
+        frame(
+            &ToPeer::Barrier {
+                id: u64::MAX,
+                verdict: BarrierOutcome::Broken(broken),
+            },
+            &[],
+        ),
         frame(&ToPeer::Backtrace { seq: 300, panic: 2 }, &[]),
-        frame(&ToPeer::Apply { seq: 2, function: Function::Named { module: "kv", name: "len", signature: "" } }, &[0]),
+        frame(
+            &ToPeer::Apply {
+                seq: 2,
+                function: Function::Named {
+                    module: "kv",
+                    name: "len",
+                    signature: "",
+                },
+            },
+            &[0],
+        ),
     ]
 }
 
 fn to_origin() -> Vec<Vec<u8>> {
     let [postcard, message_pack] = payloads();
-    let to = Target::Address { home: 7, table: 1, name: "replies".to_owned() };
-    let arrive = |id, members, timeout| ToOrigin::Arrive { id, name: "loaded", members, timeout };
+    let to = Target::Address {
+        home: 7,
+        table: 1,
+        name: "replies".to_owned(),
+    };
+    let arrive = |id, members, timeout| ToOrigin::Arrive {
+        id,
+        name: "loaded",
+        members,
+        timeout,
+    };
     let panic = caught(Box::new("attempt to divide by zero"));
     vec![
         frame(&first_words(), &[]),
         frame(&ToOrigin::Started { node: "node@host" }, &[]),
         frame(&ToOrigin::Reply { seq: u64::MAX }, &postcard),
         frame(&ToOrigin::Panic { seq: 2, panic }, &[]),
-        frame(&ToOrigin::Refused { seq: 300, refusal: Refusal::BadArg, text: "rows(u8)" }, &[]),
-        frame(&ToOrigin::Message { to, type_name: "u32", encoding: Encoding::MessagePack }, &message_pack),
-        frame(&ToOrigin::Note { text: "a message to nobody" }, &[]),
+        frame(
+            &ToOrigin::Refused {
+                seq: 300,
+                refusal: Refusal::BadArg,
+                text: "rows(u8)",
+            },
+            &[],
+        ),
+        frame(
+            &ToOrigin::Message {
+                to,
+                type_name: "u32",
+                encoding: Encoding::MessagePack,
+            },
+            &message_pack,
+        ),
+        frame(
+            &ToOrigin::Note {
+                text: "a message to nobody",
+            },
+            &[],
+        ),
         frame(&ToOrigin::Pong, &[]),
         frame(&ToOrigin::Bye, &[]),
         frame(&arrive(300, Members::All, UNLIMITED), &[]),
         frame(&arrive(1, Members::Count(4), BARRIER), &[]),
         frame(&ToOrigin::Withdraw { id: 300 }, &[]),
-        frame(&ToOrigin::Lost { text: "a cast has failed" }, &[]),
+        frame(
+            &ToOrigin::Lost {
+                text: "a cast has failed",
+            },
+            &[],
+        ),
     ]
 }
 
@@ -137,7 +238,14 @@ fn frames() -> Vec<Vec<u8>> {
         b"\x06\x02Segmentation fault".to_vec(),
         b"\x06\x02\x03\xff\xff\xffabc".to_vec(),
         b"\x07\x02\0\0\0\0\0\0\0\x01x\0\0\0\x09half".to_vec(),
-        [b"\x06\x02", &message::small(&ToOrigin::Bye)[..], b"text", MAGIC, b"\0\0\0\x01x"].concat(),
+        [
+            b"\x06\x02",
+            &message::small(&ToOrigin::Bye)[..],
+            b"text",
+            MAGIC,
+            b"\0\0\0\x01x",
+        ]
+        .concat(),
     ]
 }
 
@@ -145,29 +253,54 @@ fn hello() -> Vec<Vec<u8>> {
     let said = message::small(&first_words());
     let first = [&MAGIC[..], &said].concat();
     let mut wrong = first.clone();
-    *wrong.iter_mut().rfind(|byte| **byte == 0xfe).expect("the last byte of the token") = 0;
+    *wrong
+        .iter_mut()
+        .rfind(|byte| **byte == 0xfe)
+        .expect("the last byte of the token") = 0;
     vec![
         [&[0, 0], &first[..]].concat(),
         [&[5, 77], &first[..], &both().concat()[..200]].concat(),
         [&[5, 255], &said[..]].concat(),
         [&[2, 1], &wrong[..]].concat(),
         [&[0, 0], &MAGIC[..], &message::small(&ToOrigin::Bye)].concat(),
-        [&[3, 3], &MAGIC[..], &message::small(&ToOrigin::Note { text: &"long ".repeat(300) })].concat(),
+        [
+            &[3, 3],
+            &MAGIC[..],
+            &message::small(&ToOrigin::Note {
+                text: &"long ".repeat(300),
+            }),
+        ]
+        .concat(),
         b"\x00\x00GET / HTTP/1.1\r\n\r\n".to_vec(),
     ]
 }
 
 fn console() -> Vec<Vec<u8>> {
     let session = to_origin().concat();
-    let cause = "thread 'main' panicked at src/lib.rs:1:2:\nwhy\nstack backtrace:\n  0: f\n  1: g\n";
+    let cause =
+        "thread 'main' panicked at src/lib.rs:1:2:\nwhy\nstack backtrace:\n  0: f\n  1: g\n";
     let mut all = vec![
-        [b"\x03\x40\xff\x05Welcome to host\n", &MAGIC[..], &session, b"last words\n"].concat(),
+        [
+            b"\x03\x40\xff\x05Welcome to host\n",
+            &MAGIC[..],
+            &session,
+            b"last words\n",
+        ]
+        .concat(),
         [b"\x02\x01\xff\x03", cause.as_bytes(), MAGIC, &session].concat(),
     ];
-    for text in ["\u{20ac}x", "\n", "a long line\r\nand one\n", "\u{20ac}\u{1f980}\n\n"] {
+    for text in [
+        "\u{20ac}x",
+        "\n",
+        "a long line\r\nand one\n",
+        "\u{20ac}\u{1f980}\n\n",
+    ] {
         all.push([b"\x0b\x06\xff\x02", text.repeat(20).as_bytes()].concat());
     }
-    all.push(b"\x07\x00\x30\x01\xe2\x82\xe2\xf0\x9f\xa6\xc3\x80\xff\xe2\x82\xe2\xf0\x9f\xa6\xc3\x80\xff".to_vec());
+    all.push(
+        b"\x07\x00\x30\x01\xe2\x82\xe2\xf0\x9f\xa6\xc3\x80\xff\xe2\x82\xe2\xf0\x9f\xa6\xc3\x80\xff"
+            .to_vec(),
+    );
     all
 }
 
@@ -177,15 +310,45 @@ fn terms() -> Vec<Vec<u8>> {
     use super::terms::{Any, Kind, Value};
     use peer_node::term::{Atom, Charlist, Term};
 
-    let names = ("Ann".to_owned(), Some(Atom::new("nil")), Charlist::new("é日"));
-    let more = [("list".to_owned(), Any::List(vec![0.5])), ("text".to_owned(), Any::Text("abc".to_owned()))].into();
+    let names = (
+        "Ann".to_owned(),
+        Some(Atom::new("nil")),
+        Charlist::new("é日"),
+    );
+    let more = [
+        ("list".to_owned(), Any::List(vec![0.5])),
+        ("text".to_owned(), Any::Text("abc".to_owned())),
+    ]
+    .into();
     let result = Some(Err(Term::Integer(5)));
-    let value = Value { names, bytes: vec![1, 2], kind: Some(Kind::One(Some(None))), result, more };
-    let other = Value { kind: Some(Kind::Two(0.5, 'a')), result: Some(Ok(())), ..Value::default() };
+    let value = Value {
+        names,
+        bytes: vec![1, 2],
+        kind: Some(Kind::One(Some(None))),
+        result,
+        more,
+    };
+    let other = Value {
+        kind: Some(Kind::Two(0.5, 'a')),
+        result: Some(Ok(())),
+        ..Value::default()
+    };
     let table = [("key".to_owned(), vec![None, Some(0.5)])].into();
-    let payload: Payload = ("some text".to_owned(), vec![0, 300, u64::MAX], -2, table, Err('é'));
-    let written = [Term::new(&value), Term::new(&vec![other]), Term::new(&payload)];
-    let mut all: Vec<_> = written.map(|term| term.expect("it is a term").to_binary()).into();
+    let payload: Payload = (
+        "some text".to_owned(),
+        vec![0, 300, u64::MAX],
+        -2,
+        table,
+        Err('é'),
+    );
+    let written = [
+        Term::new(&value),
+        Term::new(&vec![other]),
+        Term::new(&payload),
+    ];
+    let mut all: Vec<_> = written
+        .map(|term| term.expect("it is a term").to_binary())
+        .into();
     let others: [&[u8]; 12] = [
         b"\x83\x6b\x00\x03abc",
         b"\x83\x64\x00\x02\xe9a",

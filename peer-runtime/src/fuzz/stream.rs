@@ -5,12 +5,23 @@ use peer_node::protocol::wire::frame::{Item, ROOM, Stream};
 use peer_node::protocol::wire::message::{self, ToOrigin};
 use peer_node::protocol::wire::{FRAME_LIMIT, MAGIC};
 
-const LIMITS: [usize; 8] = [0, 1, 100, 1024, 16 << 10, 100_000, FRAME_LIMIT, u32::MAX as usize];
+const LIMITS: [usize; 8] = [
+    0,
+    1,
+    100,
+    1024,
+    16 << 10,
+    100_000,
+    FRAME_LIMIT,
+    u32::MAX as usize,
+];
 
 /// Fuzzes a stream that carries frames from the start. The first input byte selects the frame limit, the second seeds
 /// the read sizes, and the rest is the stream's data.
 pub fn frames(input: &[u8]) -> bool {
-    let Some((&[limit, cuts], bytes)) = input.split_first_chunk() else { return false };
+    let Some((&[limit, cuts], bytes)) = input.split_first_chunk() else {
+        return false;
+    };
     let limit = LIMITS[usize::from(limit) % LIMITS.len()];
     let found = checked(true, limit, bytes, Cuts::new(cuts));
     found.frames().next().is_some_and(|frame| !frame.is_empty())
@@ -18,7 +29,13 @@ pub fn frames(input: &[u8]) -> bool {
 
 /// Reads `bytes` three ways: in pieces sized by `cuts`, all at once, and byte by byte. All results must agree.
 pub(super) fn checked(framed: bool, limit: usize, bytes: &[u8], cuts: Cuts) -> Read {
-    let stream = || if framed { Stream::frames(limit) } else { Stream::text(limit) };
+    let stream = || {
+        if framed {
+            Stream::frames(limit)
+        } else {
+            Stream::text(limit)
+        }
+    };
     let found = read(stream(), limit, bytes, cuts);
     assert_eq!(found, expected(framed, limit, bytes));
     assert_eq!(found, read(stream(), limit, bytes, Cuts::WHOLE));
@@ -36,12 +53,21 @@ pub(super) struct Cuts {
 }
 
 impl Cuts {
-    pub(super) const WHOLE: Self = Self { state: 0, longest: usize::MAX };
+    pub(super) const WHOLE: Self = Self {
+        state: 0,
+        longest: usize::MAX,
+    };
     /// Makes every read one byte long.
-    pub(super) const SINGLE: Self = Self { state: 0, longest: 1 };
+    pub(super) const SINGLE: Self = Self {
+        state: 0,
+        longest: 1,
+    };
 
     pub(super) fn new(seed: u8) -> Self {
-        Self { state: u32::from(seed), longest: 2 << (seed % 14) }
+        Self {
+            state: u32::from(seed),
+            longest: 2 << (seed % 14),
+        }
     }
 
     /// The size of the next read, at least 1.
@@ -50,7 +76,10 @@ impl Cuts {
             return self.longest;
         }
         // This is the linear congruential generator from "Numerical Recipes". Any deterministic sequence would do.
-        self.state = self.state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        self.state = self
+            .state
+            .wrapping_mul(1_664_525)
+            .wrapping_add(1_013_904_223);
         1 + (self.state >> 8) as usize % self.longest
     }
 
@@ -81,11 +110,19 @@ impl Read {
     }
 
     pub(super) fn text(&self) -> Vec<u8> {
-        self.parts.iter().filter(|(is_frame, _)| !is_frame).flat_map(|(_, text)| text).copied().collect()
+        self.parts
+            .iter()
+            .filter(|(is_frame, _)| !is_frame)
+            .flat_map(|(_, text)| text)
+            .copied()
+            .collect()
     }
 
     pub(super) fn frames(&self) -> impl Iterator<Item = &Vec<u8>> {
-        self.parts.iter().filter(|(is_frame, _)| *is_frame).map(|(_, frame)| frame)
+        self.parts
+            .iter()
+            .filter(|(is_frame, _)| *is_frame)
+            .map(|(_, frame)| frame)
     }
 }
 
@@ -95,7 +132,11 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
     let (mut found, mut arrived) = (Read::default(), 0);
     while !bytes.is_empty() {
         let spare = stream.spare();
-        assert!(!spare.is_empty(), "nowhere to put {} more bytes", bytes.len());
+        assert!(
+            !spare.is_empty(),
+            "nowhere to put {} more bytes",
+            bytes.len()
+        );
         let piece = cuts.next().min(spare.len()).min(bytes.len());
         spare[..piece].copy_from_slice(&bytes[..piece]);
         bytes = &bytes[piece..];
@@ -103,8 +144,15 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
         arrived += piece;
         // The buffer must grow with the bytes that have arrived, not with the announced length of a frame, and must
         // respect the limit.
-        let most = arrived.saturating_mul(8).min(limit.saturating_add(4).saturating_mul(2)).max(ROOM);
-        assert!(stream.room() <= most, "room for {} bytes after {arrived}, limit {limit}", stream.room());
+        let most = arrived
+            .saturating_mul(8)
+            .min(limit.saturating_add(4).saturating_mul(2))
+            .max(ROOM);
+        assert!(
+            stream.room() <= most,
+            "room for {} bytes after {arrived}, limit {limit}",
+            stream.room()
+        );
         loop {
             let is_empty = stream.is_empty();
             match stream.next() {
@@ -115,14 +163,21 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
                     found.add_text(text);
                 }
                 Ok(Some(Item::Frame(frame))) => {
-                    assert!(frame.len() <= limit, "a frame of {} bytes, limit {limit}", frame.len());
+                    assert!(
+                        frame.len() <= limit,
+                        "a frame of {} bytes, limit {limit}",
+                        frame.len()
+                    );
                     found.parts.push((true, frame.to_vec()));
                     if is_last(frame) {
                         stream.end_frames();
                     }
                 }
                 Err(problem) => {
-                    assert!(problem.length > limit && problem.start.chars().count() <= 60, "{problem}");
+                    assert!(
+                        problem.length > limit && problem.start.chars().count() <= 60,
+                        "{problem}"
+                    );
                     found.too_long = Some(problem.length);
                     return found;
                 }
@@ -138,7 +193,9 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
 fn expected(framed: bool, limit: usize, bytes: &[u8]) -> Read {
     let (mut found, mut rest) = (Read::default(), bytes);
     if !framed {
-        let magic = bytes.windows(MAGIC.len()).position(|window| window == MAGIC);
+        let magic = bytes
+            .windows(MAGIC.len())
+            .position(|window| window == MAGIC);
         found.add_text(&bytes[..magic.unwrap_or(bytes.len())]);
         rest = magic.map_or(&[], |at| &bytes[at + MAGIC.len()..]);
     }
@@ -148,7 +205,9 @@ fn expected(framed: bool, limit: usize, bytes: &[u8]) -> Read {
             found.too_long = Some(length);
             break;
         }
-        let Some((frame, behind)) = behind.split_at_checked(length) else { break };
+        let Some((frame, behind)) = behind.split_at_checked(length) else {
+            break;
+        };
         found.parts.push((true, frame.to_vec()));
         if is_last(frame) {
             found.add_text(behind);
@@ -160,5 +219,8 @@ fn expected(framed: bool, limit: usize, bytes: &[u8]) -> Read {
 }
 
 fn is_last(frame: &[u8]) -> bool {
-    matches!(message::decode::<ToOrigin<'_>>(frame), Ok((ToOrigin::Bye, _)))
+    matches!(
+        message::decode::<ToOrigin<'_>>(frame),
+        Ok((ToOrigin::Bye, _))
+    )
 }

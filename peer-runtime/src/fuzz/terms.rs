@@ -54,7 +54,11 @@ pub fn terms(input: &[u8]) -> bool {
     let bytes = term.to_binary();
     let again = Term::from_binary(&bytes).expect("what was read can be written");
     assert_eq!(again.to_binary(), bytes, "{term}");
-    assert_eq!(Term::new(&term).expect("a term is a value").to_binary(), bytes, "{term}");
+    assert_eq!(
+        Term::new(&term).expect("a term is a value").to_binary(),
+        bytes,
+        "{term}"
+    );
     if let Err(problem) = term::append(&term, &mut Vec::new()) {
         assert!(problem.to_string().ends_with("twice"), "{problem}");
     }
@@ -78,8 +82,13 @@ fn check_stream(input: &[u8]) {
 
 /// Parses the input as a `vm.args` file, and checks that the flags survive a round trip.
 fn check_flags(input: &[u8]) {
-    let Ok(read) = flags::parse(&String::from_utf8_lossy(input), "vm.args") else { return };
-    assert_eq!(flags::parse(&flags::write(&read), "its copy").expect("what was written can be read"), read);
+    let Ok(read) = flags::parse(&String::from_utf8_lossy(input), "vm.args") else {
+        return;
+    };
+    assert_eq!(
+        flags::parse(&flags::write(&read), "its copy").expect("what was written can be read"),
+        read
+    );
 }
 
 /// Checks that a `T` decoded from the term survives a round trip. Compares the encoded bytes, since NaN does not equal
@@ -87,7 +96,9 @@ fn check_flags(input: &[u8]) {
 fn check<T: Serialize + DeserializeOwned + std::fmt::Debug>(term: &Term) {
     let Ok(value) = term.get::<T>() else { return };
     let once = Term::new(&value).expect("what was read can be written");
-    let again: T = once.get().unwrap_or_else(|error| panic!("{error}: {value:?} from {term}"));
+    let again: T = once
+        .get()
+        .unwrap_or_else(|error| panic!("{error}: {value:?} from {term}"));
     let twice = Term::new(&again).expect("and again");
     assert_eq!(once.to_binary(), twice.to_binary(), "{value:?} from {term}");
 }

@@ -63,7 +63,10 @@ pub(crate) fn sets_directory(host: &Host) -> bool {
 pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
     let set = match host.launcher {
         Launcher::Container(..) => flags::values(host, &["--env", "-e"]),
-        Launcher::Srun => flags::values(host, &["--export"]).into_iter().flat_map(|list| list.split(',')).collect(),
+        Launcher::Srun => flags::values(host, &["--export"])
+            .into_iter()
+            .flat_map(|list| list.split(','))
+            .collect(),
         _ => Vec::new(),
     };
     let is_it = |variable: &str| variable.trim_start().split('=').next() == Some(name);
@@ -79,16 +82,29 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
     let words = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>();
     let guard = |script: &str| {
         let script = [include_str!("command/guard.sh"), script].concat();
-        words(&["sh", "-c", &script, "sh", &std::process::id().to_string(), &name])
+        words(&[
+            "sh",
+            "-c",
+            &script,
+            "sh",
+            &std::process::id().to_string(),
+            &name,
+        ])
     };
     let (script, given) = (script(executable), host.args.clone());
     // Remove the variable with this machine's IP address, because a launcher may pass its environment on to the host.
     let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
     let parts = match &host.launcher {
-        Launcher::Here | Launcher::Placed => unreachable!("`place` has removed this host from the options"),
+        Launcher::Here | Launcher::Placed => {
+            unreachable!("`place` has removed this host from the options")
+        }
         Launcher::Ssh(destination) => {
             env.extend(proxy_shell::variables());
-            let timeout = if host.chosen_timeout().is_some() { 0 } else { SSH_CONNECT.as_secs() };
+            let timeout = if host.chosen_timeout().is_some() {
+                0
+            } else {
+                SSH_CONNECT.as_secs()
+            };
             let shell = words(&["sh", "-c", include_str!("command/ssh.sh"), "sh"]);
             // The remote login shell parses the command, so the script is quoted and passed to `sh`.
             vec![
@@ -100,30 +116,59 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         }
         Launcher::Container(engine, image) => {
             let args = container::args(host, image, executable.folder, &name, peer);
-            vec![guard(include_str!("command/container.sh")), vec![image.clone(), engine.into()], args]
+            vec![
+                guard(include_str!("command/container.sh")),
+                vec![image.clone(), engine.into()],
+                args,
+            ]
         }
         Launcher::Srun => {
             env.extend(slurm::UNSET.map(|name| (name.into(), EnvValue::Remove)));
-            vec![guard(include_str!("command/job.sh")), words(&["srun"]), slurm::args(host, &name, &script)]
+            vec![
+                guard(include_str!("command/job.sh")),
+                words(&["srun"]),
+                slurm::args(host, &name, &script),
+            ]
         }
         Launcher::Kubectl(pod) => {
-            vec![words(&["kubectl", "exec", "--stdin"]), given, vec![pod.clone()], words(&["--", "sh", "-c", &script])]
+            vec![
+                words(&["kubectl", "exec", "--stdin"]),
+                given,
+                vec![pod.clone()],
+                words(&["--", "sh", "-c", &script]),
+            ]
         }
         Launcher::PodTemplate(template) => {
-            vec![guard(include_str!("command/pod.sh")), vec![template.clone(), script.into()], given]
+            vec![
+                guard(include_str!("command/pod.sh")),
+                vec![template.clone(), script.into()],
+                given,
+            ]
         }
         Launcher::Command(command) => {
-            vec![vec![host.program().into()], command.args.clone(), given, words(&["sh", "-c", &script])]
+            vec![
+                vec![host.program().into()],
+                command.args.clone(),
+                given,
+                words(&["sh", "-c", &script]),
+            ]
         }
     };
     let mut args = parts.concat();
     let program = args.remove(0);
-    SpawnRequest { env, stdin: Stdin::Pipe, ..SpawnRequest::new(program, args) }
+    SpawnRequest {
+        env,
+        stdin: Stdin::Pipe,
+        ..SpawnRequest::new(program, args)
+    }
 }
 
 /// The script that starts the relay on a host, as one line.
 fn script(executable: Executable<'_>) -> String {
-    let lines = include_str!("command/start.sh").lines().map(str::trim).filter(|line| !line.starts_with('#'));
+    let lines = include_str!("command/start.sh")
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with('#'));
     let values = [
         ("@BUILD@", &*format!("{:032x}", executable.build)),
         ("@EXECUTABLE@", EXECUTABLE),
@@ -132,7 +177,10 @@ fn script(executable: Executable<'_>) -> String {
         ("@PROBE@", PROBE),
         ("@RELAY@", RELAY),
     ];
-    values.iter().fold(lines.collect::<Vec<_>>().join(" "), |script, (name, value)| script.replace(name, value))
+    values.iter().fold(
+        lines.collect::<Vec<_>>().join(" "),
+        |script, (name, value)| script.replace(name, value),
+    )
 }
 
 #[cfg(test)]
@@ -141,34 +189,61 @@ mod tests {
 
     #[test]
     fn each_launcher_has_its_command_line() {
-        let executable = Executable { folder: Path::new("/t/suite"), build: 7 };
+        let executable = Executable {
+            folder: Path::new("/t/suite"),
+            build: 7,
+        };
         let expected = [
-            (Host::ssh("admin@db1").args(["-p", "2222"]), "|admin@db1|exec sh -c 'SCRIPT'|5|-p|2222"),
+            (
+                Host::ssh("admin@db1").args(["-p", "2222"]),
+                "|admin@db1|exec sh -c 'SCRIPT'|5|-p|2222",
+            ),
             (
                 Host::docker("debian").args(["--network=lab"]),
                 "|docker|run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--name=NAME|--hostname=NAME|--network=lab|",
             ),
-            (Host::podman("debian"), "|--entrypoint=/peer-portable/ld.so|debian|--library-path|/peer-portable|"),
+            (
+                Host::podman("debian"),
+                "|--entrypoint=/peer-portable/ld.so|debian|--library-path|/peer-portable|",
+            ),
             (
                 Host::srun(["--partition=test"]),
                 "|srun|--unbuffered|--nodes=1|--ntasks=1|--job-name|NAME|--overlap|--partition=test|sh|-c|SCRIPT",
             ),
-            (Host::kubectl("db-0").args(["-n", "lab"]), "kubectl|exec|--stdin|-n|lab|db-0|--|sh|-c|SCRIPT"),
-            (Host::command(("lxc", ["exec", "db1", "--"])), "lxc|exec|db1|--|sh|-c|SCRIPT"),
+            (
+                Host::kubectl("db-0").args(["-n", "lab"]),
+                "kubectl|exec|--stdin|-n|lab|db-0|--|sh|-c|SCRIPT",
+            ),
+            (
+                Host::command(("lxc", ["exec", "db1", "--"])),
+                "lxc|exec|db1|--|sh|-c|SCRIPT",
+            ),
         ];
         for (host, part) in expected {
             let request = connector(&host, executable, "db-1");
-            let args: Vec<_> = request.args.iter().map(|word| word.to_str().unwrap()).collect();
-            let name = args.iter().find(|word| word.starts_with("peer-")).unwrap_or(&"NAME");
+            let args: Vec<_> = request
+                .args
+                .iter()
+                .map(|word| word.to_str().unwrap())
+                .collect();
+            let name = args
+                .iter()
+                .find(|word| word.starts_with("peer-"))
+                .unwrap_or(&"NAME");
             let line = format!("{}|{}", request.program.display(), args.join("|"));
-            let line = line.replace(&script(executable), "SCRIPT").replace(name, "NAME");
+            let line = line
+                .replace(&script(executable), "SCRIPT")
+                .replace(name, "NAME");
             assert!(line.contains(part), "{line}");
         }
     }
 
     #[test]
     fn a_login_shell_can_pass_the_script_on() {
-        let executable = Executable { folder: Path::new(""), build: 7 };
+        let executable = Executable {
+            folder: Path::new(""),
+            build: 7,
+        };
         assert!(!script(executable).contains(['\'', '\n']));
     }
 }

@@ -47,28 +47,48 @@ pub(crate) enum HostProblem {
 type Known = (&'static [&'static str], &'static str, bool);
 
 /// The messages that `ssh` prints if a server drops a new connection, as it does when `MaxStartups` is exceeded.
-const DROPPED: &[&str] = &["Connection reset", "Connection closed", "Exceeded MaxStartups"];
+const DROPPED: &[&str] = &[
+    "Connection reset",
+    "Connection closed",
+    "Exceeded MaxStartups",
+];
 const REFUSED: &[&str] = &["Connection refused"];
 
 /// `ssh` reports a dropped connection also if a shell cannot find its proxy command. It calls every proxy "UNKNOWN".
-const NO_PROXY: Known = (&["UNKNOWN port 65535"], "install the program that `ProxyCommand` names", false);
+const NO_PROXY: Known = (
+    &["UNKNOWN port 65535"],
+    "install the program that `ProxyCommand` names",
+    false,
+);
 
 /// The known launcher errors. The first entry whose message appears in the launcher's output is used.
 const SAID: &[Known] = &[
     // Errors from the host's loader and shell.
-    (&["No space left on device"], "the host's disk is full", false),
+    (
+        &["No space left on device"],
+        "the host's disk is full",
+        false,
+    ),
     (
         &["/node: Permission denied", "mkdir: ", "another user owns"],
         "set XDG_CACHE_HOME on the host to a directory in which this user may write and execute files",
         false,
     ),
-    (&["peer: cannot create `"], "set TMPDIR on the host to a directory in which this user may write", false),
+    (
+        &["peer: cannot create `"],
+        "set TMPDIR on the host to a directory in which this user may write",
+        false,
+    ),
     (
         &["Exec format error", "cannot execute binary file"],
         "use a host that has the same processor architecture as this machine",
         false,
     ),
-    (&["not a TTY", "is a terminal"], "remove `-t` from the arguments", false),
+    (
+        &["not a TTY", "is a terminal"],
+        "remove `-t` from the arguments",
+        false,
+    ),
     // ssh
     (
         &["Permission denied ("],
@@ -81,25 +101,58 @@ const SAID: &[Known] = &[
         "if you expected the host's key to change, remove the old key: `ssh-keygen -R HOST`",
         false,
     ),
-    (&["Host key verification failed"], "connect once by hand with `ssh`, to accept the key of the host", false),
-    (&["administratively prohibited"], "the jump host must allow `AllowTcpForwarding`", false),
-    (&["Could not resolve hostname", "Name or service not known"], "check the name of the host", false),
-    (REFUSED, "nothing listens there: check that the host's server is running, and that the port is right", true),
+    (
+        &["Host key verification failed"],
+        "connect once by hand with `ssh`, to accept the key of the host",
+        false,
+    ),
+    (
+        &["administratively prohibited"],
+        "the jump host must allow `AllowTcpForwarding`",
+        false,
+    ),
+    (
+        &["Could not resolve hostname", "Name or service not known"],
+        "check the name of the host",
+        false,
+    ),
+    (
+        REFUSED,
+        "nothing listens there: check that the host's server is running, and that the port is right",
+        true,
+    ),
     (
         &["Connection timed out", "No route to host"],
         "the host does not answer: check that the host is running, and that no firewall blocks this machine",
         true,
     ),
-    (DROPPED, "the host may limit new connections (`MaxStartups`), or block this machine", true),
-    // docker and podman
-    (&["permission denied while trying to connect"], "add your user to the group `docker`", false),
     (
-        &["Cannot connect to the Docker daemon", "failed to connect to the docker API"],
+        DROPPED,
+        "the host may limit new connections (`MaxStartups`), or block this machine",
+        true,
+    ),
+    // docker and podman
+    (
+        &["permission denied while trying to connect"],
+        "add your user to the group `docker`",
+        false,
+    ),
+    (
+        &[
+            "Cannot connect to the Docker daemon",
+            "failed to connect to the docker API",
+        ],
         "start the Docker daemon, or set DOCKER_HOST",
         true,
     ),
     (
-        &["QPS exceeded", "Too Many Requests", "toomanyrequests", "Service Unavailable", "Bad Gateway"],
+        &[
+            "QPS exceeded",
+            "Too Many Requests",
+            "toomanyrequests",
+            "Service Unavailable",
+            "Bad Gateway",
+        ],
         "the image cannot be pulled now: pull it before the tests",
         true,
     ),
@@ -109,14 +162,27 @@ const SAID: &[Known] = &[
         false,
     ),
     (
-        &["Unable to find image", "initializing source", "did not resolve to an alias"],
+        &[
+            "Unable to find image",
+            "initializing source",
+            "did not resolve to an alias",
+        ],
         "check the name of the image, and build or pull it first",
         false,
     ),
     // srun
-    (&["Unable to contact slurm controller"], "start `slurmctld`, or check slurm.conf", true),
     (
-        &["Socket timed out", "nodes are busy", "resources: Resource temporarily", "Zero Bytes were transmitted"],
+        &["Unable to contact slurm controller"],
+        "start `slurmctld`, or check slurm.conf",
+        true,
+    ),
+    (
+        &[
+            "Socket timed out",
+            "nodes are busy",
+            "resources: Resource temporarily",
+            "Zero Bytes were transmitted",
+        ],
         "Slurm is busy: run fewer tests at once (`--jobs`)",
         true,
     ),
@@ -126,7 +192,11 @@ const SAID: &[Known] = &[
         false,
     ),
     // kubectl
-    (&["ErrImage", "ImagePullBackOff", "InvalidImageName"], "check the image in the template of the pod", false),
+    (
+        &["ErrImage", "ImagePullBackOff", "InvalidImageName"],
+        "check the image in the template of the pod",
+        false,
+    ),
     (
         &["the pod has ended", "completed pod", "container not found"],
         "give the container a command that keeps it running, such as `sleep infinity`",
@@ -137,8 +207,16 @@ const SAID: &[Known] = &[
         "check the cluster: `kubectl cluster-info`",
         true,
     ),
-    (&["(NotFound)"], "check the name of the pod, its namespace and the context: `kubectl get pods`", false),
-    (&["waiting for pod"], "`kubectl get events` shows what happened to the pod", true),
+    (
+        &["(NotFound)"],
+        "check the name of the pod, its namespace and the context: `kubectl get pods`",
+        false,
+    ),
+    (
+        &["waiting for pod"],
+        "`kubectl get events` shows what happened to the pod",
+        true,
+    ),
 ];
 
 /// Whether `ssh` says that it has written to a dropped connection. It prints this and no message of [`DROPPED`] if the
@@ -149,24 +227,35 @@ fn is_failed_write_of_ssh(line: &str) -> bool {
 
 /// Whether a shell says that a program is missing, in the words of dash, bash or zsh.
 fn is_missing_program(line: &str) -> bool {
-    let Some((shell, message)) = line.split_once(':') else { return false };
+    let Some((shell, message)) = line.split_once(':') else {
+        return false;
+    };
     let message = message.to_lowercase();
-    shell.ends_with("sh") && (message.contains("not found") || message.contains("no such file or directory"))
+    shell.ends_with("sh")
+        && (message.contains("not found") || message.contains("no such file or directory"))
 }
 
 impl HostFailure {
     fn known(&self) -> Option<&'static Known> {
         // Ignore everything that Docker printed before a successful pull, because it does not explain the failure.
-        let said = self.said.rsplit("Status: Downloaded newer image").next().unwrap_or_default();
+        let said = self
+            .said
+            .rsplit("Status: Downloaded newer image")
+            .next()
+            .unwrap_or_default();
         // After a time-out, the launcher was still running, so no error in its output was fatal. In that case, match
         // only the known errors that are transient.
-        let fits = |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
+        let fits =
+            |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
         let matches = |(texts, _, is_passing): &Known| {
             let is_said = texts.iter().any(|text| said.contains(text));
-            fits(*is_passing) && (is_said || *texts == DROPPED && said.lines().any(is_failed_write_of_ssh))
+            fits(*is_passing)
+                && (is_said || *texts == DROPPED && said.lines().any(is_failed_write_of_ssh))
         };
         match SAID.iter().find(|known| matches(known)) {
-            Some((DROPPED, ..)) if matches(&NO_PROXY) && said.lines().any(is_missing_program) => Some(&NO_PROXY),
+            Some((DROPPED, ..)) if matches(&NO_PROXY) && said.lines().any(is_missing_program) => {
+                Some(&NO_PROXY)
+            }
             known => known,
         }
     }
@@ -197,13 +286,24 @@ impl HostFailure {
 
     pub(crate) fn hint(&self) -> Option<String> {
         let shell_says = |text| self.said.contains(&format!(" {}: {text}", self.launcher));
-        if matches!(self.problem, HostProblem::NotExecuted(io::ErrorKind::NotFound, _))
-            || ["not found", "command not found"].into_iter().any(shell_says)
+        if matches!(
+            self.problem,
+            HostProblem::NotExecuted(io::ErrorKind::NotFound, _)
+        ) || ["not found", "command not found"]
+            .into_iter()
+            .any(shell_says)
         {
             return Some(format!("install `{}` on this machine", self.launcher));
         }
         match (&self.problem, self.known()) {
-            (HostProblem::Spawn { kind: io::ErrorKind::NotFound, program, .. }, _) => {
+            (
+                HostProblem::Spawn {
+                    kind: io::ErrorKind::NotFound,
+                    program,
+                    ..
+                },
+                _,
+            ) => {
                 if !Path::new(program).is_file()
                     && let Some(name) = cargo::workspace_binary(program)
                 {
@@ -213,7 +313,9 @@ impl HostFailure {
                     ));
                 }
                 Some(match cargo::build_command(Path::new(program)) {
-                    Some(command) => format!("build the program on this machine first: `{command}`"),
+                    Some(command) => {
+                        format!("build the program on this machine first: `{command}`")
+                    }
                     None => format!(
                         "install `{program}` there, on the host; if it is a binary of this package, write `exec: \
                          env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies the binary to the host"
@@ -222,7 +324,10 @@ impl HostFailure {
             }
             (HostProblem::TimedOut(_), known) => {
                 let longer = "to wait longer, set `Host::timeout` or PEER_HOST_TIMEOUT, and the `timetrap` of the test";
-                Some(known.map_or_else(|| longer.to_owned(), |(_, hint, _)| format!("{hint}; {longer}")))
+                Some(known.map_or_else(
+                    || longer.to_owned(),
+                    |(_, hint, _)| format!("{hint}; {longer}"),
+                ))
             }
             (_, Some((_, hint, _))) => Some((*hint).to_owned()),
             _ => None,
@@ -232,22 +337,44 @@ impl HostFailure {
 
 impl fmt::Display for HostFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { host, launcher, problem, said } = self;
+        let Self {
+            host,
+            launcher,
+            problem,
+            said,
+        } = self;
         match problem {
-            HostProblem::Spawn { program, error, .. } => write!(f, "cannot start `{program}` on host {host}: {error}")?,
-            HostProblem::Copy { error, .. } => write!(f, "cannot copy files to host {host}: {error}")?,
-            HostProblem::NotExecuted(_, error) => {
-                write!(f, "cannot reach host {host}: cannot execute `{launcher}`: {error}")?;
+            HostProblem::Spawn { program, error, .. } => {
+                write!(f, "cannot start `{program}` on host {host}: {error}")?
             }
-            HostProblem::Ended(reason) => write!(f, "cannot reach host {host}: `{launcher}` ended: {reason}")?,
+            HostProblem::Copy { error, .. } => {
+                write!(f, "cannot copy files to host {host}: {error}")?
+            }
+            HostProblem::NotExecuted(_, error) => {
+                write!(
+                    f,
+                    "cannot reach host {host}: cannot execute `{launcher}`: {error}"
+                )?;
+            }
+            HostProblem::Ended(reason) => {
+                write!(f, "cannot reach host {host}: `{launcher}` ended: {reason}")?
+            }
             HostProblem::TimedOut(limit) => {
                 let limit = display(*limit);
-                write!(f, "cannot reach host {host}: `{launcher}` has not started a node there within {limit}")?;
+                write!(
+                    f,
+                    "cannot reach host {host}: `{launcher}` has not started a node there within {limit}"
+                )?;
             }
             HostProblem::Other(what) => write!(f, "cannot reach host {host}: {what}")?,
         }
-        let words = said.trim().lines().map(|line| line.strip_prefix(&format!("{launcher}: ")).unwrap_or(line));
-        words.into_iter().try_for_each(|line| write!(f, "\n{launcher}: {line}"))
+        let words = said
+            .trim()
+            .lines()
+            .map(|line| line.strip_prefix(&format!("{launcher}: ")).unwrap_or(line));
+        words
+            .into_iter()
+            .try_for_each(|line| write!(f, "\n{launcher}: {line}"))
     }
 }
 
@@ -261,24 +388,80 @@ mod tests {
         let pulled = format!("{pulling}Status: Downloaded newer image for db:1\n");
         let ended = || HostProblem::Ended(Reason::Exited(1));
         let cases = [
-            (ended(), format!("{pulling}manifest unknown"), "check the name of the image", false),
-            (ended(), format!("{pulling}toomanyrequests"), "the image cannot be pulled now", true),
-            (ended(), format!("{pulled}bind source path does not exist"), "the Docker daemon cannot see", false),
-            (ended(), format!("{pulled}network lab not found"), "none", false),
-            (HostProblem::TimedOut(Duration::ZERO), pulling.to_owned(), "to wait longer", true),
-            (ended(), "failed to connect to the docker API".to_owned(), "start the Docker daemon", true),
-            (ended(), "Unable to allocate resources: Socket timed out on send/recv".to_owned(), "Slurm is busy", true),
+            (
+                ended(),
+                format!("{pulling}manifest unknown"),
+                "check the name of the image",
+                false,
+            ),
+            (
+                ended(),
+                format!("{pulling}toomanyrequests"),
+                "the image cannot be pulled now",
+                true,
+            ),
+            (
+                ended(),
+                format!("{pulled}bind source path does not exist"),
+                "the Docker daemon cannot see",
+                false,
+            ),
+            (
+                ended(),
+                format!("{pulled}network lab not found"),
+                "none",
+                false,
+            ),
+            (
+                HostProblem::TimedOut(Duration::ZERO),
+                pulling.to_owned(),
+                "to wait longer",
+                true,
+            ),
+            (
+                ended(),
+                "failed to connect to the docker API".to_owned(),
+                "start the Docker daemon",
+                true,
+            ),
+            (
+                ended(),
+                "Unable to allocate resources: Socket timed out on send/recv".to_owned(),
+                "Slurm is busy",
+                true,
+            ),
         ];
         for (problem, said, hint, is_infrastructure) in cases {
-            let failure = HostFailure { host: String::new(), launcher: "docker".to_owned(), problem, said };
-            assert!(failure.hint().as_deref().unwrap_or("none").starts_with(hint), "{failure:?}");
-            assert_eq!(failure.is_infrastructure(), is_infrastructure, "{failure:?}");
+            let failure = HostFailure {
+                host: String::new(),
+                launcher: "docker".to_owned(),
+                problem,
+                said,
+            };
+            assert!(
+                failure
+                    .hint()
+                    .as_deref()
+                    .unwrap_or("none")
+                    .starts_with(hint),
+                "{failure:?}"
+            );
+            assert_eq!(
+                failure.is_infrastructure(),
+                is_infrastructure,
+                "{failure:?}"
+            );
         }
     }
 
     fn of_ssh(said: String) -> HostFailure {
         let problem = HostProblem::Ended(Reason::Exited(255));
-        HostFailure { host: String::new(), launcher: "ssh".to_owned(), problem, said }
+        HostFailure {
+            host: String::new(),
+            launcher: "ssh".to_owned(),
+            problem,
+            said,
+        }
     }
 
     #[test]
@@ -290,10 +473,16 @@ mod tests {
             "zsh:1: command not found: corkscrew",
             "zsh:1: no such file or directory: /opt/corkscrew",
         ] {
-            for dropped in ["Connection closed by UNKNOWN port 65535", "Connection to UNKNOWN port 65535: Broken pipe"]
-            {
+            for dropped in [
+                "Connection closed by UNKNOWN port 65535",
+                "Connection to UNKNOWN port 65535: Broken pipe",
+            ] {
                 let failure = of_ssh(format!("{missing}\n{dropped}\r\n"));
-                assert!(!failure.is_infrastructure() && failure.hint().unwrap().contains("ProxyCommand"), "{missing}");
+                assert!(
+                    !failure.is_infrastructure()
+                        && failure.hint().unwrap().contains("ProxyCommand"),
+                    "{missing}"
+                );
                 #[cfg(hosts)]
                 assert_eq!(failure.retries(), 0, "{missing}");
             }
@@ -315,11 +504,17 @@ mod tests {
             "ssh_dispatch_run_fatal: Connection to 127.0.0.1 port 22: Broken pipe\r\n",
         ] {
             let by_server = of_ssh(dropped.to_owned());
-            assert!(by_server.is_infrastructure() && by_server.hint().unwrap().contains("MaxStartups"), "{dropped}");
+            assert!(
+                by_server.is_infrastructure() && by_server.hint().unwrap().contains("MaxStartups"),
+                "{dropped}"
+            );
             #[cfg(hosts)]
             assert_eq!(by_server.retries(), 12, "{dropped}");
         }
-        for other in ["cat: write error: Broken pipe", "banner exchange: Connection to ::1 port 80: invalid format"] {
+        for other in [
+            "cat: write error: Broken pipe",
+            "banner exchange: Connection to ::1 port 80: invalid format",
+        ] {
             assert_eq!(of_ssh(other.to_owned()).hint(), None, "{other}");
         }
     }

@@ -34,15 +34,21 @@ impl HostLocation {
     /// A host chosen by `PEER_PLACEMENT` also gives `None`. Otherwise that variable would change which peer names a
     /// test can use.
     pub(crate) fn of(options: &Resolved) -> Option<Self> {
-        options.given.host.as_deref().and_then(Self::named).or_else(|| match &options.on {
-            Some(host) if placement::may_be_placed(host) => None,
-            Some(host) => Some(Self::of_host(host)),
-            None => Self::of_prefix(options.exec.as_ref()?),
-        })
+        options
+            .given
+            .host
+            .as_deref()
+            .and_then(Self::named)
+            .or_else(|| match &options.on {
+                Some(host) if placement::may_be_placed(host) => None,
+                Some(host) => Some(Self::of_host(host)),
+                None => Self::of_prefix(options.exec.as_ref()?),
+            })
     }
 
     fn named(host: &str) -> Option<Self> {
-        let is_here = host == "localhost" || host == name::short_host() || host == name::full_host();
+        let is_here =
+            host == "localhost" || host == name::short_host() || host == name::full_host();
         (!is_here).then(|| Self::Named(host.to_owned()))
     }
 
@@ -51,14 +57,23 @@ impl HostLocation {
             Launcher::Ssh(destination) => without_user(&destination.to_string_lossy()),
             _ => name::of_program(host.program().as_ref()),
         };
-        let named = host.is_container().then(|| host_name(&words(&host.args))).flatten();
-        named.unwrap_or_else(|| Self::Behind { shown, command: format!("{:?} {:?}", host.launcher, host.args) })
+        let named = host
+            .is_container()
+            .then(|| host_name(&words(&host.args)))
+            .flatten();
+        named.unwrap_or_else(|| Self::Behind {
+            shown,
+            command: format!("{:?} {:?}", host.launcher, host.args),
+        })
     }
 
     /// Returns the location that the option `exec` leads to, if its command begins with a launcher.
     pub(crate) fn of_prefix(exec: &Exec) -> Option<Self> {
         let (launcher, words) = (exec.launcher()?, words(&exec.args));
-        let behind = |shown, words: &[Cow<'_, str>]| Self::Behind { shown, command: format!("{launcher} {words:?}") };
+        let behind = |shown, words: &[Cow<'_, str>]| Self::Behind {
+            shown,
+            command: format!("{launcher} {words:?}"),
+        };
         let known = match launcher {
             "docker" | "podman" => host_name(&words),
             "ssh" => destination(&words).map(|at| behind(without_user(&words[at]), &words[..=at])),
@@ -90,7 +105,11 @@ fn words(args: &[OsString]) -> Vec<Cow<'_, str>> {
 }
 
 fn without_user(destination: &str) -> String {
-    destination.rsplit('@').next().unwrap_or_default().to_owned()
+    destination
+        .rsplit('@')
+        .next()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// Returns the host name that the arguments of `docker run` set. Only the first such flag counts, because a later `-h`
@@ -98,9 +117,13 @@ fn without_user(destination: &str) -> String {
 fn host_name(words: &[Cow<'_, str>]) -> Option<HostLocation> {
     let value = |at: usize| match &*words[at] {
         "-h" | "--hostname" => words.get(at + 1).map(|value| &**value),
-        word => word.strip_prefix("--hostname=").or_else(|| word.strip_prefix("-h=")),
+        word => word
+            .strip_prefix("--hostname=")
+            .or_else(|| word.strip_prefix("-h=")),
     };
-    (0..words.len()).find_map(value).and_then(HostLocation::named)
+    (0..words.len())
+        .find_map(value)
+        .and_then(HostLocation::named)
 }
 
 /// The index of the destination in the arguments of `ssh`.
@@ -108,7 +131,11 @@ fn destination(words: &[Cow<'_, str>]) -> Option<usize> {
     let mut at = 0;
     while let Some(flags) = words.get(at)?.strip_prefix('-') {
         // Skip the flag and its value. The value is either in the same argument as the flag, or in the next argument.
-        at += 1 + usize::from(flags.find(|flag| SSH_VALUES.contains(flag)).is_some_and(|flag| flag + 1 == flags.len()));
+        at += 1 + usize::from(
+            flags
+                .find(|flag| SSH_VALUES.contains(flag))
+                .is_some_and(|flag| flag + 1 == flags.len()),
+        );
     }
     Some(at)
 }
@@ -124,13 +151,38 @@ mod tests {
 
     #[test]
     fn a_prefix_tells_its_host() {
-        for line in ["docker run -h one -i lambda -h x", "podman run --hostname=one a", "docker run --hostname one b"] {
-            assert_eq!(behind(line), Some(HostLocation::Named("one".to_owned())), "{line}");
+        for line in [
+            "docker run -h one -i lambda -h x",
+            "podman run --hostname=one a",
+            "docker run --hostname one b",
+        ] {
+            assert_eq!(
+                behind(line),
+                Some(HostLocation::Named("one".to_owned())),
+                "{line}"
+            );
         }
-        assert_eq!(behind("ssh -4p 22 -oA=b -T me@db1 erl").unwrap().to_string(), "db1");
+        assert_eq!(
+            behind("ssh -4p 22 -oA=b -T me@db1 erl")
+                .unwrap()
+                .to_string(),
+            "db1"
+        );
         assert_eq!(behind("ssh db1 v1"), behind("ssh db1 v2"));
-        assert_ne!(behind("ssh -p 1 localhost erl"), behind("ssh -p 2 localhost erl"));
-        assert_ne!(behind("kubectl exec a -- erl"), behind("kubectl exec b -- erl"));
-        assert_eq!((behind("ssh -p").unwrap().to_string(), behind("env -h one erl")), ("ssh".to_owned(), None));
+        assert_ne!(
+            behind("ssh -p 1 localhost erl"),
+            behind("ssh -p 2 localhost erl")
+        );
+        assert_ne!(
+            behind("kubectl exec a -- erl"),
+            behind("kubectl exec b -- erl")
+        );
+        assert_eq!(
+            (
+                behind("ssh -p").unwrap().to_string(),
+                behind("env -h one erl")
+            ),
+            ("ssh".to_owned(), None)
+        );
     }
 }

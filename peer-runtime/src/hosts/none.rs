@@ -27,11 +27,20 @@ impl HostConnection {
         match *self {}
     }
 
-    pub(crate) async fn copy_files(&self, _: &[CopiedFile], _: &Path) -> Result<Vec<Placed>, HostFailure> {
+    pub(crate) async fn copy_files(
+        &self,
+        _: &[CopiedFile],
+        _: &Path,
+    ) -> Result<Vec<Placed>, HostFailure> {
         match *self {}
     }
 
-    pub(crate) async fn spawn(self: &Arc<Self>, _: SpawnRequest, _: Option<&str>, _: bool) -> io::Result<Spawned> {
+    pub(crate) async fn spawn(
+        self: &Arc<Self>,
+        _: SpawnRequest,
+        _: Option<&str>,
+        _: bool,
+    ) -> io::Result<Spawned> {
         match **self {}
     }
 
@@ -74,15 +83,28 @@ impl HostLease {
     }
 }
 
-pub(crate) async fn connect(_: &str, options: &Resolved) -> Result<Option<Arc<HostConnection>>, HostFailure> {
-    let Some(host) = &options.on else { return Ok(None) };
+pub(crate) async fn connect(
+    _: &str,
+    options: &Resolved,
+) -> Result<Option<Arc<HostConnection>>, HostFailure> {
+    let Some(host) = &options.on else {
+        return Ok(None);
+    };
     let what = if cfg!(linux_backend) {
         "this needs `features = [\"hosts\"]` in the dependency `peer` of Cargo.toml"
     } else {
         "the option `on` needs a test that runs on Linux with glibc"
     };
-    let (host, launcher) = (format!("`{host}`"), host.program().to_string_lossy().into_owned());
-    Err(HostFailure { host, launcher, problem: HostProblem::Other(what.to_owned()), said: String::new() })
+    let (host, launcher) = (
+        format!("`{host}`"),
+        host.program().to_string_lossy().into_owned(),
+    );
+    Err(HostFailure {
+        host,
+        launcher,
+        problem: HostProblem::Other(what.to_owned()),
+        said: String::new(),
+    })
 }
 
 pub(crate) async fn spawn_beside(_: &Resolved, request: SpawnRequest) -> io::Result<Spawned> {

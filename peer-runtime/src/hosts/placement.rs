@@ -20,17 +20,28 @@ pub const PLACEMENT: &str = "PEER_PLACEMENT";
 const ARGS: &str = "PEER_PLACEMENT_ARGS";
 
 static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
-    let Some(list) = setting::text(PLACEMENT).filter(|list| !setting::is_off(list)) else { return Ok(Vec::new()) };
-    let hosts = hosts(&list).map(spread).map_err(|error| error.to_string())?;
-    let args = setting::variable(ARGS, |text| shlex::split(text).ok_or("words with closed quotes"))
+    let Some(list) = setting::text(PLACEMENT).filter(|list| !setting::is_off(list)) else {
+        return Ok(Vec::new());
+    };
+    let hosts = hosts(&list)
+        .map(spread)
         .map_err(|error| error.to_string())?;
-    Ok(hosts.into_iter().map(|host| host.args(args.iter().flatten())).collect())
+    let args = setting::variable(ARGS, |text| {
+        shlex::split(text).ok_or("words with closed quotes")
+    })
+    .map_err(|error| error.to_string())?;
+    Ok(hosts
+        .into_iter()
+        .map(|host| host.args(args.iter().flatten()))
+        .collect())
 });
 
 /// Expands `srun` into one host per machine of the Slurm allocation. Otherwise Slurm would run most job steps on the
 /// first machine.
 fn spread(hosts: Vec<Host>) -> Vec<Host> {
-    let machines = std::env::var("SLURM_JOB_NUM_NODES").ok().and_then(|number| number.parse::<u16>().ok());
+    let machines = std::env::var("SLURM_JOB_NUM_NODES")
+        .ok()
+        .and_then(|number| number.parse::<u16>().ok());
     let mut all = Vec::new();
     for host in hosts {
         match (&host.launcher, machines) {
@@ -76,16 +87,24 @@ pub(crate) fn is_placed(host: &Host) -> bool {
 /// Whether this host may have come from `PEER_PLACEMENT`. The comparison ignores the launcher arguments, because the
 /// test may have added some.
 pub(crate) fn may_be_placed(host: &Host) -> bool {
-    HOSTS.as_ref().is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
+    HOSTS
+        .as_ref()
+        .is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
 }
 
 /// Chooses the host of a peer. By default, a peer stays on this machine if it is not a node, or if its options depend
 /// on this machine, as `disk` and `exec` do.
 pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     static TURN: AtomicUsize = AtomicUsize::new(0);
-    let hosts =
-        HOSTS.as_ref().map_err(|problem| Error::bad_option(format!("invalid variable {PLACEMENT}: {problem}")))?;
-    let is = |launcher| options.on.as_ref().is_some_and(|host| host.launcher == launcher);
+    let hosts = HOSTS
+        .as_ref()
+        .map_err(|problem| Error::bad_option(format!("invalid variable {PLACEMENT}: {problem}")))?;
+    let is = |launcher| {
+        options
+            .on
+            .as_ref()
+            .is_some_and(|host| host.launcher == launcher)
+    };
     let moves = is(Launcher::Placed) || (options.on.is_none() && !options.needs_this_machine());
     if moves && !hosts.is_empty() {
         variables::mark_used(PLACEMENT);
@@ -95,7 +114,10 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
         let host = &hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()];
         options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));
     }
-    options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
+    options.on = options
+        .on
+        .take()
+        .filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
     peer_ip::of_peer(options)?;
     ip::of_variable().map_err(|error| Error::bad_option(error.to_string()))?;
     #[cfg(hosts)]

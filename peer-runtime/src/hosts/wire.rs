@@ -61,10 +61,7 @@ pub(crate) enum ToRelay {
     /// run there.
     Enter(OsString),
     /// A test has ended. The relay removes the test's directory on the host, or keeps it permanently if `keeps` is set.
-    Clear {
-        directory: OsString,
-        keeps: bool,
-    },
+    Clear { directory: OsString, keeps: bool },
     /// Creates a file on the host, without overwriting an existing file. The content is sent like the standard input of
     /// a process, with `number` in place of the process id. Answered with `Written`.
     File {
@@ -76,17 +73,11 @@ pub(crate) enum ToRelay {
         is_link: bool,
     },
     /// Asks for the files in the directory of a node. Answered with `Fetched`.
-    Fetch {
-        number: u64,
-        directory: OsString,
-    },
+    Fetch { number: u64, directory: OsString },
     /// The last message. It tells the relay that the connection is being closed on purpose.
     End,
     /// Spawns a process, which the origin identifies by the number `process`. Answered with `Spawned`.
-    Spawn {
-        process: u64,
-        spawn: FarSpawn,
-    },
+    Spawn { process: u64, spawn: FarSpawn },
     Process {
         process: u64,
         request: ProcessRequest,

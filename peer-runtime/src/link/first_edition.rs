@@ -32,13 +32,32 @@ pub(crate) fn is_spoken_by(exec: &Exec) -> bool {
 }
 
 pub(crate) fn boot_frame(spec: &BootSpec) -> Vec<u8> {
-    let identity = (spec.protocol, &spec.name, &spec.host, spec.longnames, &spec.origin, spec.token);
-    let rest = (&spec.connect, spec.build, spec.frame_limit, spec.terminal, spec.input, spec.debug, &spec.directory);
+    let identity = (
+        spec.protocol,
+        &spec.name,
+        &spec.host,
+        spec.longnames,
+        &spec.origin,
+        spec.token,
+    );
+    let rest = (
+        &spec.connect,
+        spec.build,
+        spec.frame_limit,
+        spec.terminal,
+        spec.input,
+        spec.debug,
+        &spec.directory,
+    );
     message::small(&(BOOT, identity, rest))
 }
 
 /// Decodes a panic frame into the call's sequence number and the panic. Returns `None` for any other frame.
 pub(crate) fn panic(frame: &[u8]) -> Option<(u64, RemotePanic)> {
-    let ((seq, message, location, backtrace), _) = message::decode(frame.strip_prefix(&[PANIC])?).ok()?;
-    Some((seq, RemotePanic::with_backtrace(message, location, backtrace)))
+    let ((seq, message, location, backtrace), _) =
+        message::decode(frame.strip_prefix(&[PANIC])?).ok()?;
+    Some((
+        seq,
+        RemotePanic::with_backtrace(message, location, backtrace),
+    ))
 }

@@ -46,17 +46,29 @@ pub(crate) enum HandshakeStep {
 
 impl Handshake {
     pub(crate) fn new() -> Self {
-        Self { magic: [0; MAGIC.len()], got: 0, stream: Stream::frames(HELLO) }
+        Self {
+            magic: [0; MAGIC.len()],
+            got: 0,
+            stream: Stream::frames(HELLO),
+        }
     }
 
     /// Returns the buffer into which the next bytes should be read.
     pub(crate) fn spare(&mut self) -> &mut [u8] {
-        if self.got < self.magic.len() { &mut self.magic[self.got..] } else { self.stream.spare() }
+        if self.got < self.magic.len() {
+            &mut self.magic[self.got..]
+        } else {
+            self.stream.spare()
+        }
     }
 
     /// Records that `bytes` bytes were written to [`spare`](Self::spare).
     pub(crate) fn filled(&mut self, bytes: usize) {
-        if self.got < self.magic.len() { self.got += bytes } else { self.stream.filled(bytes) }
+        if self.got < self.magic.len() {
+            self.got += bytes
+        } else {
+            self.stream.filled(bytes)
+        }
     }
 
     /// Checks the bytes received so far. Accepts or refuses the client as soon as enough bytes have arrived.
@@ -94,15 +106,34 @@ pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String
             "the node uses protocol version {protocol}, not {PROTOCOL}: rebuild the node with the same \
              version of `peer`"
         )),
-        Ok((ToOrigin::Hello { token: proof, build, os_pid, host, home, .. }, _)) => {
+        Ok((
+            ToOrigin::Hello {
+                token: proof,
+                build,
+                os_pid,
+                host,
+                home,
+                ..
+            },
+            _,
+        )) => {
             if !same(&proof, token) {
-                return Err("the process failed to prove that it is the peer that was started".to_owned());
+                return Err(
+                    "the process failed to prove that it is the peer that was started".to_owned(),
+                );
             }
-            Ok(Hello { build, os_pid, host: host.to_owned(), home })
+            Ok(Hello {
+                build,
+                os_pid,
+                host: host.to_owned(),
+                home,
+            })
         }
         Ok((other, _)) => {
             let other: String = format!("{other:?}").chars().take(SHOWN).collect();
-            Err(format!("the node's first message is not a hello (the greeting of the protocol) but {other}"))
+            Err(format!(
+                "the node's first message is not a hello (the greeting of the protocol) but {other}"
+            ))
         }
         Err(problem) => Err(format!("its first message is {problem}")),
     }

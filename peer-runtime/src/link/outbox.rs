@@ -147,7 +147,9 @@ impl Outbox {
                         _ => break,
                     }
                 };
-                let Ok(mut ready) = sink.writable().await else { return };
+                let Ok(mut ready) = sink.writable().await else {
+                    return;
+                };
                 let mut state = self.state.lock();
                 let written = write(sink.get_ref(), &state.queue[state.sent..]);
                 state.sent += written;

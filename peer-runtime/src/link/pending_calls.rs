@@ -26,7 +26,10 @@ pub(crate) const QUESTION: &str = "";
 pub(crate) enum CallAnswer {
     Reply(Vec<u8>),
     Panic(RemotePanic),
-    #[cfg_attr(not(feature = "erlang"), allow(dead_code, reason = "only Erlang raises exceptions"))]
+    #[cfg_attr(
+        not(feature = "erlang"),
+        allow(dead_code, reason = "only Erlang raises exceptions")
+    )]
     Raised(Box<Exception>),
     Refused(Refusal, String),
     TimedOut,
@@ -37,7 +40,9 @@ impl CallAnswer {
     /// Describes the failure that the node has reported, including an `Err` that the function has returned as its value.
     pub(crate) fn failure(&self) -> Option<String> {
         match self {
-            Self::Reply(payload) if value::is_err(payload) => Some(format!("it returned {}", value::describe(payload))),
+            Self::Reply(payload) if value::is_err(payload) => {
+                Some(format!("it returned {}", value::describe(payload)))
+            }
             Self::Panic(panic) => Some(panic.without_backtrace()),
             Self::Raised(exception) => Some(exception.to_string()),
             Self::Refused(_, text) => Some(text.clone()),
@@ -54,7 +59,10 @@ pub(crate) struct Arrival {
 
 impl Arrival {
     pub(crate) fn now(answer: CallAnswer) -> Self {
-        Self { answer, at: Instant::now() }
+        Self {
+            answer,
+            at: Instant::now(),
+        }
     }
 }
 
@@ -100,7 +108,9 @@ pub(crate) struct PendingCall {
 
 impl PendingCall {
     fn until(&self) -> Option<Instant> {
-        self.caller.as_ref().and_then(|(deadline, _)| deadline.instant())
+        self.caller
+            .as_ref()
+            .and_then(|(deadline, _)| deadline.instant())
     }
 
     /// Extends the deadline to `later`. An internal query keeps its deadline, because the report of a failed test waits
@@ -108,7 +118,9 @@ impl PendingCall {
     fn postpone(&mut self, later: Deadline) {
         if let Some((deadline, _)) = &mut self.caller
             && &*self.name.function != QUESTION
-            && deadline.instant().is_some_and(|at| Some(at) < later.instant())
+            && deadline
+                .instant()
+                .is_some_and(|at| Some(at) < later.instant())
         {
             *deadline = later;
         }
@@ -121,7 +133,11 @@ impl PendingCall {
             Some((_, caller)) => caller.send(arrival).err(),
             None => Some(arrival),
         };
-        if self.made_by == Caller::Test { unheard } else { None }
+        if self.made_by == Caller::Test {
+            unheard
+        } else {
+            None
+        }
     }
 }
 
@@ -141,14 +157,28 @@ impl PendingCalls {
     /// running time.
     pub(crate) fn in_flight(&self) -> Vec<CallInFlight> {
         let now = Instant::now();
-        let in_flight = |PendingCall { name, since, caller, .. }: &PendingCall| CallInFlight {
+        let in_flight = |PendingCall {
+                             name,
+                             since,
+                             caller,
+                             ..
+                         }: &PendingCall| CallInFlight {
             name: name.clone(),
             time: now.saturating_duration_since(*since),
             has_caller: caller.is_some(),
         };
         let is_call = |call: &&PendingCall| &*call.name.function != QUESTION;
-        let mut calls: Vec<_> = self.table.lock().pending.values().filter(is_call).map(in_flight).collect();
-        sort::by_key(&mut calls, |call| (!call.has_caller, std::cmp::Reverse(call.time)));
+        let mut calls: Vec<_> = self
+            .table
+            .lock()
+            .pending
+            .values()
+            .filter(is_call)
+            .map(in_flight)
+            .collect();
+        sort::by_key(&mut calls, |call| {
+            (!call.has_caller, std::cmp::Reverse(call.time))
+        });
         calls
     }
 
@@ -166,9 +196,15 @@ impl PendingCalls {
             let _ = caller.send(Arrival::now(CallAnswer::Down(reason.clone())));
             return receiver;
         }
-        table
-            .pending
-            .insert(seq, PendingCall { name, since: Instant::now(), made_by, caller: Some((deadline, caller)) });
+        table.pending.insert(
+            seq,
+            PendingCall {
+                name,
+                since: Instant::now(),
+                made_by,
+                caller: Some((deadline, caller)),
+            },
+        );
         if let Some(at) = deadline.instant()
             && table.armed.is_none_or(|armed| at < armed)
         {
@@ -182,11 +218,20 @@ impl PendingCalls {
     /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
     #[cfg(feature = "erlang")]
     pub(crate) fn is_question(&self, seq: u64) -> bool {
-        self.table.lock().pending.get(&seq).is_none_or(|call| &*call.name.function == QUESTION)
+        self.table
+            .lock()
+            .pending
+            .get(&seq)
+            .is_none_or(|call| &*call.name.function == QUESTION)
     }
 
     pub(crate) fn give_up(&self, seq: u64) {
-        let caller = self.table.lock().pending.get_mut(&seq).and_then(|pending| pending.caller.take());
+        let caller = self
+            .table
+            .lock()
+            .pending
+            .get_mut(&seq)
+            .and_then(|pending| pending.caller.take());
         // Drop the sender after releasing the lock, because the drop may run user code.
         drop(caller);
     }
@@ -198,7 +243,9 @@ impl PendingCalls {
     pub(crate) fn remove(&self, seq: u64) -> Option<(PendingCall, bool)> {
         let mut table = self.table.lock();
         let pending = table.pending.remove(&seq)?;
-        let is_kept = table.kept.is_none_or(|kept| pending.since.saturating_duration_since(kept) >= BETWEEN_CALLS);
+        let is_kept = table
+            .kept
+            .is_none_or(|kept| pending.since.saturating_duration_since(kept) >= BETWEEN_CALLS);
         if is_kept {
             table.kept = Some(pending.since);
         }
@@ -241,14 +288,22 @@ impl PendingCalls {
                 () = Deadline::at(armed).passed() => {}
             }
             let now = timeouts::now();
-            exit_reported_by = exit_reported_by.or_else(|| is_exiting().then(|| Deadline::after(EXIT_REPORT)));
+            exit_reported_by =
+                exit_reported_by.or_else(|| is_exiting().then(|| Deadline::after(EXIT_REPORT)));
             let mut table = self.table.lock();
             if let Some(later) = exit_reported_by {
-                table.pending.values_mut().for_each(|pending| pending.postpone(later));
+                table
+                    .pending
+                    .values_mut()
+                    .for_each(|pending| pending.postpone(later));
             }
             let is_late = |pending: &&mut PendingCall| pending.until().is_some_and(|at| at <= now);
-            let late: Vec<_> =
-                table.pending.values_mut().filter(is_late).filter_map(|pending| pending.caller.take()).collect();
+            let late: Vec<_> = table
+                .pending
+                .values_mut()
+                .filter(is_late)
+                .filter_map(|pending| pending.caller.take())
+                .collect();
             table.armed = table.pending.values().filter_map(PendingCall::until).min();
             drop(table);
             for (_, caller) in late {
@@ -269,12 +324,19 @@ pub struct CallName {
 
 impl CallName {
     pub fn of(function: impl Into<Arc<str>>) -> Self {
-        Self { function: function.into(), rank: None }
+        Self {
+            function: function.into(),
+            rank: None,
+        }
     }
 
     /// Returns the name as it is displayed. This allocates only for the call of a rank.
     pub(crate) fn shown(&self) -> Arc<str> {
-        if self.rank.is_some() { self.to_string().into() } else { Arc::clone(&self.function) }
+        if self.rank.is_some() {
+            self.to_string().into()
+        } else {
+            Arc::clone(&self.function)
+        }
     }
 }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 use peer_node::api::barrier::{BarrierOutcome, Members};
 use peer_node::api::codec::Encoding;
 use peer_node::api::mailbox::Target;
-use peer_node::protocol::wire::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
+use peer_node::protocol::wire::message::{
+    self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer,
+};
 use peer_node::protocol::wire::{MAGIC, PROTOCOL};
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +36,10 @@ fn the_handshake_is_unchanged() {
         longnames: false,
         origin: "o".into(),
         token,
-        connect: Connect::Tcp { addresses: vec![([127, 0, 0, 1], 80).into()], heartbeat: true },
+        connect: Connect::Tcp {
+            addresses: vec![([127, 0, 0, 1], 80).into()],
+            heartbeat: true,
+        },
         build: 2,
         frame_limit: 4096,
         terminal: None,
@@ -43,31 +48,85 @@ fn the_handshake_is_unchanged() {
         debug: false,
         directory: Some("/d".into()),
     };
-    let head =
-        [&b"\0\x01\x01n\x01\x01h\0\x01o"[..], &token, b"\x01\x01\0\x7f\0\0\x01\x50\x01\x02\x80\x20\0\0"].concat();
+    let head = [
+        &b"\0\x01\x01n\x01\x01h\0\x01o"[..],
+        &token,
+        b"\x01\x01\0\x7f\0\0\x01\x50\x01\x02\x80\x20\0\0",
+    ]
+    .concat();
     let tail = b"\0\x01\0\x02/d";
-    assert_eq!(first_edition::boot_frame(&spec), frame(&[&head[..], tail].concat()));
+    assert_eq!(
+        first_edition::boot_frame(&spec),
+        frame(&[&head[..], tail].concat())
+    );
     pin(ToPeer::Boot(spec), &[&head[..], b"\x01", tail].concat());
     pin(Connect::StandardIo, b"\0");
-    let hello = ToOrigin::Hello { protocol: 1, token, build: 2, os_pid: 3, host: "h", home: 4 };
-    pin(hello, &[&b"\0\x01"[..], &token, b"\x02\x03\x01h\x04"].concat());
+    let hello = ToOrigin::Hello {
+        protocol: 1,
+        token,
+        build: 2,
+        os_pid: 3,
+        host: "h",
+        home: 4,
+    };
+    pin(
+        hello,
+        &[&b"\0\x01"[..], &token, b"\x02\x03\x01h\x04"].concat(),
+    );
     pin(ToOrigin::Started { node: "n" }, b"\x01\x01n");
 }
 
 #[test]
 fn the_frames_to_a_node_are_unchanged() {
-    let function = Function::Named { module: "m", name: "n", signature: "s" };
-    pin(ToPeer::Call { seq: 9, function }, b"\x01\x09\x01\x01m\x01n\x01s");
-    pin(ToPeer::Cast { function: Function::Typed("t") }, b"\x02\0\x01t");
+    let function = Function::Named {
+        module: "m",
+        name: "n",
+        signature: "s",
+    };
     pin(
-        ToPeer::Message { to: Target::Name("m".into()), type_name: "t", encoding: Encoding::MessagePack },
+        ToPeer::Call { seq: 9, function },
+        b"\x01\x09\x01\x01m\x01n\x01s",
+    );
+    pin(
+        ToPeer::Cast {
+            function: Function::Typed("t"),
+        },
+        b"\x02\0\x01t",
+    );
+    pin(
+        ToPeer::Message {
+            to: Target::Name("m".into()),
+            type_name: "t",
+            encoding: Encoding::MessagePack,
+        },
         b"\x03\0\x01m\x01t\x01",
     );
-    pin([ToPeer::Halt, ToPeer::Shutdown, ToPeer::Input, ToPeer::EndOfInput, ToPeer::Ping], b"\x04\x05\x06\x07\x08");
-    pin(ToPeer::Barrier { id: 1, verdict: BarrierOutcome::Passed }, b"\x09\x01\0");
+    pin(
+        [
+            ToPeer::Halt,
+            ToPeer::Shutdown,
+            ToPeer::Input,
+            ToPeer::EndOfInput,
+            ToPeer::Ping,
+        ],
+        b"\x04\x05\x06\x07\x08",
+    );
+    pin(
+        ToPeer::Barrier {
+            id: 1,
+            verdict: BarrierOutcome::Passed,
+        },
+        b"\x09\x01\0",
+    );
     pin(ToPeer::Backtrace { seq: 1, panic: 2 }, b"\x0a\x01\x02");
     pin(ToPeer::Places { seq: 1 }, b"\x0b\x01");
-    pin(ToPeer::IsCaught { seq: 1, location: "l" }, b"\x0c\x01\x01l");
+    pin(
+        ToPeer::IsCaught {
+            seq: 1,
+            location: "l",
+        },
+        b"\x0c\x01\x01l",
+    );
     pin(ToPeer::Seen, b"\x0d");
     pin(ToPeer::Stacks { seq: 1 }, b"\x0e\x01");
 }
@@ -76,17 +135,53 @@ fn the_frames_to_a_node_are_unchanged() {
 fn the_frames_from_a_node_are_unchanged() {
     use Refusal::{BadArg, Codec, NotRun, Returned, TooLarge, Undef};
     pin(ToOrigin::Reply { seq: 9 }, b"\x02\x09");
-    let Ok((ToOrigin::Panic { seq: 9, panic }, [])) = message::decode(b"\x03\x09\x01m\x01l\x01\x05") else { panic!() };
+    let Ok((ToOrigin::Panic { seq: 9, panic }, [])) =
+        message::decode(b"\x03\x09\x01m\x01l\x01\x05")
+    else {
+        panic!()
+    };
     assert_eq!((panic.message(), panic.location()), ("m", "l"));
     let (seq, panic) = first_edition::panic(b"\x03\x09\x01m\x01l\x02bt").unwrap();
-    assert_eq!((seq, panic.message(), panic.location(), panic.backtrace()), (9, "m", "l", "bt"));
-    pin(ToOrigin::Refused { seq: 9, refusal: Undef, text: "t" }, b"\x04\x09\0\x01t");
-    pin([BadArg, TooLarge, Codec, NotRun, Returned], b"\x01\x02\x03\x04\x05");
-    let to = Target::Address { home: 2, table: 3, name: "m".into() };
-    pin(ToOrigin::Message { to, type_name: "t", encoding: Encoding::Postcard }, b"\x05\x01\x02\x03\x01m\x01t\0");
-    pin([ToOrigin::Note { text: "t" }, ToOrigin::Pong, ToOrigin::Bye], b"\x06\x01t\x07\x08");
+    assert_eq!(
+        (seq, panic.message(), panic.location(), panic.backtrace()),
+        (9, "m", "l", "bt")
+    );
     pin(
-        ToOrigin::Arrive { id: 1, name: "n", members: Members::Count(3), timeout: Duration::new(4, 5) },
+        ToOrigin::Refused {
+            seq: 9,
+            refusal: Undef,
+            text: "t",
+        },
+        b"\x04\x09\0\x01t",
+    );
+    pin(
+        [BadArg, TooLarge, Codec, NotRun, Returned],
+        b"\x01\x02\x03\x04\x05",
+    );
+    let to = Target::Address {
+        home: 2,
+        table: 3,
+        name: "m".into(),
+    };
+    pin(
+        ToOrigin::Message {
+            to,
+            type_name: "t",
+            encoding: Encoding::Postcard,
+        },
+        b"\x05\x01\x02\x03\x01m\x01t\0",
+    );
+    pin(
+        [ToOrigin::Note { text: "t" }, ToOrigin::Pong, ToOrigin::Bye],
+        b"\x06\x01t\x07\x08",
+    );
+    pin(
+        ToOrigin::Arrive {
+            id: 1,
+            name: "n",
+            members: Members::Count(3),
+            timeout: Duration::new(4, 5),
+        },
         b"\x09\x01\x01n\x02\x03\x04\x05",
     );
     pin([Members::All, Members::Nodes], b"\0\x01");

@@ -44,6 +44,8 @@ impl Link {
     }
 
     pub(crate) fn same_build(&self) -> bool {
-        self.hello.get().is_some_and(|hello| hello.build == os::build_id())
+        self.hello
+            .get()
+            .is_some_and(|hello| hello.build == os::build_id())
     }
 }

@@ -55,7 +55,10 @@ impl Listener {
         SockRef::from(&socket).listen(QUEUE)?;
         socket.set_nonblocking(true)?;
         let local = socket.local_addr()?;
-        let addresses = reachable(local.ip()).into_iter().map(|ip| SocketAddr::new(ip, local.port())).collect();
+        let addresses = reachable(local.ip())
+            .into_iter()
+            .map(|ip| SocketAddr::new(ip, local.port()))
+            .collect();
         Ok(Some(Self {
             socket: os::watch(socket.into(), Interest::READABLE)?,
             addresses,
@@ -138,7 +141,9 @@ fn reachable(ip: IpAddr) -> Vec<IpAddr> {
     if !ip.is_unspecified() {
         return vec![ip];
     }
-    let same_family = os::addresses().into_iter().filter(|other| other.is_ipv4() == ip.is_ipv4());
+    let same_family = os::addresses()
+        .into_iter()
+        .filter(|other| other.is_ipv4() == ip.is_ipv4());
     let (loopback, mut all): (Vec<_>, Vec<_>) = same_family.partition(IpAddr::is_loopback);
     all.extend(loopback);
     all
@@ -162,11 +167,25 @@ pub(crate) struct AcceptError {
 
 /// Makes the reading and the writing end of the peer's connection, for frames of at most `limit` bytes.
 fn admit(peer: Authenticated, limit: usize) -> Result<Client, AcceptError> {
-    let Authenticated { socket, mut stream, hello } = peer;
+    let Authenticated {
+        socket,
+        mut stream,
+        hello,
+    } = peer;
     stream.set_limit(limit);
-    let reader = SockRef::from(&socket).set_tcp_nodelay(true).and_then(|()| Reader::new(socket.try_clone()?));
+    let reader = SockRef::from(&socket)
+        .set_tcp_nodelay(true)
+        .and_then(|()| Reader::new(socket.try_clone()?));
     match reader {
-        Ok(reader) => Ok(Client { reader, write: socket, stream, hello }),
-        Err(error) => Err(AcceptError { error, _socket: Some(socket) }),
+        Ok(reader) => Ok(Client {
+            reader,
+            write: socket,
+            stream,
+            hello,
+        }),
+        Err(error) => Err(AcceptError {
+            error,
+            _socket: Some(socket),
+        }),
     }
 }

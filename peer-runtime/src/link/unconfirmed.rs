@@ -31,7 +31,9 @@ impl PendingHandshakes {
     pub(super) fn begin(&mut self, socket: OwnedFd, token: [u8; 32]) -> io::Result<()> {
         let socket = TcpStream::from_std(socket.into())?;
         self.0.push(Box::pin(async move {
-            io_thread::within(Deadline::after(PROOF), authenticate(socket, token)).await.flatten()
+            io_thread::within(Deadline::after(PROOF), authenticate(socket, token))
+                .await
+                .flatten()
         }));
         Ok(())
     }
@@ -51,7 +53,11 @@ async fn authenticate(socket: TcpStream, token: [u8; 32]) -> Option<Authenticate
         match handshake.check(&token) {
             HandshakeStep::Proved(hello) => {
                 let socket = socket.into_std().ok()?.into();
-                return Some(Authenticated { socket, stream: handshake.into_stream(), hello });
+                return Some(Authenticated {
+                    socket,
+                    stream: handshake.into_stream(),
+                    hello,
+                });
             }
             HandshakeStep::Refused => return None,
             HandshakeStep::Unfinished => {}
@@ -67,7 +73,11 @@ async fn read(socket: &TcpStream, buffer: &mut [u8]) -> Option<usize> {
         match socket.try_read(buffer) {
             Ok(0) => return None,
             Ok(bytes) => return Some(bytes),
-            Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
+                ) => {}
             Err(_) => return None,
         }
     }

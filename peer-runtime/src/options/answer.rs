@@ -47,7 +47,8 @@ impl NegativeList {
     /// An attempt that checks the list, for example for a single leader, needs its own way to say "not yet". So it
     /// cannot return the result of `call_all` itself.
     fn may_be_unchecked(self, name: &str) -> bool {
-        is_or_wraps(name, self.result) || self.is_all_negative && self.lists.iter().any(|list| is_or_wraps(name, list))
+        is_or_wraps(name, self.result)
+            || self.is_all_negative && self.lists.iter().any(|list| is_or_wraps(name, list))
     }
 }
 
@@ -74,10 +75,15 @@ pub(crate) fn record_list<R>(negative: usize, all: usize) {
 }
 
 /// Runs one attempt. The error describes a result that means "not yet".
-pub(crate) async fn attempt<L: Look>(look: impl Future<Output = L>) -> Result<Success<L::Found>, String> {
+pub(crate) async fn attempt<L: Look>(
+    look: impl Future<Output = L>,
+) -> Result<Success<L::Found>, String> {
     let judged = async {
         let mut success = answer(look.await)?;
-        if NEGATIVE_LIST.with(Cell::get).is_some_and(|list| list.may_be_unchecked(type_name::<L>())) {
+        if NEGATIVE_LIST
+            .with(Cell::get)
+            .is_some_and(|list| list.may_be_unchecked(type_name::<L>()))
+        {
             success.unclear = Some(NEGATIVE_ANSWERS.to_owned());
         }
         Ok(success)
@@ -87,13 +93,19 @@ pub(crate) async fn attempt<L: Look>(look: impl Future<Output = L>) -> Result<Su
 
 /// Whether the type `name` is `inner`, possibly inside `Ok` or `Some`.
 fn is_or_wraps(name: &str, inner: &str) -> bool {
-    let wrapped = name.strip_prefix(RESULT).or_else(|| name.strip_prefix(OPTION));
+    let wrapped = name
+        .strip_prefix(RESULT)
+        .or_else(|| name.strip_prefix(OPTION));
     name.starts_with(inner) || wrapped.is_some_and(|wrapped| is_or_wraps(wrapped, inner))
 }
 
 fn answer<L: Look>(look: L) -> Result<Success<L::Found>, String> {
     let (found, name) = (look.found()?, type_name::<L::Found>());
-    let outer = if type_name::<L>().starts_with(OPTION) { "Some" } else { "Ok" };
+    let outer = if type_name::<L>().starts_with(OPTION) {
+        "Some"
+    } else {
+        "Ok"
+    };
     let unclear = match inner_bool(&found) {
         Some(true) => None,
         Some(false) => return Err(format!("it returned `false` inside `{outer}`")),
@@ -123,9 +135,14 @@ fn inner_bool<T>(value: &T) -> Option<bool> {
 
 /// Whether the type with this name can hold `false`, `None` or an error inside its own `Ok` or `Some`.
 fn hides_answer(name: &str) -> bool {
-    let inner = name.strip_prefix(RESULT).or_else(|| name.strip_prefix(OPTION));
+    let inner = name
+        .strip_prefix(RESULT)
+        .or_else(|| name.strip_prefix(OPTION));
     inner.is_some_and(|it| {
-        ["bool,", "bool>", RESULT, OPTION].iter().any(|start| it.starts_with(start)) || hides_answer(it)
+        ["bool,", "bool>", RESULT, OPTION]
+            .iter()
+            .any(|start| it.starts_with(start))
+            || hides_answer(it)
     })
 }
 
@@ -148,7 +165,13 @@ mod tests {
     }
 
     fn is(look: impl Look) -> Is {
-        answer(look).map_or(Is::NotYet, |answer| if answer.unclear.is_some() { Is::Unclear } else { Is::Success })
+        answer(look).map_or(Is::NotYet, |answer| {
+            if answer.unclear.is_some() {
+                Is::Unclear
+            } else {
+                Is::Success
+            }
+        })
     }
 
     fn ok<T>(value: T) -> Result<T, String> {
@@ -159,19 +182,43 @@ mod tests {
     fn a_negative_answer_in_a_wrapper_is_no_success() {
         let borrowed = String::from("leader");
         let refused = || Err::<&str, _>(std::fmt::Error);
-        let negative = [is(false), is(ok(false)), is(Some(false)), is(ok(refused())), is(Some(refused()))];
+        let negative = [
+            is(false),
+            is(ok(false)),
+            is(Some(false)),
+            is(ok(refused())),
+            is(Some(refused())),
+        ];
         assert_eq!(negative, [const { Is::NotYet }; 5]);
-        assert_eq!([is(ok(ok(false))), is(ok(io::Result::Ok(false))), is(ok(Some(false)))], [const { Is::NotYet }; 3]);
-        let positive =
-            [is(ok(true)), is(ok(0_u8)), is(ok(ok(&*borrowed))), is(ok(Some(0))), is(ok(ok(true))), is(ok(()))];
+        assert_eq!(
+            [
+                is(ok(ok(false))),
+                is(ok(io::Result::Ok(false))),
+                is(ok(Some(false)))
+            ],
+            [const { Is::NotYet }; 3]
+        );
+        let positive = [
+            is(ok(true)),
+            is(ok(0_u8)),
+            is(ok(ok(&*borrowed))),
+            is(ok(Some(0))),
+            is(ok(ok(true))),
+            is(ok(())),
+        ];
         assert_eq!(positive, [const { Is::Success }; 6]);
     }
 
     #[test]
     fn an_answer_that_may_be_negative_is_unclear() {
         let foreign = Ok::<_, std::fmt::Error>(false);
-        let unclear =
-            [is(ok(None::<u8>)), is(ok(None::<bool>)), is(ok(foreign)), is(ok(ok(ok(7)))), is(ok(ok(None::<u8>)))];
+        let unclear = [
+            is(ok(None::<u8>)),
+            is(ok(None::<bool>)),
+            is(ok(foreign)),
+            is(ok(ok(ok(7)))),
+            is(ok(ok(None::<u8>))),
+        ];
         assert_eq!(unclear, [const { Is::Unclear }; 5]);
     }
 }

@@ -30,25 +30,46 @@ impl Hidden {
         // mistaken for a field.
         let text = format!("{command:#?}");
         let lines: Vec<_> = text.lines().map(str::trim).collect();
-        let after = |field: &str| lines.windows(2).find(|pair| pair[0] == field).map(|pair| pair[1]);
+        let after = |field: &str| {
+            lines
+                .windows(2)
+                .find(|pair| pair[0] == field)
+                .map(|pair| pair[1])
+        };
         let is_set = |field: &str| after(&format!("{field}: Some(")).is_some();
         let is_file = |stream: &str| after(&format!("{stream}: Some(")) == Some("Fd(");
         let program = lines.iter().find_map(|line| line.strip_prefix("program: "));
         let words = command.get_args().chain([command.get_program()]);
-        let has_nul = words.chain(command.get_current_dir().map(Path::as_os_str)).any(|word| word == HAD_NUL);
-        let id = |field: &str| after(&format!("{field}: Some("))?.trim_end_matches(',').parse().ok();
+        let has_nul = words
+            .chain(command.get_current_dir().map(Path::as_os_str))
+            .any(|word| word == HAD_NUL);
+        let id = |field: &str| {
+            after(&format!("{field}: Some("))?
+                .trim_end_matches(',')
+                .parse()
+                .ok()
+        };
         let (uid, gid) = (id("uid"), id("gid"));
-        let output =
-            "remove that setting from the `Command`, and read the output with `Peer::output` or `Peer::wait_for_line`";
+        let output = "remove that setting from the `Command`, and read the output with `Peer::output` or `Peer::wait_for_line`";
         let settings = [
             (has_nul, "a NUL byte", "remove it"),
-            (is_set("groups"), "`groups`", "remove that setting from the `Command`, and set the option `user`"),
             (
-                after("args: [").zip(program).is_some_and(|(first, program)| first != program),
+                is_set("groups"),
+                "`groups`",
+                "remove that setting from the `Command`, and set the option `user`",
+            ),
+            (
+                after("args: [")
+                    .zip(program)
+                    .is_some_and(|(first, program)| first != program),
                 "`arg0`",
                 "instead of setting `arg0`, start the program through a symbolic link with that name",
             ),
-            (is_file("stdin"), "a file or pipe as `stdin`", "set `Stdio::piped()`, and write with `Peer::input`"),
+            (
+                is_file("stdin"),
+                "a file or pipe as `stdin`",
+                "set `Stdio::piped()`, and write with `Peer::input`",
+            ),
             (is_file("stdout"), "a file or pipe as `stdout`", output),
             (is_file("stderr"), "a file or pipe as `stderr`", output),
         ];
@@ -56,7 +77,9 @@ impl Hidden {
             clears_env: lines.contains(&"clear: true,"),
             pipes_input: after("stdin: Some(") == Some("MakePipe,"),
             user: uid.or(gid).map(|_| User::OfCommand { uid, gid }),
-            unsupported: settings.into_iter().find_map(|(is, what, hint)| is.then_some(Unsupported { what, hint })),
+            unsupported: settings
+                .into_iter()
+                .find_map(|(is, what, hint)| is.then_some(Unsupported { what, hint })),
         }
     }
 }
@@ -66,10 +89,15 @@ impl Hidden {
 pub(super) fn program(command: &Command) -> PathBuf {
     let program = Path::new(command.get_program());
     let is_path = program.as_os_str().as_encoded_bytes().contains(&b'/');
-    command.get_current_dir().filter(|_| is_path).map_or_else(|| program.to_owned(), |dir| dir.join(program))
+    command
+        .get_current_dir()
+        .filter(|_| is_path)
+        .map_or_else(|| program.to_owned(), |dir| dir.join(program))
 }
 
 /// The environment variables that `command` sets or removes.
 pub(super) fn variables(command: &Command) -> impl Iterator<Item = (OsString, Option<OsString>)> {
-    command.get_envs().map(|(name, value)| (name.to_owned(), value.map(ToOwned::to_owned)))
+    command
+        .get_envs()
+        .map(|(name, value)| (name.to_owned(), value.map(ToOwned::to_owned)))
 }

@@ -299,8 +299,10 @@ fn installations() -> Vec<PathBuf> {
     let mut roots = Vec::new();
     for directory in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {
         if directory.ends_with("shims") {
-            let installed =
-                std::fs::read_dir(directory.with_file_name("installs/erlang")).into_iter().flatten().flatten();
+            let installed = std::fs::read_dir(directory.with_file_name("installs/erlang"))
+                .into_iter()
+                .flatten()
+                .flatten();
             let sorted: BTreeSet<_> = installed.map(|entry| entry.path()).collect();
             roots.extend(sorted.into_iter().rev());
         } else if let Ok(erl) = directory.join("erl").canonicalize() {
@@ -319,13 +321,30 @@ impl fmt::Debug for Erlang {
 
 impl fmt::Display for Erlang {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cluster, cookie, is_distributed, install, release, is_elixir, is_none_nil, code_paths, apps, flags } =
-            self;
-        f.write_str(if *is_elixir { "Erlang.elixir()" } else { "Erlang" })?;
+        let Self {
+            cluster,
+            cookie,
+            is_distributed,
+            install,
+            release,
+            is_elixir,
+            is_none_nil,
+            code_paths,
+            apps,
+            flags,
+        } = self;
+        f.write_str(if *is_elixir {
+            "Erlang.elixir()"
+        } else {
+            "Erlang"
+        })?;
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| format!("{path:?}"));
         let list = |items: String, is_empty: bool| (!is_empty).then_some(items);
         let set = [
-            ("cluster", cluster.as_ref().map(|member| member.name().to_owned())),
+            (
+                "cluster",
+                cluster.as_ref().map(|member| member.name().to_owned()),
+            ),
             ("cookie", cookie.as_ref().map(|_| "..".to_owned())),
             ("distributed", is_distributed.then(String::new)),
             ("none_as_nil", is_none_nil.then(String::new)),
@@ -333,7 +352,13 @@ impl fmt::Display for Erlang {
             ("release", path(release)),
             ("pa", list(format!("{code_paths:?}"), code_paths.is_empty())),
             ("app", list(format!("{apps:?}"), apps.is_empty())),
-            ("flags", list(sanitize::without_cookies(&format!("{flags:?}")), flags.is_empty())),
+            (
+                "flags",
+                list(
+                    sanitize::without_cookies(&format!("{flags:?}")),
+                    flags.is_empty(),
+                ),
+            ),
         ];
         set.into_iter()
             .filter_map(|(name, value)| Some((name, value?)))

@@ -130,7 +130,11 @@ pub(crate) enum Launcher {
 
 impl Host {
     fn new(launcher: Launcher) -> Self {
-        Self { launcher, args: Vec::new(), timeout: None }
+        Self {
+            launcher,
+            args: Vec::new(),
+            timeout: None,
+        }
     }
 
     /// This machine. The peer runs here even if `PEER_PLACEMENT` would place it elsewhere.
@@ -294,8 +298,15 @@ impl Host {
     ///   reported](Host#if-a-removal-fails).
     pub fn kubectl(pod: impl Into<OsString>) -> Self {
         let pod = pod.into();
-        let is_template = matches!(Path::new(&pod).extension().and_then(OsStr::to_str), Some("yaml" | "yml" | "json"));
-        Self::new(if is_template { Launcher::PodTemplate(pod) } else { Launcher::Kubectl(pod) })
+        let is_template = matches!(
+            Path::new(&pod).extension().and_then(OsStr::to_str),
+            Some("yaml" | "yml" | "json")
+        );
+        Self::new(if is_template {
+            Launcher::PodTemplate(pod)
+        } else {
+            Launcher::Kubectl(pod)
+        })
     }
 
     /// Reaches the host through a custom launcher, which can be any program that runs a command on another host. Pass
@@ -327,7 +338,11 @@ impl Host {
     /// Returns a copy of this host with the extra arguments and the time-out of `placed`. Used when this host, an entry
     /// of `PEER_PLACEMENT`, replaces the placeholder `Host::placed()`. `placed` is that placeholder.
     pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
-        Self { timeout: placed.timeout, ..self.clone() }.args(&placed.args)
+        Self {
+            timeout: placed.timeout,
+            ..self.clone()
+        }
+        .args(&placed.args)
     }
 
     /// The program that connects to the host.
@@ -362,7 +377,10 @@ impl Host {
 
     /// Whether each peer has a host of its own.
     pub(crate) fn is_per_peer(&self) -> bool {
-        matches!(self.launcher, Launcher::Container(..) | Launcher::Srun | Launcher::PodTemplate(_))
+        matches!(
+            self.launcher,
+            Launcher::Container(..) | Launcher::Srun | Launcher::PodTemplate(_)
+        )
     }
 }
 
@@ -383,7 +401,9 @@ pub(crate) fn hosts(list: &str) -> Result<Vec<Host>, InvalidHost> {
 }
 
 fn is_kind(word: &str) -> bool {
-    ["here", "ssh", "docker", "podman", "srun", "kubectl"].iter().any(|kind| kind.eq_ignore_ascii_case(word.trim()))
+    ["here", "ssh", "docker", "podman", "srun", "kubectl"]
+        .iter()
+        .any(|kind| kind.eq_ignore_ascii_case(word.trim()))
 }
 
 /// The error returned when a string cannot be parsed as a [`Host`].
@@ -425,7 +445,9 @@ impl FromStr for Host {
 /// Shows the host as `PEER_PLACEMENT` names it: `ssh:db1`.
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = |f: &mut fmt::Formatter<'_>, kind: &str, name: &OsStr| write!(f, "{kind}:{}", name.display());
+        let named = |f: &mut fmt::Formatter<'_>, kind: &str, name: &OsStr| {
+            write!(f, "{kind}:{}", name.display())
+        };
         match &self.launcher {
             Launcher::Here => f.write_str("here"),
             Launcher::Placed => f.write_str("placed"),

@@ -21,9 +21,17 @@ pub(crate) enum PeerKind {
 impl PeerKind {
     pub(crate) fn of(options: &StartOptions) -> Self {
         match options {
-            StartOptions { erlang: Some(_), .. } => Self::Erlang,
-            StartOptions { program: Some(_), ready: Some(_), .. } => Self::Program,
-            StartOptions { program: Some(_), .. } => Self::Tool,
+            StartOptions {
+                erlang: Some(_), ..
+            } => Self::Erlang,
+            StartOptions {
+                program: Some(_),
+                ready: Some(_),
+                ..
+            } => Self::Program,
+            StartOptions {
+                program: Some(_), ..
+            } => Self::Tool,
             StartOptions { exec: Some(_), .. } => Self::Server,
             _ => Self::Node,
         }

@@ -27,7 +27,11 @@ impl Look for bool {
     type Found = ();
 
     fn found(self) -> Result<(), String> {
-        if self { Ok(()) } else { Err("it returned `false`".to_owned()) }
+        if self {
+            Ok(())
+        } else {
+            Err("it returned `false`".to_owned())
+        }
     }
 }
 

@@ -116,7 +116,10 @@ impl BootNotices {
 
     /// Returns a `wait_boot` value that makes the start send its boot notice to this receiver, marked with `tag`.
     pub fn tagged(&self, tag: impl Into<String>) -> WaitBoot {
-        WaitBoot::Notify(BootNotify { tag: tag.into(), sender: self.sender.clone() })
+        WaitBoot::Notify(BootNotify {
+            tag: tag.into(),
+            sender: self.sender.clone(),
+        })
     }
 
     /// Waits up to 20 s for the next notice. This is longer than the default boot time-out of 15 s. A
@@ -135,9 +138,17 @@ impl BootNotices {
     pub async fn recv_within(&mut self, timeout: Duration) -> Result<BootNotice, Error> {
         match io_thread::within(Deadline::of_user(timeout), self.receiver.recv()).await {
             Some(Some(notice)) => Ok(notice),
-            None => Err(Error::timeout("waiting for a boot notice", timeout, "peer started or failed")),
+            None => Err(Error::timeout(
+                "waiting for a boot notice",
+                timeout,
+                "peer started or failed",
+            )),
             // Cannot happen: `self` also holds a sender of the channel, so the channel never closes.
-            Some(None) => Err(Error::new(ErrorKind::Io, "waiting for a boot notice", "the channel is closed")),
+            Some(None) => Err(Error::new(
+                ErrorKind::Io,
+                "waiting for a boot notice",
+                "the channel is closed",
+            )),
         }
     }
 }
@@ -158,6 +169,10 @@ pub struct BootNotify {
 impl BootNotify {
     pub(crate) fn send(&self, name: &str, outcome: Result<String, Error>) {
         // Fails if the receiver was dropped.
-        let _ = self.sender.send(BootNotice { tag: self.tag.clone(), name: name.to_owned(), outcome });
+        let _ = self.sender.send(BootNotice {
+            tag: self.tag.clone(),
+            name: name.to_owned(),
+            outcome,
+        });
     }
 }

@@ -18,11 +18,22 @@ pub(crate) struct HostAddress {
 /// Returns the peer's IP address if its options determine it. That is the case if the option `env` sets or removes
 /// `PEER_IP`, or if the peer is in a test network.
 pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, Error> {
-    let value = options.env.iter().rev().find(|(name, _)| name == VARIABLE).map(|(_, value)| match value {
-        EnvValue::Set(text) if !text.is_empty() => parse(&text.to_string_lossy()).map_err(|valid| {
-            Error::bad_option(format!("{VARIABLE} in the option `env` is {text:?}; set it to {valid}"))
-        }),
-        _ => Ok(LOOPBACK),
-    });
-    value.or_else(|| Some(Ok(options.endpoint()?.ip()))).transpose()
+    let value = options
+        .env
+        .iter()
+        .rev()
+        .find(|(name, _)| name == VARIABLE)
+        .map(|(_, value)| match value {
+            EnvValue::Set(text) if !text.is_empty() => {
+                parse(&text.to_string_lossy()).map_err(|valid| {
+                    Error::bad_option(format!(
+                        "{VARIABLE} in the option `env` is {text:?}; set it to {valid}"
+                    ))
+                })
+            }
+            _ => Ok(LOOPBACK),
+        });
+    value
+        .or_else(|| Some(Ok(options.endpoint()?.ip())))
+        .transpose()
 }

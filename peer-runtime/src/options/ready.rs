@@ -75,7 +75,11 @@ pub(crate) enum ReadyCondition {
     Check(Check),
 }
 
-#[expect(non_snake_case, non_upper_case_globals, reason = "users write them like the variants of an enum")]
+#[expect(
+    non_snake_case,
+    non_upper_case_globals,
+    reason = "users write them like the variants of an enum"
+)]
 impl Ready {
     /// Ready as soon as the process runs. Unlike a program without the option `ready`, the program then counts as a
     /// server and not as a tool, so its exit with status 0 is a [warning](crate::Warning::Exit).
@@ -220,7 +224,9 @@ impl Ready {
     /// ```
     #[track_caller]
     pub fn Check<L: Look + 'static>(check: impl AsyncFn() -> L + Send + Sync + 'static) -> Self {
-        Self(ReadyCondition::Check(Check::new(false, async move |_| check().await)))
+        Self(ReadyCondition::Check(Check::new(false, async move |_| {
+            check().await
+        })))
     }
 
     /// Like [`Check`](Self::Check), but the closure receives [`Peer::ip`](crate::Peer::ip). Use this for a peer in a
@@ -235,7 +241,9 @@ impl Ready {
     /// # Ok(()) }
     /// ```
     #[track_caller]
-    pub fn CheckIp<L: Look + 'static>(check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static) -> Self {
+    pub fn CheckIp<L: Look + 'static>(
+        check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
+    ) -> Self {
         Self(ReadyCondition::Check(Check::new(true, check)))
     }
 }
@@ -247,7 +255,9 @@ impl ReadyCondition {
         let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
         match self {
             Self::Tcp(at) => is_local(at.ip()),
-            Self::Http(url, _) => matches!(url.request, Ok(HttpRequest { server: Server::Ip(ip), .. }) if is_local(ip)),
+            Self::Http(url, _) => {
+                matches!(url.request, Ok(HttpRequest { server: Server::Ip(ip), .. }) if is_local(ip))
+            }
             Self::File(_) | Self::Unix(_) => true,
             Self::Spawned | Self::Line(_) | Self::Probe(_) | Self::Check(_) => false,
         }
@@ -256,12 +266,16 @@ impl ReadyCondition {
     /// The reason why this condition can never hold, if there is an obvious one.
     pub(super) fn problem(&self) -> Option<&'static str> {
         match self {
-            Self::Line(text) if text.is_empty() => {
-                Some("the text is empty; if the start should not wait for any line, use `Ready::Spawned`")
-            }
+            Self::Line(text) if text.is_empty() => Some(
+                "the text is empty; if the start should not wait for any line, use `Ready::Spawned`",
+            ),
             Self::Line(text) if text.contains('\n') => Some("a line cannot contain a line break"),
-            Self::Tcp(at) if at.port() == 0 => Some("write the port that the program listens on, not 0"),
-            Self::File(path) | Self::Unix(path) if path.as_os_str().is_empty() => Some("the path is empty"),
+            Self::Tcp(at) if at.port() == 0 => {
+                Some("write the port that the program listens on, not 0")
+            }
+            Self::File(path) | Self::Unix(path) if path.as_os_str().is_empty() => {
+                Some("the path is empty")
+            }
             Self::Unix(path) if abstract_name(path).is_some() => {
                 (!cfg!(target_os = "linux")).then_some("only Linux has abstract sockets")
             }
@@ -278,7 +292,9 @@ impl ReadyCondition {
 
 /// The name of the abstract socket that `path` denotes, if `path` starts with `@` or a NUL byte.
 pub(crate) fn abstract_name(path: &Path) -> Option<&OsStr> {
-    let [b'@' | 0, name @ ..] = path.as_os_str().as_bytes() else { return None };
+    let [b'@' | 0, name @ ..] = path.as_os_str().as_bytes() else {
+        return None;
+    };
     Some(OsStr::from_bytes(name))
 }
 
@@ -295,7 +311,9 @@ impl fmt::Display for Ready {
         match &self.0 {
             ReadyCondition::Spawned => f.write_str("Spawned"),
             ReadyCondition::Line(text) => write!(f, "Line({text:?})"),
-            ReadyCondition::Tcp(at) if at.ip() == Ipv4Addr::LOCALHOST => write!(f, "Tcp({})", at.port()),
+            ReadyCondition::Tcp(at) if at.ip() == Ipv4Addr::LOCALHOST => {
+                write!(f, "Tcp({})", at.port())
+            }
             ReadyCondition::Tcp(at) => write!(f, "TcpAt({at})"),
             ReadyCondition::File(path) => write!(f, "File({path:?})"),
             ReadyCondition::Probe(command) => write!(f, "Probe({command})"),

@@ -40,8 +40,17 @@ impl Resolved {
     /// `completed` is `written` with the implied options, a name, a host and an endpoint, and must be valid.
     pub(crate) fn new(written: StartOptions, completed: StartOptions) -> Result<Self, Error> {
         let account = account(&completed)?;
-        let StartOptions { name, network, on, mut connection, exec, mut erlang, own_dir, mut current_dir, .. } =
-            completed;
+        let StartOptions {
+            name,
+            network,
+            on,
+            mut connection,
+            exec,
+            mut erlang,
+            own_dir,
+            mut current_dir,
+            ..
+        } = completed;
         if let (Some(erlang), Some(release)) = (&mut erlang, &written.release) {
             erlang.select(release)?;
         }
@@ -50,12 +59,17 @@ impl Resolved {
             connection = Connection::StandardIo;
         } else if let Some(dir) = &mut current_dir {
             // The origin may change its own directory before a restart.
-            *dir =
-                std::path::absolute(&dir).map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?;
+            *dir = std::path::absolute(&dir)
+                .map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?;
         }
         let (written_host, has_written_network) = (written.on.clone(), written.network.is_some());
-        let given =
-            StartOptions { name, network, on: on.clone().or(written.on), current_dir: current_dir.clone(), ..written };
+        let given = StartOptions {
+            name,
+            network,
+            on: on.clone().or(written.on),
+            current_dir: current_dir.clone(),
+            ..written
+        };
         Ok(Self {
             given,
             written_host,
@@ -75,7 +89,12 @@ impl Resolved {
     /// The options as the user has written them, without the name.
     pub(crate) fn written(&self) -> StartOptions {
         let network = self.given.network.filter(|_| self.has_written_network);
-        StartOptions { name: None, on: self.written_host.clone(), network, ..self.given.clone() }
+        StartOptions {
+            name: None,
+            on: self.written_host.clone(),
+            network,
+            ..self.given.clone()
+        }
     }
 
     pub(crate) fn endpoint(&self) -> Option<Endpoint> {
@@ -84,12 +103,28 @@ impl Resolved {
 
     /// The ordered list of changes that turn the origin's environment into the peer's environment.
     pub(crate) fn env_changes(&self) -> Vec<(OsString, EnvValue)> {
-        let inherited = self.given.clears_env.then(std::env::vars_os).into_iter().flatten();
+        let inherited = self
+            .given
+            .clears_env
+            .then(std::env::vars_os)
+            .into_iter()
+            .flatten();
         let cleared = inherited.map(|(name, _)| (name, EnvValue::Remove));
-        let of_user = self.account.iter().filter(|_| !self.given.clears_env).flat_map(|account| &account.variables);
+        let of_user = self
+            .account
+            .iter()
+            .filter(|_| !self.given.clears_env)
+            .flat_map(|account| &account.variables);
         let of_user = of_user.map(|(name, value)| (name.into(), EnvValue::Set(value.clone())));
-        let tmp = self.tmp_dir.iter().map(|path| ("TMPDIR".into(), EnvValue::Set(path.into())));
-        cleared.chain(of_user).chain(self.given.env.iter().cloned()).chain(tmp).collect()
+        let tmp = self
+            .tmp_dir
+            .iter()
+            .map(|path| ("TMPDIR".into(), EnvValue::Set(path.into())));
+        cleared
+            .chain(of_user)
+            .chain(self.given.env.iter().cloned())
+            .chain(tmp)
+            .collect()
     }
 
     /// The ids of the peer, if they differ from those of this process.
@@ -100,14 +135,17 @@ impl Resolved {
 
 /// Looks up the option `user`, and checks that this process can manage such a peer.
 fn account(options: &StartOptions) -> Result<Option<Account>, Error> {
-    let Some(user) = &options.user else { return Ok(None) };
+    let Some(user) = &options.user else {
+        return Ok(None);
+    };
     let account = user.account()?;
     if account.is_some() && options.clock {
         user.require("SYS_PTRACE", "with `clock`, it")?;
     }
     if account.is_some() && options.endpoint().is_some() {
         let hint = "remove `user`: in a network, a peer does not run as root";
-        user.require("SYS_ADMIN", "with `network`, it").map_err(|error| error.hint(hint))?;
+        user.require("SYS_ADMIN", "with `network`, it")
+            .map_err(|error| error.hint(hint))?;
     }
     Ok(account)
 }
@@ -119,10 +157,18 @@ mod tests {
     #[test]
     fn derived_values_stay_out_of_the_users_options() {
         let written = StartOptions::new().connection(Connection::Tcp(0));
-        let completed = written.clone().name("db").on(Host::ssh("db1")).own_dir(true).network(None);
+        let completed = written
+            .clone()
+            .name("db")
+            .on(Host::ssh("db1"))
+            .own_dir(true)
+            .network(None);
         let resolved = Resolved::new(written, completed).unwrap();
         assert!(resolved.own_dir && resolved.connection == Connection::StandardIo);
         assert_eq!(resolved.written().to_string(), "{ connection: Tcp(0) }");
-        assert_eq!(resolved.given.to_string(), r#"{ name: "db", on: ssh:db1, network: None, connection: Tcp(0) }"#);
+        assert_eq!(
+            resolved.given.to_string(),
+            r#"{ name: "db", on: ssh:db1, network: None, connection: Tcp(0) }"#
+        );
     }
 }

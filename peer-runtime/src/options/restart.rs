@@ -14,24 +14,53 @@ use super::{Host, Launcher, StartOptions, peer_ip};
 /// restarts.
 pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOptions, Error> {
     let given = old.written();
-    let now = &mut StartOptions { on: old.on.clone(), ..old.given.clone() };
+    let now = &mut StartOptions {
+        on: old.on.clone(),
+        ..old.given.clone()
+    };
     now.imply();
     inherit_program(&mut new, &given);
     same("name", new.name.as_ref(), now.name.as_ref())?;
     same("host", new.host.as_ref(), now.host.as_ref())?;
-    same("longnames", new.longnames, now.longnames.or(Some(now.host.as_ref().is_some_and(|host| host.contains('.')))))?;
+    same(
+        "longnames",
+        new.longnames,
+        now.longnames.or(Some(
+            now.host.as_ref().is_some_and(|host| host.contains('.')),
+        )),
+    )?;
     let address = |options: &StartOptions| options.endpoint().map(|endpoint| endpoint.ip());
     if new.network.is_some() && new.endpoint() != now.endpoint() {
         return Err(refusal("network", &address(&new), address(now)));
     }
     let is_here = |host: &Host| host.launcher == Launcher::Here && now.on.is_none();
-    if let Some(host) = new.on.as_ref().filter(|host| new.on != given.on && new.on != now.on && !is_here(host)) {
-        return Err(refusal("on", &host.to_string(), now.on.as_ref().map(Host::to_string)));
+    if let Some(host) = new
+        .on
+        .as_ref()
+        .filter(|host| new.on != given.on && new.on != now.on && !is_here(host))
+    {
+        return Err(refusal(
+            "on",
+            &host.to_string(),
+            now.on.as_ref().map(Host::to_string),
+        ));
     }
     // A path on another host is not relative to the origin's working directory, so leave it unchanged.
-    let absolute = |path| now.on.is_none().then(|| std::path::absolute(path).ok()).flatten();
-    let directory = new.current_dir.clone().map(|path| absolute(path.clone()).unwrap_or(path));
-    same("current_dir", directory.as_ref(), given.current_dir.as_ref())?;
+    let absolute = |path| {
+        now.on
+            .is_none()
+            .then(|| std::path::absolute(path).ok())
+            .flatten()
+    };
+    let directory = new
+        .current_dir
+        .clone()
+        .map(|path| absolute(path.clone()).unwrap_or(path));
+    same(
+        "current_dir",
+        directory.as_ref(),
+        given.current_dir.as_ref(),
+    )?;
     same("user", new.user.as_ref(), now.user.as_ref())?;
     same("clock_at", new.clock_at, now.clock_at)?;
     same_switches(&new, now)?;
@@ -44,7 +73,13 @@ pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOpti
     }
     match new.env.iter().any(|(name, _)| name == ip::VARIABLE) {
         true => same_address(&new, now)?,
-        false => new.env.extend(given.env.iter().filter(|(name, _)| name == ip::VARIABLE).cloned()),
+        false => new.env.extend(
+            given
+                .env
+                .iter()
+                .filter(|(name, _)| name == ip::VARIABLE)
+                .cloned(),
+        ),
     }
     Ok(StartOptions {
         host: given.host,
@@ -71,7 +106,11 @@ pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOpti
 /// wait until the server is ready.
 fn inherit_program(new: &mut StartOptions, given: &StartOptions) {
     if new.exec.is_none() && new.program.is_none() && new.erlang.is_none() {
-        (new.exec, new.program, new.erlang) = (given.exec.clone(), given.program.clone(), given.erlang.clone());
+        (new.exec, new.program, new.erlang) = (
+            given.exec.clone(),
+            given.program.clone(),
+            given.erlang.clone(),
+        );
         new.release = new.release.take().or_else(|| given.release.clone());
     }
     if new.ready.is_none() && new.erlang.is_none() {
@@ -84,14 +123,22 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     implied.imply();
     let switches = [
         ("fillable", implied.fillable, now.fillable),
-        ("incremental_syncs", implied.incremental_syncs, now.incremental_syncs),
+        (
+            "incremental_syncs",
+            implied.incremental_syncs,
+            now.incremental_syncs,
+        ),
         ("disk", implied.disk, now.disk),
         ("clock", implied.clock, now.clock),
         ("own_dir", implied.own_dir, now.own_dir),
         ("own_tmp", implied.own_tmp, now.own_tmp),
     ];
     switches.into_iter().try_for_each(|(option, is_on, now)| {
-        same(option, (is_on || new.turned_off.contains(&option)).then_some(is_on), Some(now))
+        same(
+            option,
+            (is_on || new.turned_off.contains(&option)).then_some(is_on),
+            Some(now),
+        )
     })
 }
 
@@ -99,7 +146,11 @@ fn same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     if peer_ip::of_peer(new)? == peer_ip::of_peer(now)? {
         return Ok(());
     }
-    Err(cannot_change("env", ip::VARIABLE, "a restart cannot change the address of the peer"))
+    Err(cannot_change(
+        "env",
+        ip::VARIABLE,
+        "a restart cannot change the address of the peer",
+    ))
 }
 
 fn same<T: PartialEq + Debug>(option: &str, new: Option<T>, now: Option<T>) -> Result<(), Error> {
@@ -119,6 +170,10 @@ fn refusal(option: &str, new: &dyn Debug, now: Option<impl Debug>) -> Error {
 }
 
 pub(crate) fn cannot_change(option: &str, value: &str, problem: &str) -> Error {
-    Error::new(ErrorKind::BadOption, "restart", format!("invalid option `{option}: {value}`: {problem}"))
-        .hint("leave this option unchanged, or start another peer")
+    Error::new(
+        ErrorKind::BadOption,
+        "restart",
+        format!("invalid option `{option}: {value}`: {problem}"),
+    )
+    .hint("leave this option unchanged, or start another peer")
 }

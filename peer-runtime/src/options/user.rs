@@ -9,7 +9,14 @@ use rustix::process::{getegid, geteuid};
 use crate::os::{self, Credentials, accounts};
 
 /// The capabilities that root needs to start a process of another user, to kill it, and to manage its files.
-const CAPABILITIES: [&str; 6] = ["SETUID", "SETGID", "KILL", "CHOWN", "DAC_OVERRIDE", "FOWNER"];
+const CAPABILITIES: [&str; 6] = [
+    "SETUID",
+    "SETGID",
+    "KILL",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+];
 
 /// The user as the options name it.
 #[derive(Clone, PartialEq, Eq)]
@@ -34,14 +41,28 @@ impl User {
     /// Looks the user up. Returns `None` for the user of this process.
     pub(super) fn account(&self) -> Result<Option<Account>, Error> {
         let (own_uid, own_gid) = (geteuid().as_raw(), getegid().as_raw());
-        let bare =
-            |uid, gid| Account { credentials: Credentials { uid, gid, groups: Vec::new() }, variables: Vec::new() };
+        let bare = |uid, gid| Account {
+            credentials: Credentials {
+                uid,
+                gid,
+                groups: Vec::new(),
+            },
+            variables: Vec::new(),
+        };
         let account = match self {
             Self::OfCommand { uid, gid } => bare(uid.unwrap_or(own_uid), gid.unwrap_or(own_gid)),
             Self::Named(user) => match (accounts::find(user), user.parse()) {
-                (Some(accounts::UserEntry { credentials, name, home }), _) => {
-                    Account { credentials, variables: vec![("HOME", home), ("USER", name.clone()), ("LOGNAME", name)] }
-                }
+                (
+                    Some(accounts::UserEntry {
+                        credentials,
+                        name,
+                        home,
+                    }),
+                    _,
+                ) => Account {
+                    credentials,
+                    variables: vec![("HOME", home), ("USER", name.clone()), ("LOGNAME", name)],
+                },
                 (None, Ok(uid)) => bare(uid, uid),
                 (None, Err(_)) => return Err(self.refusal("this machine has no such user")),
             },
@@ -54,10 +75,16 @@ impl User {
             return Ok(None);
         }
         if own_uid != 0 {
-            let problem = format!("only root can change the user or the group, and this process has uid {own_uid}");
-            return Err(self.refusal(problem).hint("set the user only if the test runs as root"));
+            let problem = format!(
+                "only root can change the user or the group, and this process has uid {own_uid}"
+            );
+            return Err(self
+                .refusal(problem)
+                .hint("set the user only if the test runs as root"));
         }
-        CAPABILITIES.iter().try_for_each(|capability| self.require(capability, "it"))?;
+        CAPABILITIES
+            .iter()
+            .try_for_each(|capability| self.require(capability, "it"))?;
         Ok(Some(account))
     }
 
@@ -66,8 +93,11 @@ impl User {
         if !os::lacks_capability(capability) {
             return Ok(());
         }
-        let problem = format!("{what} needs the capability `CAP_{capability}`, which this process lacks");
-        Err(self.refusal(problem).hint(format!("start the container with `--cap-add {capability}`")))
+        let problem =
+            format!("{what} needs the capability `CAP_{capability}`, which this process lacks");
+        Err(self
+            .refusal(problem)
+            .hint(format!("start the container with `--cap-add {capability}`")))
     }
 
     pub(crate) fn refusal(&self, problem: impl fmt::Display) -> Error {

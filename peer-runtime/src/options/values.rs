@@ -342,8 +342,14 @@ impl Exec {
         if self.program.as_os_str().is_empty() {
             return Some("the program is empty");
         }
-        let mut words = self.args.iter().map(OsString::as_os_str).chain([self.program.as_os_str()]);
-        words.any(|word| word.as_encoded_bytes().contains(&0)).then_some("it contains a NUL byte")
+        let mut words = self
+            .args
+            .iter()
+            .map(OsString::as_os_str)
+            .chain([self.program.as_os_str()]);
+        words
+            .any(|word| word.as_encoded_bytes().contains(&0))
+            .then_some("it contains a NUL byte")
     }
 
     /// Returns the program's name if it is one of the [`LAUNCHERS`]. Returns `None` for other wrapper commands, such as
@@ -373,11 +379,16 @@ macro_rules! exec_from {
         }
     )* };
 }
-exec_from!(&str, String, &String, &Path, PathBuf, &PathBuf, &OsStr, OsString);
+exec_from!(
+    &str, String, &String, &Path, PathBuf, &PathBuf, &OsStr, OsString
+);
 
 impl<P: Into<PathBuf>, I: IntoIterator<Item: Into<OsString>>> From<(P, I)> for Exec {
     fn from((program, args): (P, I)) -> Self {
-        Self { program: program.into(), args: args.into_iter().map(Into::into).collect() }
+        Self {
+            program: program.into(),
+            args: args.into_iter().map(Into::into).collect(),
+        }
     }
 }
 
@@ -412,7 +423,9 @@ macro_rules! env_from {
         }
     )* };
 }
-env_from!(&str, String, &String, &OsStr, OsString, &Path, PathBuf, &PathBuf);
+env_from!(
+    &str, String, &String, &OsStr, OsString, &Path, PathBuf, &PathBuf
+);
 
 /// Port names and port numbers, in declaration order.
 #[derive(Clone, Debug, Default)]
@@ -424,7 +437,9 @@ impl NamedPorts {
     pub fn get(&self, name: &str) -> u16 {
         let Some((_, port)) = self.0.iter().find(|(known, _)| known == name) else {
             let known: Vec<_> = self.0.iter().map(|(known, _)| known).collect();
-            panic!("this node has no port {name:?}: add the name to the option `ports`, which has {known:?}")
+            panic!(
+                "this node has no port {name:?}: add the name to the option `ports`, which has {known:?}"
+            )
         };
         *port
     }

@@ -31,12 +31,20 @@ impl StartOptions {
         if let Some(problem) = setting::invalid_switches().next() {
             return Err(Error::bad_option(problem));
         }
-        if let Some((name, problem)) = self.name.as_ref().and_then(|name| Some((name, name::problem(name)?))) {
+        if let Some((name, problem)) = self
+            .name
+            .as_ref()
+            .and_then(|name| Some((name, name::problem(name)?)))
+        {
             return refuse("name", format!("{name:?}"), problem);
         }
         self.verify_command()?;
         self.verify_host()?;
-        if let Some((exec, problem)) = self.exec.as_ref().and_then(|exec| Some((exec, exec.problem()?))) {
+        if let Some((exec, problem)) = self
+            .exec
+            .as_ref()
+            .and_then(|exec| Some((exec, exec.problem()?)))
+        {
             return refuse("exec", exec, problem);
         }
         if self.exec.is_none()
@@ -58,7 +66,11 @@ impl StartOptions {
         self.verify_ready()?;
         self.verify_directory()?;
         if !self.files.is_empty() && !self.own_dir {
-            return refuse("files", format!("{:?}", self.files), "the files need a directory: set `own_dir: true`");
+            return refuse(
+                "files",
+                format!("{:?}", self.files),
+                "the files need a directory: set `own_dir: true`",
+            );
         }
         if let Some(arg) = self.args.iter().find(|arg| has_nul(arg)) {
             return refuse("args", format!("{arg:?}"), NUL);
@@ -72,15 +84,24 @@ impl StartOptions {
                 return refuse("env", format!("{key:?}"), "its value contains a NUL byte");
             }
         }
-        if let Shutdown::HaltWithin(within) | Shutdown::Graceful(within) | Shutdown::Signal(_, within) = self.shutdown
+        if let Shutdown::HaltWithin(within)
+        | Shutdown::Graceful(within)
+        | Shutdown::Signal(_, within) = self.shutdown
             && within < SHORTEST_SHUTDOWN
         {
-            let problem = format!("the time limit must be at least {}, or peer::UNLIMITED", display(SHORTEST_SHUTDOWN));
+            let problem = format!(
+                "the time limit must be at least {}, or peer::UNLIMITED",
+                display(SHORTEST_SHUTDOWN)
+            );
             return refuse("shutdown", self.shutdown, problem);
         }
         if let Some(host) = &self.on {
             if self.detached == Some(false) {
-                return refuse("detached", false, "a node on another host cannot use this terminal");
+                return refuse(
+                    "detached",
+                    false,
+                    "a node on another host cannot use this terminal",
+                );
             }
             if let Some(ready) = self.ready.as_ref().filter(|ready| ready.0.is_local()) {
                 let problem = format!("it checks this machine, not host `{host}`");
@@ -100,7 +121,11 @@ impl StartOptions {
         }
         match self.frame_limit {
             Some(limit) if !FRAME_LIMITS.contains(&limit) => {
-                let problem = format!("it must be between {} and {} bytes", FRAME_LIMITS.start(), FRAME_LIMITS.end());
+                let problem = format!(
+                    "it must be between {} and {} bytes",
+                    FRAME_LIMITS.start(),
+                    FRAME_LIMITS.end()
+                );
                 refuse("frame_limit", limit, problem)
             }
             _ => Ok(()),
@@ -139,26 +164,51 @@ impl StartOptions {
             ("own_dir", self.own_dir),
             ("shutdown", matches!(self.shutdown, Shutdown::Signal(..))),
         ];
-        let Some((option, _)) = given.into_iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
+        let Some((option, _)) = given.into_iter().find(|(_, is_given)| *is_given) else {
+            return Ok(());
+        };
         let hint = match option {
             "shutdown" => "use `Shutdown::Graceful`",
             "env" => "set the variable in the arguments of `exec`, as in `env NAME=value mydb`",
-            "current_dir" => "set the directory in the arguments of `exec`, as in `env --chdir=DIR mydb`",
+            "current_dir" => {
+                "set the directory in the arguments of `exec`, as in `env --chdir=DIR mydb`"
+            }
             _ => "remove it",
         };
-        Err(Error::bad_option(format!("option `{option}` has no effect if `{launcher}` starts the node")).hint(hint))
+        Err(Error::bad_option(format!(
+            "option `{option}` has no effect if `{launcher}` starts the node"
+        ))
+        .hint(hint))
     }
 
     fn verify_erlang(&self) -> Result<(), Error> {
-        let Some(erlang) = &self.erlang else { return self.verify_distribution() };
+        let Some(erlang) = &self.erlang else {
+            return self.verify_distribution();
+        };
         let others = [
-            ("release", self.exec.is_some() && self.release.is_some(), "`exec` selects the installation"),
+            (
+                "release",
+                self.exec.is_some() && self.release.is_some(),
+                "`exec` selects the installation",
+            ),
             ("program", self.program.is_some(), "remove one of them"),
-            ("on", self.on.is_some(), "write `exec: (\"ssh\", [host, \"erl\"])`"),
-            ("detached", self.detached == Some(false), "`peer` always captures the output of an Erlang node"),
+            (
+                "on",
+                self.on.is_some(),
+                "write `exec: (\"ssh\", [host, \"erl\"])`",
+            ),
+            (
+                "detached",
+                self.detached == Some(false),
+                "`peer` always captures the output of an Erlang node",
+            ),
         ];
         if let Some((option, _, problem)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
-            return refuse("erlang", erlang, format!("it cannot be combined with `{option}`: {problem}"));
+            return refuse(
+                "erlang",
+                erlang,
+                format!("it cannot be combined with `{option}`: {problem}"),
+            );
         }
         Ok(())
     }
@@ -187,30 +237,63 @@ impl StartOptions {
 
     /// Validates `own_tmp` and `user`.
     fn verify_surroundings(&self) -> Result<(), Error> {
-        let is_elsewhere =
-            || self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some();
+        let is_elsewhere = || {
+            self.on.is_some()
+                || self
+                    .exec
+                    .as_ref()
+                    .or(self.program.as_ref())
+                    .and_then(Exec::launcher)
+                    .is_some()
+        };
         let only_here = "it works only for a peer on this machine";
         if self.own_tmp && is_elsewhere() {
             return refuse("own_tmp", true, only_here);
         }
-        if self.own_tmp && self.env.iter().any(|(name, value)| name == "TMPDIR" && matches!(value, EnvValue::Set(_))) {
-            return refuse("own_tmp", true, "the option `env` also sets `TMPDIR`: remove one of them");
+        if self.own_tmp
+            && self
+                .env
+                .iter()
+                .any(|(name, value)| name == "TMPDIR" && matches!(value, EnvValue::Set(_)))
+        {
+            return refuse(
+                "own_tmp",
+                true,
+                "the option `env` also sets `TMPDIR`: remove one of them",
+            );
         }
         match &self.user {
             Some(user) if is_elsewhere() => Err(user.refusal(only_here)),
-            Some(user) if self.is_erlang() => Err(user.refusal("it cannot be combined with `erlang`")),
+            Some(user) if self.is_erlang() => {
+                Err(user.refusal("it cannot be combined with `erlang`"))
+            }
             _ => Ok(()),
         }
     }
 
     fn verify_devices(&self) -> Result<(), Error> {
-        let is_elsewhere =
-            || self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some();
+        let is_elsewhere = || {
+            self.on.is_some()
+                || self
+                    .exec
+                    .as_ref()
+                    .or(self.program.as_ref())
+                    .and_then(Exec::launcher)
+                    .is_some()
+        };
         if self.clock && is_elsewhere() {
-            return refuse("clock", true, "clock faults work only for a peer on this machine, outside containers");
+            return refuse(
+                "clock",
+                true,
+                "clock faults work only for a peer on this machine, outside containers",
+            );
         }
         if self.disk && is_elsewhere() {
-            return refuse("disk", true, "a simulated disk works only for a peer on this machine, outside containers");
+            return refuse(
+                "disk",
+                true,
+                "a simulated disk works only for a peer on this machine, outside containers",
+            );
         }
         if self.disk && self.current_dir.is_some() {
             return refuse(
@@ -223,7 +306,9 @@ impl StartOptions {
     }
 
     fn verify_directory(&self) -> Result<(), Error> {
-        let Some(dir) = &self.current_dir else { return Ok(()) };
+        let Some(dir) = &self.current_dir else {
+            return Ok(());
+        };
         let value = format!("{dir:?}");
         if self.own_dir {
             return refuse(
@@ -250,7 +335,11 @@ impl StartOptions {
     fn verify_program(&self) -> Result<(), Error> {
         let Some(program) = &self.program else {
             if self.separate_stderr {
-                return refuse("separate_stderr", true, "only a `program` has separate outputs");
+                return refuse(
+                    "separate_stderr",
+                    true,
+                    "only a `program` has separate outputs",
+                );
             }
             return Ok(());
         };
@@ -265,15 +354,22 @@ impl StartOptions {
             ),
             (
                 "connection",
-                (self.connection != Connection::StandardIo).then(|| format!("{:?}", self.connection)),
+                (self.connection != Connection::StandardIo)
+                    .then(|| format!("{:?}", self.connection)),
                 "a `program` has no control connection",
             ),
             (
                 "detached",
-                self.detached.filter(|detached| !detached).map(|detached| detached.to_string()),
+                self.detached
+                    .filter(|detached| !detached)
+                    .map(|detached| detached.to_string()),
                 "`peer` always captures the output of a peer that is started with the option `program`",
             ),
-            ("frame_limit", self.frame_limit.map(|limit| limit.to_string()), "a `program` exchanges no messages"),
+            (
+                "frame_limit",
+                self.frame_limit.map(|limit| limit.to_string()),
+                "a `program` exchanges no messages",
+            ),
         ];
         for (option, value, problem) in of_nodes {
             if let Some(value) = value {
@@ -284,7 +380,9 @@ impl StartOptions {
     }
 
     fn verify_ready(&self) -> Result<(), Error> {
-        let Some(ready) = &self.ready else { return Ok(()) };
+        let Some(ready) = &self.ready else {
+            return Ok(());
+        };
         let problem = match ready.0 {
             _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => Some(
                 "this option applies only with `program` or `exec`; this node reports by itself when it has started",
@@ -314,13 +412,21 @@ impl StartOptions {
             return Ok(());
         };
         let problem = match (self.longnames, host.contains('.')) {
-            _ if host.contains('@') => Some("it contains `@`; set the part before the `@` with the option `name`"),
+            _ if host.contains('@') => {
+                Some("it contains `@`; set the part before the `@` with the option `name`")
+            }
             _ if name::problem(host).is_some() => name::problem(host),
-            (Some(true), false) => Some("a long name needs a domain in its host part, such as \"db1.test\""),
-            (Some(false), true) => Some("a short name has no domain, but this host has one: remove `longnames: false`"),
+            (Some(true), false) => {
+                Some("a long name needs a domain in its host part, such as \"db1.test\"")
+            }
+            (Some(false), true) => {
+                Some("a short name has no domain, but this host has one: remove `longnames: false`")
+            }
             _ => None,
         };
-        problem.map_or(Ok(()), |problem| refuse("host", format!("{host:?}"), problem))
+        problem.map_or(Ok(()), |problem| {
+            refuse("host", format!("{host:?}"), problem)
+        })
     }
 }
 

@@ -14,13 +14,19 @@ pub use macos::{has_constant, name_contains};
 
 // The stack unwinding functions. The standard library already links the library that provides them.
 unsafe extern "C" {
-    fn _Unwind_Backtrace(visit: unsafe extern "C" fn(*mut c_void, *mut c_void) -> c_int, data: *mut c_void) -> c_int;
+    fn _Unwind_Backtrace(
+        visit: unsafe extern "C" fn(*mut c_void, *mut c_void) -> c_int,
+        data: *mut c_void,
+    ) -> c_int;
     fn _Unwind_GetRegionStart(frame: *mut c_void) -> usize;
 }
 
 /// Whether the executable has the symbols of its private functions, which `strip = true` removes.
 pub fn has_symbols() -> bool {
-    name_contains(&[callers as fn() -> Vec<usize> as usize], &["2os9functions7callers"])
+    name_contains(
+        &[callers as fn() -> Vec<usize> as usize],
+        &["2os9functions7callers"],
+    )
 }
 
 /// The addresses of the functions on the stack of the calling thread, innermost first. Reads no debug information.

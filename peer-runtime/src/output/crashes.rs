@@ -16,7 +16,9 @@ pub use report::{Kind, Report};
 /// Whether `line` is the first line of a report.
 pub(crate) fn begins_report(line: &str) -> bool {
     let (mut reader, mut has_begun) = (Reader::default(), false);
-    reader.read(format!("{line}\n").as_bytes(), &mut |found| has_begun |= !matches!(found, Found::Sign(_)));
+    reader.read(format!("{line}\n").as_bytes(), &mut |found| {
+        has_begun |= !matches!(found, Found::Sign(_))
+    });
     has_begun
 }
 

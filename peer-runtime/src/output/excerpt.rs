@@ -41,17 +41,30 @@ impl Excerpt {
         } else {
             Storage::Own(bytes.into())
         };
-        (Self { storage, source, is_within_line }, loss)
+        (
+            Self {
+                storage,
+                source,
+                is_within_line,
+            },
+            loss,
+        )
     }
 
     /// Keeps `bytes` without a journal.
     pub(crate) fn apart(source: Source, bytes: &[u8]) -> Self {
-        Self { storage: Storage::Own(bytes.into()), source, is_within_line: false }
+        Self {
+            storage: Storage::Own(bytes.into()),
+            source,
+            is_within_line: false,
+        }
     }
 
     /// Copies the bytes, so that this excerpt no longer keeps its journal and the file of that journal alive.
     pub(super) fn detach(&mut self) {
-        self.storage = self.read().map_or(Storage::Lost, |bytes| Storage::Own(bytes.into()));
+        self.storage = self
+            .read()
+            .map_or(Storage::Lost, |bytes| Storage::Own(bytes.into()));
     }
 
     /// Returns `None` if the journal has lost the bytes.

@@ -90,7 +90,17 @@ impl Default for Journal {
 impl Journal {
     pub(super) fn with_room(room: u64) -> Self {
         let (segments, is_within_line, starts) = Default::default();
-        Self { room, file: None, written: 0, in_memory: 0, segments, is_within_line, loss: None, starts, processes: 0 }
+        Self {
+            room,
+            file: None,
+            written: 0,
+            in_memory: 0,
+            segments,
+            is_within_line,
+            loss: None,
+            starts,
+            processes: 0,
+        }
     }
 
     /// The position of the next record.
@@ -115,7 +125,12 @@ impl Journal {
 
     /// Returns the position at which the output of each process before `end` begins, followed by `end`.
     pub(crate) fn bounds(&self, end: u64) -> Vec<u64> {
-        self.starts.iter().copied().filter(|start| *start < end).chain([end]).collect()
+        self.starts
+            .iter()
+            .copied()
+            .filter(|start| *start < end)
+            .chain([end])
+            .collect()
     }
 
     /// Whether no output has been lost.
@@ -135,9 +150,15 @@ impl Journal {
             if self.segments[1].records.len() + HEADER + bytes.len() > SEGMENT {
                 self.rotate();
             }
-            let Segment { records, printed, .. } = &mut self.segments[1];
+            let Segment {
+                records, printed, ..
+            } = &mut self.segments[1];
             records.push(source as u8);
-            records.extend_from_slice(&u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).to_le_bytes());
+            records.extend_from_slice(
+                &u64::try_from(time.as_nanos())
+                    .unwrap_or(u64::MAX)
+                    .to_le_bytes(),
+            );
             records.extend_from_slice(&(bytes.len() as u16).to_le_bytes());
             records.extend_from_slice(bytes);
             *printed += bytes.len() as u64;
@@ -160,23 +181,45 @@ impl Journal {
     }
 
     fn write(&mut self) -> Result<(), String> {
-        let Segment { records, printed, .. } = &self.segments[0];
-        let too_much = || format!("the peer has printed more than the limit of {} GiB", LIMIT >> 30);
+        let Segment {
+            records, printed, ..
+        } = &self.segments[0];
+        let too_much = || {
+            format!(
+                "the peer has printed more than the limit of {} GiB",
+                LIMIT >> 30
+            )
+        };
         self.room = self.room.checked_sub(*printed).ok_or_else(too_much)?;
         let end = self.written + records.len() as u64;
         // Do not write beyond the file size limit, because the kernel would kill this process with SIGXFSZ.
-        if getrlimit(Resource::Fsize).current.is_some_and(|limit| end > limit) {
-            return Err("the output file would exceed the size limit set by `ulimit -f`".to_owned());
+        if getrlimit(Resource::Fsize)
+            .current
+            .is_some_and(|limit| end > limit)
+        {
+            return Err(
+                "the output file would exceed the size limit set by `ulimit -f`".to_owned(),
+            );
         }
-        let failed = |error| format!("cannot write it to a file in `{}`: {error}", resources::base().display());
+        let failed = |error| {
+            format!(
+                "cannot write it to a file in `{}`: {error}",
+                resources::base().display()
+            )
+        };
         let file = match &self.file {
             Some(file) => file,
             None => self.file.insert(create().map_err(failed)?),
         };
         // Skip the free-space check on file systems that report no size.
-        let disk = rustix::fs::fstatvfs(file).ok().filter(|disk| disk.f_blocks > 0);
+        let disk = rustix::fs::fstatvfs(file)
+            .ok()
+            .filter(|disk| disk.f_blocks > 0);
         if disk.is_some_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < SPARED) {
-            return Err(failed(io::Error::other(format!("less than {} MiB of the disk are free", SPARED >> 20))));
+            return Err(failed(io::Error::other(format!(
+                "less than {} MiB of the disk are free",
+                SPARED >> 20
+            ))));
         }
         file.write_all_at(records, self.written).map_err(failed)?;
         self.written = end;
@@ -197,7 +240,8 @@ impl Journal {
 
     /// Copies the first batch of records in `range`.
     pub(crate) fn read(&self, range: Range<u64>) -> Result<Records, Loss> {
-        let most = |available: u64| available.min(range.end - range.start).min(BATCH as u64) as usize;
+        let most =
+            |available: u64| available.min(range.end - range.start).min(BATCH as u64) as usize;
         let bytes = match (range.start.checked_sub(self.in_memory), &self.file) {
             (Some(at), _) => {
                 let ([older, newer], at) = (&self.segments, at as usize);
@@ -216,7 +260,10 @@ impl Journal {
             (None, _) => return Err(self.loss.clone().expect("only a loss leaves a gap")),
         };
         let records = Records(bytes);
-        records.iter().next().ok_or_else(|| Loss("the output file is damaged".into()))?;
+        records
+            .iter()
+            .next()
+            .ok_or_else(|| Loss("the output file is damaged".into()))?;
         Ok(records)
     }
 }
@@ -227,7 +274,13 @@ impl Journal {
 fn create() -> io::Result<File> {
     loop {
         let path = resources::base().join(name::random_name("peer-output"));
-        match File::options().read(true).write(true).create_new(true).mode(0o600).open(&path) {
+        match File::options()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path)
+        {
             // A process with the same pid in another container has created this file, so try another name.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             created => return created.and_then(|file| fs::remove_file(&path).map(|()| file)),
@@ -259,8 +312,13 @@ impl Records {
             let ([source, time @ .., low, high], more) = rest.split_first_chunk::<HEADER>()?;
             let (bytes, more) = more.split_at_checked(u16::from_le_bytes([*low, *high]).into())?;
             rest = more;
-            let source = *[Source::Console, Source::Stderr, Source::Note].get(usize::from(*source))?;
-            Some(Record { source, time: Duration::from_nanos(u64::from_le_bytes(*time)), bytes })
+            let source =
+                *[Source::Console, Source::Stderr, Source::Note].get(usize::from(*source))?;
+            Some(Record {
+                source,
+                time: Duration::from_nanos(u64::from_le_bytes(*time)),
+                bytes,
+            })
         })
     }
 }

@@ -32,7 +32,11 @@ pub(crate) enum LastWords {
 }
 
 impl LastWords {
-    pub(crate) fn of_report(Report { location, message, .. }: Report) -> Self {
+    pub(crate) fn of_report(
+        Report {
+            location, message, ..
+        }: Report,
+    ) -> Self {
         match location.as_deref().and_then(Location::parse) {
             Some(location) => Self::Panic { location, message },
             None => Self::Line(message),
@@ -41,8 +45,14 @@ impl LastWords {
 
     /// Finds the explanation in the `output` of a process that went down for `reason`, and printed no report of it.
     pub(crate) fn find(output: &str, reason: &Reason) -> Option<Self> {
-        let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
-        if let Some(error) = matches!(reason, Reason::Exited(1..)).then(|| Self::of_error(&lines)).flatten() {
+        let lines: Vec<&str> = output
+            .lines()
+            .filter(|line| !line.trim().is_empty())
+            .collect();
+        if let Some(error) = matches!(reason, Reason::Exited(1..))
+            .then(|| Self::of_error(&lines))
+            .flatten()
+        {
             return Some(error);
         }
         let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
@@ -52,7 +62,11 @@ impl LastWords {
             // After an invalid option, many programs print a hint about `--help` last. The actual error comes before
             // it.
             (Reason::Exited(1..), [before @ .., previous, last]) if last.contains("--help") => {
-                before.iter().chain([previous]).rfind(|line| line.starts_with("error")).unwrap_or(previous)
+                before
+                    .iter()
+                    .chain([previous])
+                    .rfind(|line| line.starts_with("error"))
+                    .unwrap_or(previous)
             }
             (Reason::Exited(1..), [.., last]) => last,
             _ => return None,
@@ -63,8 +77,16 @@ impl LastWords {
     /// Reads an error that ends with sections, such as the causes and the backtrace that `anyhow` and `eyre` print, or
     /// with the indented frames of a stack.
     fn of_error(lines: &[&str]) -> Option<Self> {
-        let is_heading = |line: &str| SECTIONS.iter().any(|heading| line.eq_ignore_ascii_case(heading));
-        let is_frame = |line: &str| line.trim_start().split_once(": ").is_some_and(|(it, _)| it.parse::<u32>().is_ok());
+        let is_heading = |line: &str| {
+            SECTIONS
+                .iter()
+                .any(|heading| line.eq_ignore_ascii_case(heading))
+        };
+        let is_frame = |line: &str| {
+            line.trim_start()
+                .split_once(": ")
+                .is_some_and(|(it, _)| it.parse::<u32>().is_ok())
+        };
         let is_part = |line: &&str| {
             is_heading(line)
                 || is_frame(line)
@@ -75,26 +97,49 @@ impl LastWords {
         let at = lines.iter().rposition(|line| !is_part(line))?;
         let (first, rest) = (lines[at].trim(), &lines[at + 1..]);
         let section = |heading: &str| {
-            let start = rest.iter().position(|line| line.eq_ignore_ascii_case(heading)).map_or(rest.len(), |at| at + 1);
-            rest[start..].iter().copied().take_while(|line| !is_heading(line))
+            let start = rest
+                .iter()
+                .position(|line| line.eq_ignore_ascii_case(heading))
+                .map_or(rest.len(), |at| at + 1);
+            rest[start..]
+                .iter()
+                .copied()
+                .take_while(|line| !is_heading(line))
         };
         let has_stack = rest.iter().any(|line| line.trim_start().starts_with("at "));
         if !has_stack && !rest.iter().any(|line| is_heading(line)) {
             return None;
         }
         // color-eyre lists all errors below an `Error:` without text.
-        let listed = rest.iter().copied().take_while(|line| first.ends_with(':') && is_frame(line));
-        let causes = listed.chain(section(SECTIONS[0])).filter(|line| !line.contains("RUST_BACKTRACE"));
-        let cause =
-            |line: &str| line.split_once(": ").filter(|_| is_frame(line)).map_or(line, |it| it.1).trim().to_owned();
-        let message =
-            std::iter::once(first.trim_end_matches(':').to_owned()).chain(causes.map(cause)).collect::<Vec<_>>();
+        let listed = rest
+            .iter()
+            .copied()
+            .take_while(|line| first.ends_with(':') && is_frame(line));
+        let causes = listed
+            .chain(section(SECTIONS[0]))
+            .filter(|line| !line.contains("RUST_BACKTRACE"));
+        let cause = |line: &str| {
+            line.split_once(": ")
+                .filter(|_| is_frame(line))
+                .map_or(line, |it| it.1)
+                .trim()
+                .to_owned()
+        };
+        let message = std::iter::once(first.trim_end_matches(':').to_owned())
+            .chain(causes.map(cause))
+            .collect::<Vec<_>>();
         let message = truncate::start(&message.join(": "), LONGEST).to_owned();
-        let named = section(SECTIONS[1]).next().and_then(|line| Location::parse(line.trim()));
-        Some(match named.or_else(|| users_location(&section(SECTIONS[2]).collect::<Vec<_>>().join("\n"), "")) {
-            Some(location) => Self::Error { location, message },
-            None => Self::Line(message),
-        })
+        let named = section(SECTIONS[1])
+            .next()
+            .and_then(|line| Location::parse(line.trim()));
+        Some(
+            match named.or_else(|| {
+                users_location(&section(SECTIONS[2]).collect::<Vec<_>>().join("\n"), "")
+            }) {
+                Some(location) => Self::Error { location, message },
+                None => Self::Line(message),
+            },
+        )
     }
 }
 
@@ -122,7 +167,11 @@ pub(crate) struct Explanation {
 
 impl Explanation {
     pub(crate) fn without_location(text: impl Into<String>) -> Self {
-        Self { text: text.into(), location: None, is_crash_site: false }
+        Self {
+            text: text.into(),
+            location: None,
+            is_crash_site: false,
+        }
     }
 }
 
@@ -135,7 +184,11 @@ pub(crate) fn explained(reason: &Reason, explanation: Option<&Explanation>) -> S
 /// explanation follows a colon.
 pub(crate) fn suffix(explanation: Option<&Explanation>) -> String {
     match explanation {
-        Some(Explanation { text, is_crash_site: true, .. }) => format!(" {text}"),
+        Some(Explanation {
+            text,
+            is_crash_site: true,
+            ..
+        }) => format!(" {text}"),
         Some(Explanation { text, .. }) => format!(": {text}"),
         None => String::new(),
     }
@@ -147,16 +200,28 @@ mod tests {
 
     #[test]
     fn the_last_output_explains_an_exit() {
-        let explanation = |text: &str, reason| LastWords::find(text, &reason).map(|words| words.to_string());
-        let option =
-            "up\nerror: unexpected argument '--prot' found\n\nUsage: kv\n\nFor more information, try '--help'.\n";
-        assert_eq!(explanation(option, Reason::Exited(2)).unwrap(), "error: unexpected argument '--prot' found");
+        let explanation =
+            |text: &str, reason| LastWords::find(text, &reason).map(|words| words.to_string());
+        let option = "up\nerror: unexpected argument '--prot' found\n\nUsage: kv\n\nFor more information, try '--help'.\n";
+        assert_eq!(
+            explanation(option, Reason::Exited(2)).unwrap(),
+            "error: unexpected argument '--prot' found"
+        );
         let option = "ls: invalid option -- 'z'\nTry 'ls --help' for more information.\n";
-        assert_eq!(explanation(option, Reason::Exited(2)).unwrap(), "ls: invalid option -- 'z'");
+        assert_eq!(
+            explanation(option, Reason::Exited(2)).unwrap(),
+            "ls: invalid option -- 'z'"
+        );
         let assertion = "up\nAssertion failed: term >= own (raft.c: vote: 7)\n";
-        assert_eq!(explanation(assertion, ABORTED).unwrap(), "Assertion failed: term >= own (raft.c: vote: 7)");
+        assert_eq!(
+            explanation(assertion, ABORTED).unwrap(),
+            "Assertion failed: term >= own (raft.c: vote: 7)"
+        );
         let full = "starting\n[peer] no space left on device\n\n";
-        assert_eq!(explanation(full, Reason::Exited(3)).unwrap(), "[peer] no space left on device");
+        assert_eq!(
+            explanation(full, Reason::Exited(3)).unwrap(),
+            "[peer] no space left on device"
+        );
         let frames = "   0: anyhow::new\n  at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2\n   1: kv::open\n  at ./src/store.rs:80:5\n 131: _start\n";
         for (text, expected) in [
             (format!("up\nError: no log\n\nStack backtrace:\n{frames}"), "Error: no log, at src/store.rs:80:5"),
@@ -178,7 +243,16 @@ mod tests {
         ] {
             assert_eq!(explanation(&text, Reason::Exited(1)).unwrap(), expected);
         }
-        let unexplained = [Reason::Exited(0), Reason::Killed(9), Reason::Killed(11), ABORTED];
-        assert!(unexplained.into_iter().all(|reason| explanation(full, reason).is_none()));
+        let unexplained = [
+            Reason::Exited(0),
+            Reason::Killed(9),
+            Reason::Killed(11),
+            ABORTED,
+        ];
+        assert!(
+            unexplained
+                .into_iter()
+                .all(|reason| explanation(full, reason).is_none())
+        );
     }
 }

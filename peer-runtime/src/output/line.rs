@@ -28,9 +28,17 @@ impl Line {
     pub(crate) fn new(bytes: Vec<u8>, time: Duration, is_stderr: bool) -> Self {
         let (text, invalid) = match String::from_utf8(bytes) {
             Ok(text) => (text, None),
-            Err(error) => (String::from_utf8_lossy(error.as_bytes()).into_owned(), Some(error.into_bytes().into())),
+            Err(error) => (
+                String::from_utf8_lossy(error.as_bytes()).into_owned(),
+                Some(error.into_bytes().into()),
+            ),
         };
-        Self { text, invalid, time, is_stderr }
+        Self {
+            text,
+            invalid,
+            time,
+            is_stderr,
+        }
     }
 
     /// Returns the text of the line. Invalid UTF-8 is replaced.

@@ -29,7 +29,11 @@ pub(crate) struct LineReader {
 impl LineReader {
     /// Creates a reader at `position`. `splitter` holds the lines that are incomplete at that position.
     pub(crate) fn at(position: u64, splitter: Splitter) -> Self {
-        Self { position, splitter, lines: VecDeque::new() }
+        Self {
+            position,
+            splitter,
+            lines: VecDeque::new(),
+        }
     }
 
     /// Reads all lines that several consecutive processes of a peer have printed. `bounds` holds the journal position at
@@ -76,10 +80,13 @@ impl LineReader {
     fn read(&mut self, journal: &Mutex<Journal>, end: u64) -> Result<(), Loss> {
         let records = journal.lock().read(self.position..end)?;
         for record in records.iter() {
-            let mut found =
-                |bytes, begun| self.lines.push_back(Line::new(bytes, begun, record.source == Source::Stderr));
+            let mut found = |bytes, begun| {
+                self.lines
+                    .push_back(Line::new(bytes, begun, record.source == Source::Stderr))
+            };
             if record.source != Source::Note {
-                self.splitter.push(record.source, record.time, record.bytes, &mut found);
+                self.splitter
+                    .push(record.source, record.time, record.bytes, &mut found);
             }
             self.position += record.size();
         }

@@ -28,13 +28,21 @@ impl Default for Splitter {
 impl Splitter {
     /// Lines of more than `longest` bytes, which must be at least 4, are cut into pieces between two characters.
     pub(super) fn new(longest: usize) -> Self {
-        Self { unfinished: Default::default(), is_cut: [false; 2], longest }
+        Self {
+            unfinished: Default::default(),
+            is_cut: [false; 2],
+            longest,
+        }
     }
 
     /// The memory of the incomplete lines, in bytes.
     #[cfg(any(test, fuzzing))]
     pub(super) fn capacity(&self) -> usize {
-        self.unfinished.iter().flatten().map(|(_, line)| line.capacity()).sum()
+        self.unfinished
+            .iter()
+            .flatten()
+            .map(|(_, line)| line.capacity())
+            .sum()
     }
 
     /// Calls `found` for each line that `bytes` completes, with the time at which the line's first byte arrived.
@@ -45,7 +53,10 @@ impl Splitter {
         bytes: &[u8],
         found: &mut dyn FnMut(Vec<u8>, Duration),
     ) {
-        let (unfinished, is_cut) = (&mut self.unfinished[source as usize], &mut self.is_cut[source as usize]);
+        let (unfinished, is_cut) = (
+            &mut self.unfinished[source as usize],
+            &mut self.is_cut[source as usize],
+        );
         for mut part in split(bytes) {
             let is_complete = matches!(part, [.., b'\n']);
             if *is_cut {
@@ -74,15 +85,22 @@ impl Splitter {
         // Check for a line break first, because `contains` is much faster than the search for its position below.
         if bytes.contains(&b'\n') {
             self.unfinished[source as usize] = None;
-            bytes = bytes.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+            bytes = bytes
+                .rsplit(|byte| *byte == b'\n')
+                .next()
+                .unwrap_or_default();
         }
         self.push(source, time, bytes, &mut |_, _| {});
     }
 
     /// Removes and returns the incomplete lines.
     pub(super) fn finish(&mut self) -> impl Iterator<Item = Line> + use<> {
-        let lines = std::mem::take(&mut self.unfinished).into_iter().zip([false, true]);
-        lines.filter_map(|(line, is_stderr)| line.map(|(begun, bytes)| Line::new(bytes, begun, is_stderr)))
+        let lines = std::mem::take(&mut self.unfinished)
+            .into_iter()
+            .zip([false, true]);
+        lines.filter_map(|(line, is_stderr)| {
+            line.map(|(begun, bytes)| Line::new(bytes, begun, is_stderr))
+        })
     }
 }
 

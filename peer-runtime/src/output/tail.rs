@@ -23,7 +23,10 @@ impl Default for Tail {
 impl Tail {
     /// Creates a buffer that keeps only the newest `keeps` bytes.
     pub(crate) fn of(keeps: usize) -> Self {
-        Self { bytes: VecDeque::new(), keeps }
+        Self {
+            bytes: VecDeque::new(),
+            keeps,
+        }
     }
 
     pub(crate) fn push(&mut self, bytes: &[u8]) {
@@ -55,11 +58,16 @@ impl Tail {
         let cause = |line: &&str| crashes::begins_report(line);
         // One search in all lines is much faster than one in each line.
         let has_cause = crashes::may_have_report(&text) && !lines[from..].iter().any(cause);
-        match has_cause.then(|| lines[..from].iter().rposition(cause)).flatten() {
+        match has_cause
+            .then(|| lines[..from].iter().rposition(cause))
+            .flatten()
+        {
             Some(at) => {
                 let (to, rest) = (at + count / 2, lines.len() - (count - count / 2));
                 let left_out = format!("[{} lines are left out here]", rest - to);
-                [&lines[at..to], &[&left_out], &lines[rest..]].concat().join("\n")
+                [&lines[at..to], &[&left_out], &lines[rest..]]
+                    .concat()
+                    .join("\n")
             }
             None => lines[from..].join("\n"),
         }
@@ -87,7 +95,14 @@ mod tests {
         assert_eq!(last(&all, 4), all[96..], "it is one of the last ones");
         all.swap(97, 20);
         let left_out = ["[75 lines are left out here]".to_owned()];
-        assert_eq!(last(&all, 5), [&all[20..22], &left_out, &all[97..]].concat());
-        assert_eq!(last(&all, 80), all[20..], "it is the first of the last ones");
+        assert_eq!(
+            last(&all, 5),
+            [&all[20..22], &left_out, &all[97..]].concat()
+        );
+        assert_eq!(
+            last(&all, 80),
+            all[20..],
+            "it is the first of the last ones"
+        );
     }
 }

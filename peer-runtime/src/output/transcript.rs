@@ -89,32 +89,59 @@ struct Splitters {
 
 impl Splitters {
     fn new(longest: usize) -> Self {
-        Self { of_nodes: HashMap::new(), longest }
+        Self {
+            of_nodes: HashMap::new(),
+            longest,
+        }
     }
 
     /// Calls `found` with the node, the kind and the text of each line that `content` completes. `bytes` is its output.
-    fn push(&mut self, node: &str, content: &Content, bytes: &[u8], found: &mut dyn FnMut(&str, LineKind, &[u8])) {
+    fn push(
+        &mut self,
+        node: &str,
+        content: &Content,
+        bytes: &[u8],
+        found: &mut dyn FnMut(&str, LineKind, &[u8]),
+    ) {
         let mut finish = |(node, mut splitter): (String, Splitter)| {
-            splitter.finish().for_each(|line| found(&node, LineKind::Output, line.bytes()));
+            splitter
+                .finish()
+                .for_each(|line| found(&node, LineKind::Output, line.bytes()));
         };
         match content {
-            Content::End => self.of_nodes.remove_entry(node).into_iter().for_each(&mut finish),
+            Content::End => self
+                .of_nodes
+                .remove_entry(node)
+                .into_iter()
+                .for_each(&mut finish),
             Content::EndOfAll => self.of_nodes.drain().for_each(&mut finish),
             Content::Remark(kind, text) => found(node, *kind, text.as_bytes()),
-            Content::Output(stored) => self.of(node).push(stored.source, Duration::ZERO, bytes, &mut |line, _| {
-                found(node, LineKind::Output, line.strip_suffix(b"\n").unwrap_or(&line));
-            }),
+            Content::Output(stored) => {
+                self.of(node)
+                    .push(stored.source, Duration::ZERO, bytes, &mut |line, _| {
+                        found(
+                            node,
+                            LineKind::Output,
+                            line.strip_suffix(b"\n").unwrap_or(&line),
+                        );
+                    })
+            }
         }
     }
 
     fn of(&mut self, node: &str) -> &mut Splitter {
-        self.of_nodes.entry(node.to_owned()).or_insert_with(|| Splitter::new(self.longest))
+        self.of_nodes
+            .entry(node.to_owned())
+            .or_insert_with(|| Splitter::new(self.longest))
     }
 }
 
 impl Transcript {
     pub(crate) fn of_program() -> Self {
-        Self { destination: Destination::Stderr, ..Self::of_test(None) }
+        Self {
+            destination: Destination::Stderr,
+            ..Self::of_test(None)
+        }
     }
 
     pub(crate) fn of_test(show: Option<Show>) -> Self {
@@ -124,12 +151,25 @@ impl Transcript {
     /// Creates a transcript that splits lines after `longest` bytes, and gives a report up to `kept` bytes.
     pub(crate) fn limited(show: Option<Show>, longest: usize, kept: usize) -> Self {
         let (live, log) = (Splitters::new(longest), BoundedLog::new(kept));
-        let state = Mutex::new(TranscriptState { live, labels: HashMap::new(), log, lines: 0, is_muted: false });
-        Self { since: Instant::now(), state, destination: show.map_or(Destination::Log, Destination::Show) }
+        let state = Mutex::new(TranscriptState {
+            live,
+            labels: HashMap::new(),
+            log,
+            lines: 0,
+            is_muted: false,
+        });
+        Self {
+            since: Instant::now(),
+            state,
+            destination: show.map_or(Destination::Log, Destination::Show),
+        }
     }
 
     pub(crate) fn label(&self, node: &str, label: &Arc<str>) {
-        self.state.lock().labels.insert(node.to_owned(), Arc::clone(label));
+        self.state
+            .lock()
+            .labels
+            .insert(node.to_owned(), Arc::clone(label));
     }
 
     /// Appends output from `node`, and shows each line that is now complete.
@@ -148,10 +188,19 @@ impl Transcript {
     fn remark(&self, node: &str, kind: LineKind, text: &str) {
         // Do not prefix a note with this process's own name on standard error. If this process is a node, its origin
         // adds the name.
-        let node = if matches!(self.destination, Destination::Stderr) && node == name::own() { "" } else { node };
+        let node = if matches!(self.destination, Destination::Stderr) && node == name::own() {
+            ""
+        } else {
+            node
+        };
         let mut state = self.state.lock();
         for line in text.lines() {
-            self.add(&mut state, node, Content::Remark(kind, format!("{NOTE}{line}")), &[]);
+            self.add(
+                &mut state,
+                node,
+                Content::Remark(kind, format!("{NOTE}{line}")),
+                &[],
+            );
         }
     }
 
@@ -179,20 +228,37 @@ impl Transcript {
     /// Returns the memory used by unfinished lines, in bytes.
     #[cfg(any(test, fuzzing))]
     pub(crate) fn unfinished(&self) -> usize {
-        self.state.lock().live.of_nodes.values().map(Splitter::capacity).sum()
+        self.state
+            .lock()
+            .live
+            .of_nodes
+            .values()
+            .map(Splitter::capacity)
+            .sum()
     }
 
     fn add(&self, state: &mut TranscriptState, node: &str, content: Content, bytes: &[u8]) {
         let (at, is_shown) = (self.since.elapsed(), self.is_live() && !state.is_muted);
         match &self.destination {
             Destination::Stderr => {
-                return state.live.push(node, &content, bytes, &mut |node, _, line| print(node, line));
+                return state
+                    .live
+                    .push(node, &content, bytes, &mut |node, _, line| {
+                        print(node, line)
+                    });
             }
-            Destination::Show(show) => state.live.push(node, &content, bytes, &mut |node, _, line| {
-                if is_shown {
-                    show(state.labels.get(node).cloned(), format!("{node} | {}", String::from_utf8_lossy(line)));
-                }
-            }),
+            Destination::Show(show) => {
+                state
+                    .live
+                    .push(node, &content, bytes, &mut |node, _, line| {
+                        if is_shown {
+                            show(
+                                state.labels.get(node).cloned(),
+                                format!("{node} | {}", String::from_utf8_lossy(line)),
+                            );
+                        }
+                    })
+            }
             Destination::Log => {}
         }
         let (lines, text) = match &content {
@@ -202,7 +268,17 @@ impl Transcript {
         state.lines += lines;
         let size = text + lines.max(1) * (OVERHEAD + node.len());
         let is_unfinished = bytes.last().is_some_and(|byte| *byte != b'\n');
-        state.log.push(Logged { at, node: node.to_owned(), is_shown, content, lines, is_unfinished }, size);
+        state.log.push(
+            Logged {
+                at,
+                node: node.to_owned(),
+                is_shown,
+                content,
+                lines,
+                is_unfinished,
+            },
+            size,
+        );
     }
 
     /// Releases the journals. Call it when the scope forgets its peers, because the log may last until the process exits.
@@ -229,7 +305,11 @@ impl Transcript {
     ) -> Vec<Line> {
         let mut lines = self.read(Duration::ZERO, last, newest);
         for other in others {
-            lines.extend(other.read(self.since.saturating_duration_since(other.since), false, usize::MAX));
+            lines.extend(other.read(
+                self.since.saturating_duration_since(other.since),
+                false,
+                usize::MAX,
+            ));
         }
         lines
     }
@@ -239,7 +319,11 @@ impl Transcript {
         let mut state = self.state.lock();
         let (mut splitters, mut dropped) = (Splitters::new(state.live.longest), state.lines);
         let mut has_gap = state.log.dropped() > 0;
-        let mut log: Vec<_> = if last { state.log.take().0 } else { state.log.iter().cloned().collect() };
+        let mut log: Vec<_> = if last {
+            state.log.take().0
+        } else {
+            state.log.iter().cloned().collect()
+        };
         if last {
             state.lines = 0;
         }
@@ -249,13 +333,24 @@ impl Transcript {
             behind += logged.lines;
             behind > newest
         };
-        let first = log.iter().rposition(is_enough).map_or(0, |at| oldest_unfinished(&log[..=at]).unwrap_or(at));
+        let first = log
+            .iter()
+            .rposition(is_enough)
+            .map_or(0, |at| oldest_unfinished(&log[..=at]).unwrap_or(at));
         has_gap |= log.drain(..first).count() > 0;
         // The streams that have been read without a gap.
         let mut followed = HashSet::new();
         // The gap is the time of the first entry behind the last missing one.
         let (mut all, mut gap) = (Vec::new(), None);
-        for Logged { at, node, is_shown, content, lines, .. } in log {
+        for Logged {
+            at,
+            node,
+            is_shown,
+            content,
+            lines,
+            ..
+        } in log
+        {
             let mut bytes = Vec::new();
             if let Content::Output(stored) = &content {
                 let Some(read) = stored.read() else {
@@ -266,7 +361,11 @@ impl Transcript {
                 };
                 bytes = read;
                 // Leave out the rest of a line whose beginning is gone, unless that line fills the whole read.
-                if followed.insert((node.clone(), stored.source)) && has_gap && stored.is_within_line && lines > 0 {
+                if followed.insert((node.clone(), stored.source))
+                    && has_gap
+                    && stored.is_within_line
+                    && lines > 0
+                {
                     splitters.of(&node).is_cut[stored.source as usize] = true;
                     dropped += 1;
                 }
@@ -285,12 +384,22 @@ impl Transcript {
                 }
             });
         }
-        if let Some(at) = gap.unwrap_or(self.since.elapsed()).checked_sub(begun).filter(|_| has_gap) {
+        if let Some(at) = gap
+            .unwrap_or(self.since.elapsed())
+            .checked_sub(begun)
+            .filter(|_| has_gap)
+        {
             let text = match dropped {
                 0 => "(earlier output was dropped)".to_owned(),
                 _ => format!("({dropped} earlier lines were dropped)"),
             };
-            let note = Line { at, node: String::new(), text, is_shown: self.is_live(), kind: LineKind::Gap(dropped) };
+            let note = Line {
+                at,
+                node: String::new(),
+                text,
+                is_shown: self.is_live(),
+                kind: LineKind::Gap(dropped),
+            };
             all.insert(all.partition_point(|line| line.at < at), note);
         }
         all
@@ -300,7 +409,17 @@ impl Transcript {
 /// Returns the index of the entry that begins the oldest line which is unfinished at the end of `log`.
 fn oldest_unfinished(log: &[Logged]) -> Option<usize> {
     let mut unfinished = Vec::<(usize, (&str, Source))>::new();
-    for (at, Logged { node, content, lines, is_unfinished, .. }) in log.iter().enumerate() {
+    for (
+        at,
+        Logged {
+            node,
+            content,
+            lines,
+            is_unfinished,
+            ..
+        },
+    ) in log.iter().enumerate()
+    {
         match content {
             Content::Output(stored) => {
                 let stream = (&**node, stored.source);
@@ -320,5 +439,7 @@ fn oldest_unfinished(log: &[Logged]) -> Option<usize> {
 fn print(node: &str, line: &[u8]) {
     let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
     // The write fails if standard error is closed, in which case there is nowhere to show the line.
-    let _ = std::io::stderr().lock().write_all(&[node.as_bytes(), between, line, b"\n"].concat());
+    let _ = std::io::stderr()
+        .lock()
+        .write_all(&[node.as_bytes(), between, line, b"\n"].concat());
 }

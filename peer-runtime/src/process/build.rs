@@ -12,12 +12,22 @@ const LINES: usize = 40;
 
 /// Returns the end of the command's standard output. On failure, returns its error output.
 pub(crate) async fn output(request: SpawnRequest) -> Result<Tail, String> {
-    io_thread::run(run(request)).await.ok_or("the I/O thread has finished")?
+    io_thread::run(run(request))
+        .await
+        .ok_or("the I/O thread has finished")?
 }
 
 async fn run(request: SpawnRequest) -> Result<Tail, String> {
-    let spawned = client::spawn(request, None).await.map_err(|error| error.to_string())?;
-    let Spawned { process, frames: Some(printed), console: Some(errors), .. } = spawned else {
+    let spawned = client::spawn(request, None)
+        .await
+        .map_err(|error| error.to_string())?;
+    let Spawned {
+        process,
+        frames: Some(printed),
+        console: Some(errors),
+        ..
+    } = spawned
+    else {
         unreachable!("a build has separate outputs");
     };
     let (printed, words) = tokio::join!(read(printed), read(errors));

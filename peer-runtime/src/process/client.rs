@@ -42,7 +42,10 @@ pub struct Spawned {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(not(hosts), allow(dead_code, reason = "only other hosts need relays and guards"))]
+#[cfg_attr(
+    not(hosts),
+    allow(dead_code, reason = "only other hosts need relays and guards")
+)]
 enum Role {
     Local,
     Relayed,
@@ -61,7 +64,10 @@ pub async fn spawn(request: SpawnRequest, name: Option<&str>) -> io::Result<Spaw
 
 /// Spawns a process on this machine on behalf of a remote origin. Only a relay calls this.
 #[cfg(hosts)]
-pub(crate) async fn spawn_relayed(request: SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
+pub(crate) async fn spawn_relayed(
+    request: SpawnRequest,
+    name: Option<&str>,
+) -> io::Result<Spawned> {
     spawn_as(request, name, Role::Relayed).await
 }
 
@@ -72,7 +78,11 @@ pub(crate) async fn spawn_guard(request: SpawnRequest) -> io::Result<Spawned> {
     spawn_as(request, None, Role::Guard).await
 }
 
-async fn spawn_as(mut request: SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
+async fn spawn_as(
+    mut request: SpawnRequest,
+    name: Option<&str>,
+    role: Role,
+) -> io::Result<Spawned> {
     request.program = sbin::find(&request).unwrap_or(request.program);
     request::again_while_busy(|| spawn_once(&request, name, role)).await
 }
@@ -91,7 +101,12 @@ async fn spawn_once(request: &SpawnRequest, name: Option<&str>, role: Role) -> i
     }
 }
 
-async fn spawn_by(keeper: &Arc<Keeper>, request: &SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
+async fn spawn_by(
+    keeper: &Arc<Keeper>,
+    request: &SpawnRequest,
+    name: Option<&str>,
+    role: Role,
+) -> io::Result<Spawned> {
     let (theirs, (stdin, frames, console)) = descriptors::make(request)?;
     let tracing = name.map(|_| tracing::choose(request, role == Role::Relayed));
     let is_held = tracing == Some(Tracing::Lasting);
@@ -104,5 +119,10 @@ async fn spawn_by(keeper: &Arc<Keeper>, request: &SpawnRequest, name: Option<&st
     if let Some(tracing) = tracing {
         process.watch_and_release(tracing);
     }
-    Ok(Spawned { process, stdin, frames, console })
+    Ok(Spawned {
+        process,
+        stdin,
+        frames,
+        console,
+    })
 }

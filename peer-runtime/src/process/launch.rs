@@ -25,9 +25,12 @@ pub(crate) const RELEASES: &str = "peer-releases";
 /// Builds the spawn request for `options`. Fails if `post_process_args` returned invalid arguments.
 pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
     let (program, arg0, leading, marker) = match (&options.exec, &options.given.program) {
-        (None, None) => {
-            (processes::own_executable().to_owned(), Some(name::own_path().into_os_string()), &[] as &[_], Some(SELF))
-        }
+        (None, None) => (
+            processes::own_executable().to_owned(),
+            Some(name::own_path().into_os_string()),
+            &[] as &[_],
+            Some(SELF),
+        ),
         (Some(exec), _) => (program_of(exec, options), None, &exec.args[..], Some(MAIN)),
         (None, Some(program)) => (program_of(program, options), None, &program.args[..], None),
     };
@@ -40,11 +43,17 @@ pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
         // of becoming a node. The `MAIN` argument is not checked, because a wrapper command may embed it in another
         // argument.
         if marker == Some(SELF) && !args.iter().any(|arg| arg == SELF) {
-            let problem = format!("the argument `{SELF}` is missing, without which the process does not become a node");
-            return Err(Error::bad_option(format!("`post_process_args` returned {args:?}: {problem}")));
+            let problem = format!(
+                "the argument `{SELF}` is missing, without which the process does not become a node"
+            );
+            return Err(Error::bad_option(format!(
+                "`post_process_args` returned {args:?}: {problem}"
+            )));
         }
         if let Some(arg) = args.iter().find(|arg| arg.as_bytes().contains(&0)) {
-            return Err(Error::bad_option(format!("`post_process_args` returned {arg:?}: it contains a NUL byte")));
+            return Err(Error::bad_option(format!(
+                "`post_process_args` returned {arg:?}: it contains a NUL byte"
+            )));
         }
     }
     let output = match options.connection {
@@ -86,8 +95,13 @@ pub(crate) fn beside(command: &Exec, options: &Resolved) -> SpawnRequest {
 
 /// The command line that `ps` shows for the peer.
 pub(crate) fn command_line(request: &SpawnRequest) -> Vec<OsString> {
-    let program = request.arg0.clone().unwrap_or_else(|| request.program.clone().into_os_string());
-    std::iter::once(program).chain(request.args.iter().cloned()).collect()
+    let program = request
+        .arg0
+        .clone()
+        .unwrap_or_else(|| request.program.clone().into_os_string());
+    std::iter::once(program)
+        .chain(request.args.iter().cloned())
+        .collect()
 }
 
 /// The path of the program. A relative path is relative to the origin's directory, not to the peer's.
@@ -96,7 +110,10 @@ pub(crate) fn program_of(exec: &Exec, options: &Resolved) -> PathBuf {
         return moved;
     }
     // The keeper searches `PATH` for a name without a directory.
-    let is_path = exec.program.parent().is_some_and(|parent| parent != Path::new(""));
+    let is_path = exec
+        .program
+        .parent()
+        .is_some_and(|parent| parent != Path::new(""));
     if options.current_dir.is_some() && is_path {
         // `absolute` fails only if the origin's working directory no longer exists. In that case, the spawn fails too.
         std::path::absolute(&exec.program).unwrap_or_else(|_| exec.program.clone())

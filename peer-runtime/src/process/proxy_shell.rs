@@ -27,9 +27,14 @@ pub(crate) fn variables() -> Vec<(OsString, EnvValue)> {
     if loader::variable().is_some() {
         return Vec::new();
     }
-    let shell = env::var_os(SHELL).filter(|shell| !shell.is_empty()).unwrap_or_else(|| "/bin/sh".into());
+    let shell = env::var_os(SHELL)
+        .filter(|shell| !shell.is_empty())
+        .unwrap_or_else(|| "/bin/sh".into());
     let own = processes::executable(std::process::id());
-    vec![(SHELL.into(), EnvValue::Set(own.into())), (USER_SHELL.into(), EnvValue::Set(shell))]
+    vec![
+        (SHELL.into(), EnvValue::Set(own.into())),
+        (USER_SHELL.into(), EnvValue::Set(shell)),
+    ]
 }
 
 /// If `ssh` started this process as its shell, executes the user's real shell instead.
@@ -42,17 +47,28 @@ pub(crate) fn serve_if_asked(args: &[OsString]) {
 }
 
 fn become_shell_if_asked(args: &[OsString]) -> io::Result<()> {
-    let Some(shell) = env::var_os(USER_SHELL) else { return Ok(()) };
-    let Some((_, args)) = args.split_first().filter(|(own, _)| env::var_os(SHELL).as_ref() == Some(own)) else {
+    let Some(shell) = env::var_os(USER_SHELL) else {
+        return Ok(());
+    };
+    let Some((_, args)) = args
+        .split_first()
+        .filter(|(own, _)| env::var_os(SHELL).as_ref() == Some(own))
+    else {
         return Ok(());
     };
     if let [flag, command] = args
-        && let Some((program, rest)) = command.to_str().and_then(|it| it.strip_prefix("exec ")?.split_once([' ', '\t']))
+        && let Some((program, rest)) = command
+            .to_str()
+            .and_then(|it| it.strip_prefix("exec ")?.split_once([' ', '\t']))
         && Path::new(program).ends_with("ssh")
     {
         // Leave the shell variables set, so that the next jump host is handled in the same way.
         let command = format!("exec {program} -o ControlMaster=no {rest}");
-        return Err(client::replace(&shell, &[flag.clone(), command.into()], &[]));
+        return Err(client::replace(
+            &shell,
+            &[flag.clone(), command.into()],
+            &[],
+        ));
     }
     Err(client::replace(&shell, args, &[(SHELL, &shell)]))
 }

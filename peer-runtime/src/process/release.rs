@@ -20,28 +20,53 @@ const SELF: &str = "self";
 
 /// If the option `release` is set, builds that release and replaces the program in the option `exec` with the result.
 pub(crate) async fn build(options: &mut Resolved) -> Result<(), Error> {
-    let (Some(release), Some(exec)) = (options.given.release.clone(), options.exec.clone()) else { return Ok(()) };
+    let (Some(release), Some(exec)) = (options.given.release.clone(), options.exec.clone()) else {
+        return Ok(());
+    };
     if release == SELF {
         return Ok(());
     }
     let program = exec.program.file_name().unwrap_or_default().to_owned();
     let own = cargo::Profile::own();
-    let cache = cargo::output_dir().map(|target| target.join(RELEASES)).unwrap_or_default();
-    let profile = if own.is_some_and(|own| own.name() == "release") { "--release" } else { "" };
+    let cache = cargo::output_dir()
+        .map(|target| target.join(RELEASES))
+        .unwrap_or_default();
+    let profile = if own.is_some_and(|own| own.name() == "release") {
+        "--release"
+    } else {
+        ""
+    };
     let platform = own.and_then(cargo::Profile::platform);
-    let args: [OsString; 7] =
-        ["-c".into(), BUILD.into(), "sh".into(), (&release).into(), program.clone(), cache.into(), profile.into()];
+    let args: [OsString; 7] = [
+        "-c".into(),
+        BUILD.into(),
+        "sh".into(),
+        (&release).into(),
+        program.clone(),
+        cache.into(),
+        profile.into(),
+    ];
     let request = SpawnRequest {
-        env: platform.map(|platform| ("CARGO_BUILD_TARGET".into(), platform.into())).into_iter().collect(),
+        env: platform
+            .map(|platform| ("CARGO_BUILD_TARGET".into(), platform.into()))
+            .into_iter()
+            .collect(),
         // Cargo sets this variable when it runs tests.
         current_dir: std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from),
         ..SpawnRequest::new("sh", args.to_vec())
     };
     let failed = |what: String| {
         let program = program.to_string_lossy();
-        Error::new(ErrorKind::Io, format!("building `{program}` of release `{release}`"), what)
+        Error::new(
+            ErrorKind::Io,
+            format!("building `{program}` of release `{release}`"),
+            what,
+        )
     };
     let path = PathBuf::from(output(request).await.map_err(failed)?.lines(1));
-    options.exec = Some(Exec { program: path, args: exec.args });
+    options.exec = Some(Exec {
+        program: path,
+        args: exec.args,
+    });
     Ok(())
 }

@@ -26,14 +26,22 @@ static WHOLE: OnceLock<Run> = OnceLock::new();
 impl Run {
     /// Returns the run of nextest, or else the run of this executable.
     pub fn own() -> &'static Self {
-        let alone = || Self { pid: std::process::id(), id: format!("{:032x}", UnwrapErr(SysRng).random::<u128>()) };
+        let alone = || Self {
+            pid: std::process::id(),
+            id: format!("{:032x}", UnwrapErr(SysRng).random::<u128>()),
+        };
         OWN.get_or_init(|| Self::of_nextest().unwrap_or_else(alone))
     }
 
     /// Like [`own`](Self::own), but all executables and doctests of one `cargo test` are one run.
     pub fn whole() -> &'static Self {
         let own = Self::own();
-        WHOLE.get_or_init(|| (!own.outlives_this_process()).then(Self::of_cargo).flatten().unwrap_or(own.clone()))
+        WHOLE.get_or_init(|| {
+            (!own.outlives_this_process())
+                .then(Self::of_cargo)
+                .flatten()
+                .unwrap_or(own.clone())
+        })
     }
 
     /// Makes this process a part of the runs that a test process has passed to it.
@@ -58,21 +66,36 @@ impl Run {
     pub fn stale_files(directory: &Path, prefix: &str) -> impl Iterator<Item = PathBuf> {
         let run_of = move |name: &str| name.strip_prefix(prefix)?.split_once('-')?.0.parse().ok();
         let all = std::fs::read_dir(directory).into_iter().flatten().flatten();
-        all.filter(move |file| file.file_name().to_str().and_then(run_of).is_some_and(|pid| Seen::read(pid).is_none()))
-            .map(|file| file.path())
+        all.filter(move |file| {
+            file.file_name()
+                .to_str()
+                .and_then(run_of)
+                .is_some_and(|pid| Seen::read(pid).is_none())
+        })
+        .map(|file| file.path())
     }
 
     /// Rustdoc, or a wrapper that has this executable among its arguments, may stand between cargo and the test. Any other
     /// process there has started a run of its own.
     fn of_cargo() -> Option<Self> {
-        let own = processes::arguments(std::process::id()).into_iter().next()?;
+        let own = processes::arguments(std::process::id())
+            .into_iter()
+            .next()?;
         // The executable of merged doctests starts itself for each of them.
         let is_wrapper = |pid| {
             matches!(&*processes::name(pid), "rustdoc" | "rust_out")
-                || processes::arguments(pid).iter().skip(1).any(|it| *it == own)
+                || processes::arguments(pid)
+                    .iter()
+                    .skip(1)
+                    .any(|it| *it == own)
         };
-        let pid = ancestors().find(|pid| !is_wrapper(*pid)).filter(|pid| is_runner(*pid))?;
-        Some(Self { pid, id: format!("{pid} {:?}", processes::start_time(pid)) })
+        let pid = ancestors()
+            .find(|pid| !is_wrapper(*pid))
+            .filter(|pid| is_runner(*pid))?;
+        Some(Self {
+            pid,
+            id: format!("{pid} {:?}", processes::start_time(pid)),
+        })
     }
 
     fn of_nextest() -> Option<Self> {
@@ -97,7 +120,10 @@ fn ancestors() -> impl Iterator<Item = u32> {
 
 /// Whether the process `pid` is nextest. Under any file name, its first argument is that of a cargo subcommand.
 pub fn is_nextest(pid: u32) -> bool {
-    processes::name(pid) == "cargo-nextest" || processes::arguments(pid).get(1).is_some_and(|it| it == b"nextest")
+    processes::name(pid) == "cargo-nextest"
+        || processes::arguments(pid)
+            .get(1)
+            .is_some_and(|it| it == b"nextest")
 }
 
 /// Whether the process `pid` is cargo or nextest.

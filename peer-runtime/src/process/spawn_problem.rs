@@ -20,32 +20,58 @@ pub(crate) enum SpawnProblem {
     /// The origin had too few file descriptors to listen for the peer's connection.
     Listen(String),
     /// The program could not be executed. `option` is the start option that names it.
-    Execute { option: &'static str, program: String, kind: io::ErrorKind, errno: Option<Errno>, error: String },
+    Execute {
+        option: &'static str,
+        program: String,
+        kind: io::ErrorKind,
+        errno: Option<Errno>,
+        error: String,
+    },
 }
 
 impl SpawnProblem {
     pub(crate) fn execute(option: &'static str, program: String, error: &io::Error) -> Self {
         let (kind, errno) = (error.kind(), Errno::from_io_error(error));
-        Self::Execute { option, program, kind, errno, error: error.to_string() }
+        Self::Execute {
+            option,
+            program,
+            kind,
+            errno,
+            error: error.to_string(),
+        }
     }
 
     /// Whether the failure may be transient, so that retrying the spawn could succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
         use io::ErrorKind::{BrokenPipe, ExecutableFileBusy, NetworkDown, NotConnected, TimedOut};
-        let Self::Execute { kind, errno, .. } = self else { return true };
+        let Self::Execute { kind, errno, .. } = self else {
+            return true;
+        };
         errno.and_then(shortage).is_some()
-            || matches!(kind, BrokenPipe | ExecutableFileBusy | NetworkDown | NotConnected | TimedOut)
+            || matches!(
+                kind,
+                BrokenPipe | ExecutableFileBusy | NetworkDown | NotConnected | TimedOut
+            )
     }
 
     pub(crate) fn hint(&self) -> Option<String> {
-        let Self::Execute { option, program, kind, errno, .. } = self else { return shortage(Errno::MFILE) };
+        let Self::Execute {
+            option,
+            program,
+            kind,
+            errno,
+            ..
+        } = self
+        else {
+            return shortage(Errno::MFILE);
+        };
         // An error without an errno comes from a step before the program is executed.
         let hint = match (*errno, kind) {
             (Some(Errno::NOENT), _) => return Some(not_found(option, program)),
             (Some(Errno::ACCESS), _) => return not_permitted(program),
-            (Some(Errno::NOEXEC), _) => {
-                &format!("`{program}` is not a program for this machine; if it is a script, add a `#!` line")
-            }
+            (Some(Errno::NOEXEC), _) => &format!(
+                "`{program}` is not a program for this machine; if it is a script, add a `#!` line"
+            ),
             (Some(Errno::TXTBSY), _) => {
                 "a process has the file open for writing: close the file before you start it as a peer"
             }
@@ -103,13 +129,18 @@ fn file_of(program: &str) -> Option<PathBuf> {
     if program.contains('/') {
         return Path::new(program).exists().then(|| program.into());
     }
-    std::env::split_paths(&std::env::var_os("PATH")?).map(|folder| folder.join(program)).find(|file| file.exists())
+    std::env::split_paths(&std::env::var_os("PATH")?)
+        .map(|folder| folder.join(program))
+        .find(|file| file.exists())
 }
 
 fn not_found(option: &str, program: &str) -> String {
-    let is_missing = option != "erlang" && file_of(program).is_none() && !Path::new(program).is_file();
+    let is_missing =
+        option != "erlang" && file_of(program).is_none() && !Path::new(program).is_file();
     if is_missing && let Some(name) = cargo::workspace_binary(program) {
-        return format!("`{name}` is a binary of this workspace: write `{option}: peer::cargo_bin(\"{name}\")?`");
+        return format!(
+            "`{name}` is a binary of this workspace: write `{option}: peer::cargo_bin(\"{name}\")?`"
+        );
     }
     if let Some(command) = cargo::build_command(Path::new(program)) {
         return format!("cargo does not build the programs of other packages: run `{command}`");
@@ -117,21 +148,34 @@ fn not_found(option: &str, program: &str) -> String {
     if let Some(file) = file_of(program) {
         let shown = file.display();
         return match interpreter(&file).filter(|interpreter| !Path::new(interpreter).exists()) {
-            Some(line) if line.ends_with('\r') => format!("`{shown}` has Windows line endings: convert them"),
-            Some(missing) => format!("`{shown}` exists, but the interpreter `{missing}` in its `#!` line does not"),
-            None if program.contains('/') => format!("`{shown}` exists, but its dynamic linker does not"),
-            None => format!("the peer may have a different `PATH` than this process; write the whole path: `{shown}`"),
+            Some(line) if line.ends_with('\r') => {
+                format!("`{shown}` has Windows line endings: convert them")
+            }
+            Some(missing) => format!(
+                "`{shown}` exists, but the interpreter `{missing}` in its `#!` line does not"
+            ),
+            None if program.contains('/') => {
+                format!("`{shown}` exists, but its dynamic linker does not")
+            }
+            None => format!(
+                "the peer may have a different `PATH` than this process; write the whole path: `{shown}`"
+            ),
         };
     }
-    let has_arguments =
-        program.split_once(' ').is_some_and(|(first, rest)| rest.starts_with('-') || is_file(file_of(first)));
+    let has_arguments = program
+        .split_once(' ')
+        .is_some_and(|(first, rest)| rest.starts_with('-') || is_file(file_of(first)));
     let hint = match option {
-        _ if Path::new(program).is_file() => &format!("a name is not searched in this directory: write `./{program}`"),
+        _ if Path::new(program).is_file() => {
+            &format!("a name is not searched in this directory: write `./{program}`")
+        }
         "program" if has_arguments => {
             "put the arguments into `args`: `program: \"redis-server\", args: [\"--port\", \"7000\"]`"
         }
         "program" => "install the program, or set the option `program` to its path",
-        _ if has_arguments => "write the arguments of `exec` as a list: `exec: (\"ssh\", [\"host\", \"mydb\"])`",
+        _ if has_arguments => {
+            "write the arguments of `exec` as a list: `exec: (\"ssh\", [\"host\", \"mydb\"])`"
+        }
         "erlang" if Path::new(program).ends_with("erl") => {
             "install Erlang (`apt-get install erlang-base`), or set its directory with `Erlang::install`"
         }
@@ -151,15 +195,27 @@ fn is_file(path: Option<PathBuf>) -> bool {
 /// The program in the `#!` line of a script.
 fn interpreter(file: &Path) -> Option<String> {
     let mut start = Vec::new();
-    File::open(file).ok()?.take(FIRST_LINE).read_to_end(&mut start).ok()?;
+    File::open(file)
+        .ok()?
+        .take(FIRST_LINE)
+        .read_to_end(&mut start)
+        .ok()?;
     let line = String::from_utf8_lossy(start.strip_prefix(b"#!")?);
-    line.split([' ', '\t', '\n']).find(|word| !word.is_empty()).map(str::to_owned)
+    line.split([' ', '\t', '\n'])
+        .find(|word| !word.is_empty())
+        .map(str::to_owned)
 }
 
 fn not_permitted(program: &str) -> Option<String> {
     let Some(file) = file_of(program) else {
-        let place = if program.contains('/') { "above the program" } else { "in `PATH`" };
-        return Some(format!("check that this user may enter each directory {place}"));
+        let place = if program.contains('/') {
+            "above the program"
+        } else {
+            "in `PATH`"
+        };
+        return Some(format!(
+            "check that this user may enter each directory {place}"
+        ));
     };
     let (found, file) = (fs::metadata(&file).ok()?, file.display());
     Some(if found.is_dir() {
@@ -169,7 +225,9 @@ fn not_permitted(program: &str) -> Option<String> {
     } else if found.permissions().mode() & 0o111 == 0 {
         format!("make the program executable: `chmod +x {file}`")
     } else {
-        format!("check that this user may execute `{file}` and its interpreter, and that its mount has no `noexec`")
+        format!(
+            "check that this user may execute `{file}` and its interpreter, and that its mount has no `noexec`"
+        )
     })
 }
 
@@ -180,12 +238,33 @@ mod tests {
     #[test]
     fn only_a_shortage_gets_the_hint_for_its_limit() {
         for number in 1..130 {
-            let problem = SpawnProblem::execute("program", "/none".to_owned(), &io::Error::from_raw_os_error(number));
-            let (hint, errno) = (problem.hint().unwrap_or_default(), Errno::from_raw_os_error(number));
-            assert_eq!(hint.contains("ulimit -n"), matches!(errno, Errno::MFILE | Errno::TOOMANYREFS), "{problem:?}");
-            assert_eq!(hint.contains("ulimit -u"), errno == Errno::AGAIN, "{problem:?}");
-            assert!(!hint.contains("chmod") && !hint.contains("keeper"), "{problem:?}");
-            assert!(!problem.is_infrastructure() || !matches!(errno, Errno::LOOP | Errno::PERM | Errno::NAMETOOLONG));
+            let problem = SpawnProblem::execute(
+                "program",
+                "/none".to_owned(),
+                &io::Error::from_raw_os_error(number),
+            );
+            let (hint, errno) = (
+                problem.hint().unwrap_or_default(),
+                Errno::from_raw_os_error(number),
+            );
+            assert_eq!(
+                hint.contains("ulimit -n"),
+                matches!(errno, Errno::MFILE | Errno::TOOMANYREFS),
+                "{problem:?}"
+            );
+            assert_eq!(
+                hint.contains("ulimit -u"),
+                errno == Errno::AGAIN,
+                "{problem:?}"
+            );
+            assert!(
+                !hint.contains("chmod") && !hint.contains("keeper"),
+                "{problem:?}"
+            );
+            assert!(
+                !problem.is_infrastructure()
+                    || !matches!(errno, Errno::LOOP | Errno::PERM | Errno::NAMETOOLONG)
+            );
         }
     }
 }

@@ -80,25 +80,45 @@ impl Attempts {
     ) -> Result<(), Error> {
         let (options, from) = (&self.options, self.options.endpoint());
         let refuse = |problem: String, hint: &str| {
-            Err(Error::option("ready", options.given.ready.clone().unwrap_or_default(), problem).hint(hint))
+            Err(Error::option(
+                "ready",
+                options.given.ready.clone().unwrap_or_default(),
+                problem,
+            )
+            .hint(hint))
         };
         let taken = |at: &dyn fmt::Debug, other: &str| {
             let hint = format!("stop that process, or give the program {other}");
-            refuse(format!("another process already listens on {at:?}"), holder.unwrap_or(&hint))
+            refuse(
+                format!("another process already listens on {at:?}"),
+                holder.unwrap_or(&hint),
+            )
         };
         let limit = self.boot_limit().min(PATIENCE);
-        let interrupt = pin!(async { io_thread::within(Deadline::after(limit), interrupt).await.unwrap_or_default() });
+        let interrupt = pin!(async {
+            io_thread::within(Deadline::after(limit), interrupt)
+                .await
+                .unwrap_or_default()
+        });
         let look = match &self.condition {
             ReadyCondition::Spawned | ReadyCondition::Line(_) => return Ok(()),
             ReadyCondition::Tcp(at) => {
-                return port::connect(from, *at).await.map_or(Ok(()), |_| taken(at, "a free port"));
+                return port::connect(from, *at)
+                    .await
+                    .map_or(Ok(()), |_| taken(at, "a free port"));
             }
             // Reject any existing listener regardless of its current HTTP status, because it might return the expected
             // status later.
             ReadyCondition::Http(url, _) => {
-                let Ok(request) = &url.request else { return Ok(()) };
-                let connected = io_thread::within(Deadline::after(PATIENCE), http::connect(from, request)).await;
-                return connected.and_then(Result::ok).map_or(Ok(()), |(at, _)| taken(&at, "a free port"));
+                let Ok(request) = &url.request else {
+                    return Ok(());
+                };
+                let connected =
+                    io_thread::within(Deadline::after(PATIENCE), http::connect(from, request))
+                        .await;
+                return connected
+                    .and_then(Result::ok)
+                    .map_or(Ok(()), |(at, _)| taken(&at, "a free port"));
             }
             ReadyCondition::Unix(path) if socket::connect(&self.socket_path(path)).is_ok() => {
                 return taken(&self.socket_path(path), "another path");
@@ -138,7 +158,11 @@ impl Attempts {
     }
 
     /// Makes one attempt, which has no time limit. A probe's output is collected in `printed`.
-    pub(super) async fn look(&self, printed: &Mutex<Tail>, interrupt: Interrupt<'_>) -> ReadyStatus {
+    pub(super) async fn look(
+        &self,
+        printed: &Mutex<Tail>,
+        interrupt: Interrupt<'_>,
+    ) -> ReadyStatus {
         match &self.condition {
             ReadyCondition::Spawned | ReadyCondition::Line(_) => ReadyStatus::Ended,
             ReadyCondition::Tcp(at) => interrupted(interrupt, self.look_at_port(*at)).await,
@@ -148,11 +172,15 @@ impl Attempts {
                 Err(_) => ReadyStatus::Ended,
             },
             ReadyCondition::File(path) => self.look_at_file(&self.resolve(path), false),
-            ReadyCondition::Unix(path) if abstract_name(path).is_some() => accepted(socket::connect(path)),
+            ReadyCondition::Unix(path) if abstract_name(path).is_some() => {
+                accepted(socket::connect(path))
+            }
             ReadyCondition::Unix(path) => self.look_at_file(&self.resolve(path), true),
             ReadyCondition::Check(check) => interrupted(interrupt, check::call(check)).await,
             ReadyCondition::Probe(command) => {
-                let spawned = async { hosts::spawn_beside(&self.options, self.probe_request(command).await?).await };
+                let spawned = async {
+                    hosts::spawn_beside(&self.options, self.probe_request(command).await?).await
+                };
                 probe::run(command, spawned.await, printed, interrupt).await
             }
         }
@@ -162,13 +190,18 @@ impl Attempts {
     pub(super) fn pause(&self, elapsed: Duration) -> Duration {
         match self.condition {
             ReadyCondition::Probe(_) => LONG_PAUSE,
-            ReadyCondition::Http(..) | ReadyCondition::Check(_) => (elapsed / 4).clamp(SHORT_PAUSE, LONG_PAUSE),
+            ReadyCondition::Http(..) | ReadyCondition::Check(_) => {
+                (elapsed / 4).clamp(SHORT_PAUSE, LONG_PAUSE)
+            }
             _ => SHORT_PAUSE,
         }
     }
 
     pub(super) fn schedule<T>(&self) -> Schedule<T> {
-        Schedule::new(self.boot_limit(), matches!(self.condition, ReadyCondition::Check(_)))
+        Schedule::new(
+            self.boot_limit(),
+            matches!(self.condition, ReadyCondition::Check(_)),
+        )
     }
 
     fn boot_limit(&self) -> Duration {
@@ -190,8 +223,14 @@ impl Attempts {
     }
 
     async fn look_at_port(&self, at: SocketAddr) -> ReadyStatus {
-        let Err(error) = port::connect(self.options.endpoint(), at).await else { return ReadyStatus::Ready };
-        self.find_listener(at, &format!("`Ready::TcpAt(Ipv6Addr::LOCALHOST, {})`", at.port())).await;
+        let Err(error) = port::connect(self.options.endpoint(), at).await else {
+            return ReadyStatus::Ready;
+        };
+        self.find_listener(
+            at,
+            &format!("`Ready::TcpAt(Ipv6Addr::LOCALHOST, {})`", at.port()),
+        )
+        .await;
         self.not_connected(error)
     }
 
@@ -200,7 +239,8 @@ impl Attempts {
             Ok(connected) => connected,
             Err(error) => {
                 if let Server::Ip(ip) = request.server {
-                    self.find_listener((ip, request.port).into(), "`localhost` in the URL").await;
+                    self.find_listener((ip, request.port).into(), "`localhost` in the URL")
+                        .await;
                 }
                 return self.not_connected(error);
             }
@@ -236,7 +276,10 @@ impl Attempts {
     }
 
     fn not_connected(&self, error: io::Error) -> ReadyStatus {
-        ReadyStatus::NotYet(Miss { advice: self.elsewhere.get().cloned(), ..refusal(error) })
+        ReadyStatus::NotYet(Miss {
+            advice: self.elsewhere.get().cloned(),
+            ..refusal(error)
+        })
     }
 
     /// Records a hint for the user if the server listens on the right port but on the wrong address. Two cases are
@@ -244,16 +287,20 @@ impl Attempts {
     /// loopback address, which the rest of the network cannot reach.
     async fn find_listener(&self, at: SocketAddr, for_ipv6: &str) {
         let (from, port) = (self.options.endpoint(), at.port());
-        let is_due = self.failed_connections.fetch_add(1, Ordering::Relaxed) % SEARCH_EVERY == SEARCH_EVERY - 1;
+        let is_due = self.failed_connections.fetch_add(1, Ordering::Relaxed) % SEARCH_EVERY
+            == SEARCH_EVERY - 1;
         let (other, advice) = match from {
             _ if !is_due || self.elsewhere.get().is_some() => return,
             Some(_) => (
                 (Ipv4Addr::LOCALHOST, port).into(),
-                format!("the program listens on its own 127.0.0.1:{port} only: make it listen on 0.0.0.0:{port}"),
+                format!(
+                    "the program listens on its own 127.0.0.1:{port} only: make it listen on 0.0.0.0:{port}"
+                ),
             ),
-            None if at.ip() == Ipv4Addr::LOCALHOST => {
-                ((Ipv6Addr::LOCALHOST, port).into(), format!("[::1]:{port} has a listener: write {for_ipv6}"))
-            }
+            None if at.ip() == Ipv4Addr::LOCALHOST => (
+                (Ipv6Addr::LOCALHOST, port).into(),
+                format!("[::1]:{port} has a listener: write {for_ipv6}"),
+            ),
             None => return,
         };
         if port::connect(from, other).await.is_ok() {
@@ -266,36 +313,59 @@ impl Attempts {
             Ok(found) => found,
             Err(error) => return ReadyStatus::not_yet(error.to_string()),
         };
-        if let Some(doubt) = self.earlier.as_ref().and_then(|earlier| earlier.doubt(path, &found)) {
+        if let Some(doubt) = self
+            .earlier
+            .as_ref()
+            .and_then(|earlier| earlier.doubt(path, &found))
+        {
             return ReadyStatus::not_yet(doubt);
         }
         match found.file_type().is_socket().then(|| socket::connect(path)) {
             None if needs_socket => ReadyStatus::not_yet("the file is not a socket"),
             // The socket may be meant for another user's clients. So unless the condition requires a socket, the
             // program counts as ready even if the origin has no permission to connect.
-            Some(Err(error)) if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied => ReadyStatus::Ready,
+            Some(Err(error))
+                if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied =>
+            {
+                ReadyStatus::Ready
+            }
             connected => connected.map_or(ReadyStatus::Ready, accepted),
         }
     }
 
     async fn probe_request(&self, command: &Exec) -> io::Result<SpawnRequest> {
         let current_dir = self.directory.clone();
-        let mut request = SpawnRequest { current_dir, ..launch::beside(command, &self.options) };
-        table::enter(&self.options, &mut request).await.map_err(io::Error::other)?;
+        let mut request = SpawnRequest {
+            current_dir,
+            ..launch::beside(command, &self.options)
+        };
+        table::enter(&self.options, &mut request)
+            .await
+            .map_err(io::Error::other)?;
         Ok(request)
     }
 
     /// Resolves a path relative to the program's working directory.
     fn resolve(&self, path: &Path) -> PathBuf {
-        self.directory.as_deref().unwrap_or(Path::new(".")).join(path)
+        self.directory
+            .as_deref()
+            .unwrap_or(Path::new("."))
+            .join(path)
     }
 
     fn socket_path(&self, path: &Path) -> PathBuf {
-        if abstract_name(path).is_some() { path.to_owned() } else { self.resolve(path) }
+        if abstract_name(path).is_some() {
+            path.to_owned()
+        } else {
+            self.resolve(path)
+        }
     }
 }
 
-async fn interrupted(interrupt: Interrupt<'_>, look: impl Future<Output = ReadyStatus>) -> ReadyStatus {
+async fn interrupted(
+    interrupt: Interrupt<'_>,
+    look: impl Future<Output = ReadyStatus>,
+) -> ReadyStatus {
     tokio::select! {
         () = interrupt => ReadyStatus::Ended,
         look = look => look,
@@ -303,7 +373,10 @@ async fn interrupted(interrupt: Interrupt<'_>, look: impl Future<Output = ReadyS
 }
 
 fn accepted(connected: Result<(), impl fmt::Display>) -> ReadyStatus {
-    connected.map_or_else(|error| ReadyStatus::NotYet(refusal(error)), |()| ReadyStatus::Ready)
+    connected.map_or_else(
+        |error| ReadyStatus::NotYet(refusal(error)),
+        |()| ReadyStatus::Ready,
+    )
 }
 
 fn refusal(error: impl fmt::Display) -> Miss {

@@ -25,8 +25,14 @@ const QUOTED: usize = 2000;
 fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     RUNTIME.get_or_init(|| {
-        let built = Builder::new_multi_thread().worker_threads(WORKERS).thread_name(THREAD).enable_all().build();
-        built.unwrap_or_else(|error| panic!("peer: the runtime of `Ready::Check` cannot start: {error}"))
+        let built = Builder::new_multi_thread()
+            .worker_threads(WORKERS)
+            .thread_name(THREAD)
+            .enable_all()
+            .build();
+        built.unwrap_or_else(|error| {
+            panic!("peer: the runtime of `Ready::Check` cannot start: {error}")
+        })
     })
 }
 

@@ -44,16 +44,29 @@ pub(super) struct Earlier {
 impl Earlier {
     pub(super) async fn at(path: &Path) -> Option<Self> {
         let found = fs::metadata(path).ok()?;
-        let pin = || rustix::fs::open(path, os::OPEN_TO_ENTER | OFlags::CLOEXEC, Mode::empty()).ok();
+        let pin =
+            || rustix::fs::open(path, os::OPEN_TO_ENTER | OFlags::CLOEXEC, Mode::empty()).ok();
         let socket = found.file_type().is_socket().then(pin).flatten();
         let mut writers = Vec::new();
         if found.is_file() {
             let path = path.to_owned();
-            let others = move || writers_among(processes::all().filter(|pid| *pid != std::process::id()), &path);
+            let others = move || {
+                writers_among(
+                    processes::all().filter(|pid| *pid != std::process::id()),
+                    &path,
+                )
+            };
             // Use a blocking thread, because reading the descriptors of all processes is slow.
-            writers = io_thread::handle().spawn_blocking(others).await.unwrap_or_default();
+            writers = io_thread::handle()
+                .spawn_blocking(others)
+                .await
+                .unwrap_or_default();
         }
-        Some(Self { stamp: Stamp::of(&found), writers, _socket: socket })
+        Some(Self {
+            stamp: Stamp::of(&found),
+            writers,
+            _socket: socket,
+        })
     }
 
     /// Checks whether the file at `path` may come from an earlier process instead of the new peer. If so, returns the
@@ -65,11 +78,20 @@ impl Earlier {
         }
         let writer = *writers_among(self.writers.iter().copied(), path).first()?;
         let name = processes::name(writer);
-        Some(format!("`{name}` (os pid {writer}) has had the file open for writing since before the peer was started"))
+        Some(format!(
+            "`{name}` (os pid {writer}) has had the file open for writing since before the peer was started"
+        ))
     }
 }
 
 fn writers_among(pids: impl Iterator<Item = u32>, path: &Path) -> Vec<u32> {
-    let Ok(path) = fs::canonicalize(path) else { return Vec::new() };
-    pids.filter(|pid| os::written_files(*pid).iter().any(|(_, name, _)| *name == path)).collect()
+    let Ok(path) = fs::canonicalize(path) else {
+        return Vec::new();
+    };
+    pids.filter(|pid| {
+        os::written_files(*pid)
+            .iter()
+            .any(|(_, name, _)| *name == path)
+    })
+    .collect()
 }

@@ -18,7 +18,8 @@ use crate::state::boot_failure::BootPhase;
 const SILENT: &str = "the program has printed nothing, and may buffer its output: make it flush (`stdbuf -oL`, \
     `python -u`). Otherwise, use `Ready::Tcp`, or raise `wait_boot` if the program is just slow";
 
-const UNANSWERED: &str = "find out why the server does not answer this request; if it is only slow, raise `wait_boot`";
+const UNANSWERED: &str =
+    "find out why the server does not answer this request; if it is only slow, raise `wait_boot`";
 
 /// An open attempt that is younger than this says nothing about the program.
 const NOTICEABLE: Duration = Duration::from_millis(100);
@@ -45,7 +46,13 @@ pub(super) struct Findings {
 
 impl Findings {
     pub(super) fn new(attempts: &Attempts) -> Self {
-        Self { schedule: attempts.schedule(), last: None, problem: None, has_printed: false, is_concluded: false }
+        Self {
+            schedule: attempts.schedule(),
+            last: None,
+            problem: None,
+            has_printed: false,
+            is_concluded: false,
+        }
     }
 
     pub(super) fn phase(&self, attempts: &Attempts) -> BootPhase {
@@ -53,22 +60,42 @@ impl Findings {
         let (problem, advice) = match (&self.problem, &self.last) {
             (Some((problem, hint)), _) => (Some(problem.clone()), Some((*hint).to_owned())),
             (None, Some(last)) => (None, last.advice.clone()),
-            (None, None) => (None, (is_line && !self.has_printed).then(|| SILENT.to_owned())),
+            (None, None) => (
+                None,
+                (is_line && !self.has_printed).then(|| SILENT.to_owned()),
+            ),
         };
         let last = self.last.as_ref().map(|last| last.found.clone());
-        BootPhase::Ready { waited_for: attempts.to_string(), last, problem, advice }
+        BootPhase::Ready {
+            waited_for: attempts.to_string(),
+            last,
+            problem,
+            advice,
+        }
     }
 
     /// Stops the search at `now`. If an attempt is open, that becomes the first part of the last result.
     pub(super) fn conclude(&mut self, now: Duration, attempts: &Attempts) {
         self.is_concluded = true;
-        let Some((begun, running)) = self.schedule.unanswered() else { return };
+        let Some((begun, running)) = self.schedule.unanswered() else {
+            return;
+        };
         let age = now.saturating_sub(begun);
-        let open = format!("{} after {}{}", attempts.unanswered(), tenths(age), probe::quote(&running.printed));
+        let open = format!(
+            "{} after {}{}",
+            attempts.unanswered(),
+            tenths(age),
+            probe::quote(&running.printed)
+        );
         let advice = (matches!(attempts.condition, ReadyCondition::Http(..)) && age >= NOTICEABLE)
             .then(|| UNANSWERED.to_owned());
         match &mut self.last {
-            None => self.last = Some(Miss { advice, ..Miss::new(open) }),
+            None => {
+                self.last = Some(Miss {
+                    advice,
+                    ..Miss::new(open)
+                })
+            }
             Some(last) if age >= NOTICEABLE => {
                 last.found = format!("{open}\nbefore that, {}", last.found);
                 last.advice = last.advice.take().or(advice);

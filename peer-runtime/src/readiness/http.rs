@@ -14,15 +14,25 @@ use crate::options::{Endpoint, HttpRequest, Server};
 
 /// Tries each address of the server in turn, and returns the first connection that succeeds. The error describes why
 /// connecting failed.
-pub(super) async fn connect(from: Option<Endpoint>, request: &HttpRequest) -> io::Result<(SocketAddr, TcpStream)> {
+pub(super) async fn connect(
+    from: Option<Endpoint>,
+    request: &HttpRequest,
+) -> io::Result<(SocketAddr, TcpStream)> {
     let addresses: Vec<SocketAddr> = match &request.server {
         Server::Localhost => {
-            vec![(Ipv4Addr::LOCALHOST, request.port).into(), (Ipv6Addr::LOCALHOST, request.port).into()]
+            vec![
+                (Ipv4Addr::LOCALHOST, request.port).into(),
+                (Ipv6Addr::LOCALHOST, request.port).into(),
+            ]
         }
         Server::Ip(ip) => vec![(*ip, request.port).into()],
         Server::Name(name) => {
             let found = tokio::net::lookup_host((&**name, request.port)).await;
-            found.map_err(|error| io::Error::new(error.kind(), format!("cannot resolve `{name}`: {error}")))?.collect()
+            found
+                .map_err(|error| {
+                    io::Error::new(error.kind(), format!("cannot resolve `{name}`: {error}"))
+                })?
+                .collect()
         }
     };
     let mut first_error = None;
@@ -37,16 +47,24 @@ pub(super) async fn connect(from: Option<Endpoint>, request: &HttpRequest) -> io
 
 /// Sends the request, and reads the status of the response. The outer error describes how the connection ended without
 /// a reply.
-pub(super) async fn get(stream: TcpStream, request: &HttpRequest) -> io::Result<Result<HttpStatus, NoStatus>> {
+pub(super) async fn get(
+    stream: TcpStream,
+    request: &HttpRequest,
+) -> io::Result<Result<HttpStatus, NoStatus>> {
     let reply = exchange(&stream, request.text.as_bytes()).await?;
     if reply.is_ok() {
-        io_thread::spawn(async move { drop(io_thread::within(Deadline::after(ANSWER), drain(&stream)).await) });
+        io_thread::spawn(async move {
+            drop(io_thread::within(Deadline::after(ANSWER), drain(&stream)).await)
+        });
     }
     Ok(reply)
 }
 
 /// Sends `bytes`, and reads the reply until it has a status or cannot have one. The outer error is as for [`get`].
-pub(super) async fn exchange(stream: &TcpStream, bytes: &[u8]) -> io::Result<Result<HttpStatus, NoStatus>> {
+pub(super) async fn exchange(
+    stream: &TcpStream,
+    bytes: &[u8],
+) -> io::Result<Result<HttpStatus, NoStatus>> {
     write(stream, bytes).await?;
     let mut received = Vec::new();
     loop {
@@ -57,7 +75,11 @@ pub(super) async fn exchange(stream: &TcpStream, bytes: &[u8]) -> io::Result<Res
         }
         match response::status(&received).transpose() {
             Some(reply) => return Ok(reply),
-            None if is_closed => return Err(io::Error::other("the server closed the connection without a status")),
+            None if is_closed => {
+                return Err(io::Error::other(
+                    "the server closed the connection without a status",
+                ));
+            }
             None => {}
         }
     }

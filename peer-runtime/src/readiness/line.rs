@@ -16,7 +16,12 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) fn new(text: &str) -> Self {
-        Self { text: text.as_bytes().to_vec(), strip: StripBytes::new(), plain: Vec::new(), raw: Vec::new() }
+        Self {
+            text: text.as_bytes().to_vec(),
+            strip: StripBytes::new(),
+            plain: Vec::new(),
+            raw: Vec::new(),
+        }
     }
 
     pub(super) fn is_in(&mut self, bytes: &[u8]) -> bool {
@@ -24,7 +29,9 @@ impl Search {
         if self.strip == StripBytes::new() && os::find(bytes, b"\x1b").is_none() {
             self.plain.extend_from_slice(bytes);
         } else {
-            self.strip.strip_next(bytes).for_each(|plain| self.plain.extend_from_slice(plain));
+            self.strip
+                .strip_next(bytes)
+                .for_each(|plain| self.plain.extend_from_slice(plain));
         }
         self.raw.extend_from_slice(bytes);
         // `verify` has already rejected an empty search text.

@@ -15,9 +15,18 @@ use crate::options::Endpoint;
 
 /// Connects to the listener at `at`. The error describes why connecting failed.
 pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> io::Result<TcpStream> {
-    let connected = async { if from.is_some() { table::connect_from(from, at).await } else { connect_here(at).await } };
+    let connected = async {
+        if from.is_some() {
+            table::connect_from(from, at).await
+        } else {
+            connect_here(at).await
+        }
+    };
     match io_thread::within(Deadline::after(ANSWER), connected).await {
-        None => Err(io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {}", display(ANSWER)))),
+        None => Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("no answer within {}", display(ANSWER)),
+        )),
         Some(Err(error)) => Err(error),
         Some(Ok(stream)) => {
             // Detect a self-connection: the kernel may choose the target port as the source port, and the socket then
@@ -28,7 +37,10 @@ pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> io::Resul
                 // A linger time of zero frees the port as soon as the socket is closed. If this call fails, the peer
                 // will find its port in use.
                 let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
-                return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "nothing listens there"));
+                return Err(io::Error::new(
+                    io::ErrorKind::ConnectionRefused,
+                    "nothing listens there",
+                ));
             }
             Ok(stream)
         }
@@ -41,7 +53,12 @@ async fn connect_here(at: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(at), Type::STREAM, None)?;
     socket.set_nonblocking(true)?;
     let is_failure = |error: &io::Error| Errno::from_io_error(error) != Some(Errno::INPROGRESS);
-    if let Some(error) = socket.connect(&at.into()).err().filter(is_failure).or(socket.take_error()?) {
+    if let Some(error) = socket
+        .connect(&at.into())
+        .err()
+        .filter(is_failure)
+        .or(socket.take_error()?)
+    {
         return Err(error);
     }
     let stream = TcpStream::from_std(socket.into())?;

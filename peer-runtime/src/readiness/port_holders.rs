@@ -27,10 +27,19 @@ static HOLDERS: Mutex<Vec<Holder>> = Mutex::new(Vec::new());
 
 /// Records a process that has just been spawned, if it is a server that ends with its test.
 pub(crate) fn add(launch_spec: &LaunchSpec, peer: &Arc<Incarnation>) {
-    if let Some((test, ports)) = launch_spec.owner.test_name().filter(|_| launch_spec.linked).zip(ports(launch_spec)) {
+    if let Some((test, ports)) = launch_spec
+        .owner
+        .test_name()
+        .filter(|_| launch_spec.linked)
+        .zip(ports(launch_spec))
+    {
         let mut holders = HOLDERS.lock();
         holders.retain(|holder| holder.peer.strong_count() > 0);
-        holders.push(Holder { peer: Arc::downgrade(peer), test: test.to_owned(), ports });
+        holders.push(Holder {
+            peer: Arc::downgrade(peer),
+            test: test.to_owned(),
+            ports,
+        });
     }
 }
 
@@ -57,12 +66,27 @@ pub(super) fn hint(launch_spec: &LaunchSpec) -> Option<String> {
 
 /// Returns the port in the option `ready`, or else those in the arguments. Returns `None` unless the peer is a server in
 /// the network of this machine.
-fn ports(LaunchSpec { options, command_line, .. }: &LaunchSpec) -> Option<Vec<u16>> {
-    let ready = options.given.ready.as_ref().filter(|_| options.on.is_none() && options.endpoint().is_none())?;
-    let last_number = |argument: &OsString| argument.to_str()?.rsplit([':', '=']).next()?.parse().ok();
+fn ports(
+    LaunchSpec {
+        options,
+        command_line,
+        ..
+    }: &LaunchSpec,
+) -> Option<Vec<u16>> {
+    let ready = options
+        .given
+        .ready
+        .as_ref()
+        .filter(|_| options.on.is_none() && options.endpoint().is_none())?;
+    let last_number =
+        |argument: &OsString| argument.to_str()?.rsplit([':', '=']).next()?.parse().ok();
     Some(match &ready.0 {
         ReadyCondition::Tcp(at) => vec![at.port()],
         ReadyCondition::Http(url, _) => url.request.iter().map(|request| request.port).collect(),
-        _ => command_line.iter().filter_map(last_number).filter(|port| *port >= LOWEST_PORT).collect(),
+        _ => command_line
+            .iter()
+            .filter_map(last_number)
+            .filter(|port| *port >= LOWEST_PORT)
+            .collect(),
     })
 }

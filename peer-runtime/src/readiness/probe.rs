@@ -26,12 +26,18 @@ pub(super) async fn run(
     mut interrupt: Interrupt<'_>,
 ) -> ReadyStatus {
     let failed = |how: String| ReadyStatus::not_yet(format!("its last run: {how}"));
-    let Spawned { process, stdin, console, .. } = match spawned {
+    let Spawned {
+        process,
+        stdin,
+        console,
+        ..
+    } = match spawned {
         Ok(spawned) => spawned,
         Err(error) => {
             let problem = format!("cannot execute the probe {command}: {error}");
             let retry = || failed(format!("cannot execute it: {error}"));
-            return hint_if_lasting(&error).map_or_else(retry, |hint| ReadyStatus::Never { problem, hint });
+            return hint_if_lasting(&error)
+                .map_or_else(retry, |hint| ReadyStatus::Never { problem, hint });
         }
     };
     drop(stdin);
@@ -69,7 +75,10 @@ pub(super) async fn run(
                 }
             }
         };
-        io_thread::within(Deadline::after(GONE), async { tokio::join!(process.gone(), drained) }).await;
+        io_thread::within(Deadline::after(GONE), async {
+            tokio::join!(process.gone(), drained)
+        })
+        .await;
     }
     match status {
         _ if is_interrupted => ReadyStatus::Ended,
@@ -95,9 +104,15 @@ fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
             "install the program of the probe; write its arguments as a list, as in \
             `Ready::Probe((\"redis-cli\", [\"ping\"]))`"
         }
-        io::ErrorKind::PermissionDenied => "set the probe's program to a file that this user may execute",
-        io::ErrorKind::NotADirectory => "do not remove the program's working directory before the program is ready",
-        _ if Errno::from_io_error(error) == Some(Errno::NOEXEC) => "if the probe is a script, add a `#!` line",
+        io::ErrorKind::PermissionDenied => {
+            "set the probe's program to a file that this user may execute"
+        }
+        io::ErrorKind::NotADirectory => {
+            "do not remove the program's working directory before the program is ready"
+        }
+        _ if Errno::from_io_error(error) == Some(Errno::NOEXEC) => {
+            "if the probe is a script, add a `#!` line"
+        }
         _ => return None,
     })
 }

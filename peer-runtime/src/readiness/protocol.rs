@@ -16,8 +16,15 @@ use crate::options::resolved::Resolved;
 /// bytes of each protocol. Those could disturb a healthy server. Call it only when the start has already failed.
 pub(super) async fn identify(from: Option<Endpoint>, at: SocketAddr) -> Option<NoStatus> {
     for greeting in [&tls(), HTTP2] {
-        let reply = async { http::exchange(&port::connect(from, at).await.ok()?, greeting).await.ok() };
-        match io_thread::within(Deadline::after(ANSWER), reply).await.flatten() {
+        let reply = async {
+            http::exchange(&port::connect(from, at).await.ok()?, greeting)
+                .await
+                .ok()
+        };
+        match io_thread::within(Deadline::after(ANSWER), reply)
+            .await
+            .flatten()
+        {
             Some(Err(protocol @ (NoStatus::Tls | NoStatus::Http2))) => return Some(protocol),
             // The server speaks HTTP/1, so it does not matter whether it also speaks HTTP/2.
             Some(Ok(_)) => return None,
@@ -29,14 +36,21 @@ pub(super) async fn identify(from: Option<Endpoint>, at: SocketAddr) -> Option<N
 
 /// Returns what to write instead of `Ready::Http`, for the peer with `options` whose server at `at` sends `reply`.
 pub(super) fn advice(reply: &NoStatus, at: SocketAddr, options: &Resolved) -> String {
-    let is_peer = at.ip() == Ipv4Addr::LOCALHOST || options.on.is_some() || options.endpoint().is_some();
-    let tcp = if is_peer { format!("`Ready::Tcp({})`", at.port()) } else { "`Ready::TcpAt`".to_owned() };
+    let is_peer =
+        at.ip() == Ipv4Addr::LOCALHOST || options.on.is_some() || options.endpoint().is_some();
+    let tcp = if is_peer {
+        format!("`Ready::Tcp({})`", at.port())
+    } else {
+        "`Ready::TcpAt`".to_owned()
+    };
     let client = match reply {
         NoStatus::Tls => "an HTTPS client",
         NoStatus::Http2 => "an HTTP/2 or gRPC client",
         NoStatus::Other(_) | NoStatus::TooLong => "a client of this server",
     };
-    format!("`Ready::Http` needs a port with plain HTTP/1.1; for this port, use {tcp}, or `Ready::Check` with {client}")
+    format!(
+        "`Ready::Http` needs a port with plain HTTP/1.1; for this port, use {tcp}, or `Ready::Check` with {client}"
+    )
 }
 
 /// The connection preface, and an empty SETTINGS frame.
@@ -59,17 +73,30 @@ fn tls() -> Vec<u8> {
         // No key share, so a server of TLS 1.3 asks for one.
         extension(51, sized(2, b"")),
     ];
-    let (version, random, session, compression) = (vec![3, 3], vec![0; 32], sized(1, b""), sized(1, b"\0"));
+    let (version, random, session, compression) =
+        (vec![3, 3], vec![0; 32], sized(1, b""), sized(1, b"\0"));
     // AES-GCM for TLS 1.3, and AES-CBC for TLS 1.2.
     let ciphers = sized(2, b"\x13\x01\x13\x02\0\x2f\0\x3c");
-    let hello = [version, random, session, ciphers, compression, sized(2, &extensions.concat())].concat();
+    let hello = [
+        version,
+        random,
+        session,
+        ciphers,
+        compression,
+        sized(2, &extensions.concat()),
+    ]
+    .concat();
     let handshake = [vec![1], sized(3, &hello)].concat();
     [vec![0x16, 3, 1], sized(2, &handshake)].concat()
 }
 
 /// Prefixes `content` with its length, in `width` bytes.
 fn sized(width: usize, content: &[u8]) -> Vec<u8> {
-    [&content.len().to_be_bytes()[size_of::<usize>() - width..], content].concat()
+    [
+        &content.len().to_be_bytes()[size_of::<usize>() - width..],
+        content,
+    ]
+    .concat()
 }
 
 #[cfg(test)]

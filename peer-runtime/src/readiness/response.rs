@@ -42,9 +42,14 @@ impl fmt::Display for NoStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tls => f.write_str("the server expects TLS on this port"),
-            Self::Http2 => f.write_str("the server speaks only HTTP/2 on this port, as gRPC servers do"),
+            Self::Http2 => {
+                f.write_str("the server speaks only HTTP/2 on this port, as gRPC servers do")
+            }
             Self::Other(start) => write!(f, "the response is not HTTP/1: \"{start}\""),
-            Self::TooLong => write!(f, "the first {LIMIT} bytes of the response contain no status"),
+            Self::TooLong => write!(
+                f,
+                "the first {LIMIT} bytes of the response contain no status"
+            ),
         }
     }
 }
@@ -64,25 +69,47 @@ pub(crate) fn status(received: &[u8]) -> Result<Option<HttpStatus>, NoStatus> {
     let is_empty = |line: &[u8]| matches!(line, b"\n" | b"\r\n");
     while let Some(line) = lines.find(|line| !is_empty(line)) {
         match status_line(line)? {
-            Some(status) if status.code >= 200 || status.code == SWITCHING_PROTOCOLS => return Ok(Some(status)),
+            Some(status) if status.code >= 200 || status.code == SWITCHING_PROTOCOLS => {
+                return Ok(Some(status));
+            }
             // Skip the headers of an interim response, whatever their form.
             _ => drop(lines.find(|line| is_empty(line))),
         }
     }
-    if received.len() < LIMIT { Ok(None) } else { Err(NoStatus::TooLong) }
+    if received.len() < LIMIT {
+        Ok(None)
+    } else {
+        Err(NoStatus::TooLong)
+    }
 }
 
 /// Parses a status line. Returns `None` if it is incomplete.
 fn status_line(line: &[u8]) -> Result<Option<HttpStatus>, NoStatus> {
     let mut known = line.to_vec();
     // A client must treat a higher minor version as the highest that it knows, but httparse refuses it.
-    if let [b'H', b'T', b'T', b'P', b'/', b'1', b'.', minor @ b'2'..=b'9', ..] = &mut known[..] {
+    if let [
+        b'H',
+        b'T',
+        b'T',
+        b'P',
+        b'/',
+        b'1',
+        b'.',
+        minor @ b'2'..=b'9',
+        ..,
+    ] = &mut known[..]
+    {
         *minor = b'1';
     }
     let mut response = Response::new(&mut []);
-    response.parse(&known).map_err(|_| NoStatus::Other(line[..line.len().min(QUOTED)].escape_ascii().to_string()))?;
+    response
+        .parse(&known)
+        .map_err(|_| NoStatus::Other(line[..line.len().min(QUOTED)].escape_ascii().to_string()))?;
     let status = response.code.zip(response.reason);
-    Ok(status.map(|(code, reason)| HttpStatus { code, reason: truncate::start(reason, QUOTED).to_owned() }))
+    Ok(status.map(|(code, reason)| HttpStatus {
+        code,
+        reason: truncate::start(reason, QUOTED).to_owned(),
+    }))
 }
 
 #[cfg(test)]
@@ -91,25 +118,46 @@ mod tests {
 
     #[test]
     fn the_final_status_is_read_once_its_line_is_complete() {
-        let read = |text: &str| status(text.as_bytes()).map(|status| status.map(|status| status.to_string()));
+        let read = |text: &str| {
+            status(text.as_bytes()).map(|status| status.map(|status| status.to_string()))
+        };
         for (head, expected) in [
             ("HTTP/1.1 200 OK\r\n", "200 OK"),
             ("HTTP/1.0 204\n", "204"),
             ("\r\nHTTP/1.2 200 OK\r\n", "200 OK"),
-            ("HTTP/1.9 103\r\nLink: </a>,\r\n\t</b>\r\n \r\n\r\nHTTP/1.2 100\n\nHTTP/1.2 200 OK\r\n", "200 OK"),
-            ("HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 503 Not yet\r\n", "503 Not yet"),
+            (
+                "HTTP/1.9 103\r\nLink: </a>,\r\n\t</b>\r\n \r\n\r\nHTTP/1.2 100\n\nHTTP/1.2 200 OK\r\n",
+                "200 OK",
+            ),
+            (
+                "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 503 Not yet\r\n",
+                "503 Not yet",
+            ),
         ] {
             (0..head.len()).for_each(|length| assert_eq!(read(&head[..length]), Ok(None)));
             for rest in ["", "not a header\0", &"A: b\r\n".repeat(LIMIT)] {
-                assert_eq!(read(&format!("{head}{rest}")), Ok(Some(expected.to_owned())));
+                assert_eq!(
+                    read(&format!("{head}{rest}")),
+                    Ok(Some(expected.to_owned()))
+                );
             }
         }
-        for other in
-            ["-ERR unknown command\r\n", "HTTP/1.1 2000 OK\r\n", "HTTP/1.x 200\r\n", "HTTP/2.0 200\r\n", "\x15\x01"]
-        {
-            assert!(read(other).unwrap_err().to_string().contains("not HTTP"), "{other}");
+        for other in [
+            "-ERR unknown command\r\n",
+            "HTTP/1.1 2000 OK\r\n",
+            "HTTP/1.x 200\r\n",
+            "HTTP/2.0 200\r\n",
+            "\x15\x01",
+        ] {
+            assert!(
+                read(other).unwrap_err().to_string().contains("not HTTP"),
+                "{other}"
+            );
         }
-        assert_eq!(read(&"HTTP/1.1 100 Continue\r\n\r\n".repeat(LIMIT)), Err(NoStatus::TooLong));
+        assert_eq!(
+            read(&"HTTP/1.1 100 Continue\r\n\r\n".repeat(LIMIT)),
+            Err(NoStatus::TooLong)
+        );
     }
 
     #[test]

@@ -50,17 +50,30 @@ pub(super) struct Schedule<T> {
 impl<T> Schedule<T> {
     pub(super) fn new(limit: Duration, may_hold_locks: bool) -> Self {
         let (newest, answered, took, resumes, cancellations) = Default::default();
-        Self { limit, may_hold_locks, open: Vec::new(), newest, answered, took, resumes, cancellations }
+        Self {
+            limit,
+            may_hold_locks,
+            open: Vec::new(),
+            newest,
+            answered,
+            took,
+            resumes,
+            cancellations,
+        }
     }
 
     /// Returns the next step and its time, which apply unless an attempt finishes first.
     pub(super) fn next(&self) -> (Duration, Step) {
         match self.open.last().filter(|_| self.answered < self.newest) {
             None => (self.resumes, Step::Begin),
-            Some(newest) if self.may_hold_locks => {
-                (newest.begun.saturating_add(doubled(self.cancellations)), Step::Replace)
-            }
-            Some(newest) => (newest.begun.saturating_add(self.patience(newest.begun)), Step::Begin),
+            Some(newest) if self.may_hold_locks => (
+                newest.begun.saturating_add(doubled(self.cancellations)),
+                Step::Replace,
+            ),
+            Some(newest) => (
+                newest.begun.saturating_add(self.patience(newest.begun)),
+                Step::Begin,
+            ),
         }
     }
 
@@ -69,7 +82,9 @@ impl<T> Schedule<T> {
         let crowd = u32::try_from(self.open.len().saturating_sub(2)).unwrap_or(u32::MAX);
         let grown = doubled(crowd).max(self.took.saturating_mul(2));
         // Leave time for a late attempt. A fault can extend the boot beyond its limit.
-        self.limit.checked_sub(begun).map_or(grown, |left| grown.min(left / 2).max(PATIENCE))
+        self.limit
+            .checked_sub(begun)
+            .map_or(grown, |left| grown.min(left / 2).max(PATIENCE))
     }
 
     /// Takes `step`, and calls `begin` with the number of the new attempt.
@@ -79,13 +94,19 @@ impl<T> Schedule<T> {
             self.cancel_all();
         }
         self.newest += 1;
-        self.open.push(Open { number: self.newest, begun: now, handle: begin(self.newest) });
+        self.open.push(Open {
+            number: self.newest,
+            begun: now,
+            handle: begin(self.newest),
+        });
     }
 
     /// Records the end of an attempt. Returns whether its result is the most recent one: it was not cancelled, and no
     /// later attempt has finished.
     pub(super) fn finish(&mut self, number: u64, now: Duration, pause: Duration) -> bool {
-        let Some(index) = self.open.iter().position(|open| open.number == number) else { return false };
+        let Some(index) = self.open.iter().position(|open| open.number == number) else {
+            return false;
+        };
         let begun = self.open.remove(index).begun;
         let is_recent = number > self.answered;
         if is_recent {
@@ -96,7 +117,10 @@ impl<T> Schedule<T> {
 
     /// Returns when the oldest attempt since the most recent result began, and its handle.
     pub(super) fn unanswered(&self) -> Option<(Duration, &T)> {
-        self.open.iter().find(|open| open.number > self.answered).map(|open| (open.begun, &open.handle))
+        self.open
+            .iter()
+            .find(|open| open.number > self.answered)
+            .map(|open| (open.begun, &open.handle))
     }
 
     pub(super) fn cancel_all(&mut self) {
@@ -130,8 +154,14 @@ mod tests {
         let mut now = Duration::ZERO;
         loop {
             let (due, step) = schedule.next();
-            let running = schedule.open.iter().take(if is_locked { 1 } else { usize::MAX });
-            let answer = running.map(|open| (open.handle, open.number)).min().filter(|((at, _), _)| *at <= due);
+            let running = schedule
+                .open
+                .iter()
+                .take(if is_locked { 1 } else { usize::MAX });
+            let answer = running
+                .map(|open| (open.handle, open.number))
+                .min()
+                .filter(|((at, _), _)| *at <= due);
             now = now.max(answer.map_or(due, |((at, _), _)| at));
             match answer {
                 _ if now > schedule.limit.min(seconds(3600)) => return None,
@@ -146,28 +176,63 @@ mod tests {
     fn a_slow_answer_within_the_limit_counts() {
         for limit in [7, 15, 25, 60] {
             for slow in 1..limit {
-                let ready = boot(Schedule::new(seconds(limit), false), false, |now| (now + seconds(slow), true));
+                let ready = boot(Schedule::new(seconds(limit), false), false, |now| {
+                    (now + seconds(slow), true)
+                });
                 assert_eq!(ready.map(|(at, _)| at), Some(seconds(slow)), "{limit}");
             }
         }
-        assert!(boot(Schedule::new(NEVER, true), false, |now| (now + seconds(500), true)).is_some());
+        assert!(
+            boot(Schedule::new(NEVER, true), false, |now| (
+                now + seconds(500),
+                true
+            ))
+            .is_some()
+        );
     }
 
     #[test]
     fn attempts_that_hang_do_not_hide_a_server_that_answers_later() {
         for (limit, serves) in [(6, 1), (15, 10), (60, 54), (600, 590), (u64::MAX, 1000)] {
             let server = |now| (if now < seconds(serves) { NEVER } else { now }, true);
-            assert!(boot(Schedule::new(seconds(limit), false), false, server).is_some(), "{limit}");
+            assert!(
+                boot(Schedule::new(seconds(limit), false), false, server).is_some(),
+                "{limit}"
+            );
         }
-        let slow_too = |now: Duration| (if now.is_zero() { NEVER } else { now + seconds(8) }, true);
-        assert_eq!(boot(Schedule::new(seconds(15), false), false, slow_too).map(|(at, _)| at), Some(seconds(13)));
+        let slow_too = |now: Duration| {
+            (
+                if now.is_zero() {
+                    NEVER
+                } else {
+                    now + seconds(8)
+                },
+                true,
+            )
+        };
+        assert_eq!(
+            boot(Schedule::new(seconds(15), false), false, slow_too).map(|(at, _)| at),
+            Some(seconds(13))
+        );
     }
 
     #[test]
     fn a_call_that_hangs_frees_its_lock_for_a_call_with_twice_the_time() {
         for (limit, slow) in [(7, 1), (15, 9), (60, 0)] {
-            let server = |now: Duration| (if now.is_zero() { NEVER } else { now + seconds(slow) }, true);
-            assert_eq!(boot(Schedule::new(seconds(limit), true), true, server), Some((seconds(5 + slow), 0)));
+            let server = |now: Duration| {
+                (
+                    if now.is_zero() {
+                        NEVER
+                    } else {
+                        now + seconds(slow)
+                    },
+                    true,
+                )
+            };
+            assert_eq!(
+                boot(Schedule::new(seconds(limit), true), true, server),
+                Some((seconds(5 + slow), 0))
+            );
         }
     }
 

@@ -37,7 +37,11 @@ pub(super) struct Miss {
 
 impl Miss {
     pub(super) fn new(found: impl Into<String>) -> Self {
-        Self { found: found.into(), advice: None, suspect: None }
+        Self {
+            found: found.into(),
+            advice: None,
+            suspect: None,
+        }
     }
 }
 

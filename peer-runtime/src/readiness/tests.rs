@@ -41,7 +41,12 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
         // The kernel never chose the target port as the source port, so no self-connection happened.
         done.send(Err(String::new())).unwrap();
     });
-    assert!(found.recv_timeout(Duration::from_secs(120)).unwrap().is_err());
+    assert!(
+        found
+            .recv_timeout(Duration::from_secs(120))
+            .unwrap()
+            .is_err()
+    );
     // The probe must have freed the port. Retry, because other connections on this machine may hold the port briefly.
     let deadline = Instant::now() + Duration::from_secs(30);
     while let Err(error) = TcpListener::bind(at) {
@@ -71,7 +76,10 @@ fn colours_do_not_hide_a_text_wherever_they_are_cut() {
     for text in ["INFO größe port=7000", "\x1b[32mINFO"] {
         for size in 1..line.len() {
             let mut search = Search::new(text);
-            assert!(line.chunks(size).any(|piece| search.is_in(piece)), "{text:?} in pieces of {size}");
+            assert!(
+                line.chunks(size).any(|piece| search.is_in(piece)),
+                "{text:?} in pieces of {size}"
+            );
         }
     }
 }

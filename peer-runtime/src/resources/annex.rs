@@ -47,7 +47,12 @@ struct AnnexState {
 impl Annex {
     /// Returns the path without creating the directory.
     pub(crate) fn plan(&self) -> &Path {
-        self.path.get_or_init(|| base().join(format!("{PREFIX}{:012x}", UnwrapErr(SysRng).random::<u64>() >> 16)))
+        self.path.get_or_init(|| {
+            base().join(format!(
+                "{PREFIX}{:012x}",
+                UnwrapErr(SysRng).random::<u64>() >> 16
+            ))
+        })
     }
 
     /// Returns an unused path in the annex.
@@ -59,7 +64,10 @@ impl Annex {
             self.plan().parent().into_iter().for_each(sweep);
             secure_dir::create(self.plan())?;
             // On a file system without locks, `sweep` gets no lock either.
-            let _ = flock(&*state.lock.insert(File::open(self.plan())?), FlockOperation::LockExclusive);
+            let _ = flock(
+                &*state.lock.insert(File::open(self.plan())?),
+                FlockOperation::LockExclusive,
+            );
             fs::set_permissions(self.plan(), Permissions::from_mode(MODE))?;
         }
         state.entries += 1;
@@ -79,8 +87,12 @@ impl Annex {
             return Ok(());
         }
         let numbered = self.next(&mut state)?;
-        let name = usual.file_name().filter(|name| !name.as_encoded_bytes().starts_with(b"_"));
-        let named = name.map(|name| self.plan().join(name)).filter(|path| path.as_os_str().len() <= DIRECTORY);
+        let name = usual
+            .file_name()
+            .filter(|name| !name.as_encoded_bytes().starts_with(b"_"));
+        let named = name
+            .map(|name| self.plan().join(name))
+            .filter(|path| path.as_os_str().len() <= DIRECTORY);
         let path = named.unwrap_or(numbered);
         // In the annex, no parent keeps other users out.
         fs::set_permissions(usual, Permissions::from_mode(secure_dir::MODE))?;
@@ -91,17 +103,36 @@ impl Annex {
 
     /// Returns where the directory with this `usual` place is.
     pub(super) fn locate(&self, usual: PathBuf) -> PathBuf {
-        self.state.lock().moved.get(&usual).cloned().unwrap_or(usual)
+        self.state
+            .lock()
+            .moved
+            .get(&usual)
+            .cloned()
+            .unwrap_or(usual)
     }
 
     /// Removes the annex. With `keep`, the directories of peers first return to their usual places.
     pub(super) fn end(&self, keep: bool) {
-        let state = std::mem::replace(&mut *self.state.lock(), AnnexState { has_ended: true, ..AnnexState::default() });
-        for (usual, path) in state.moved.iter().filter(|(usual, path)| keep && usual.is_symlink() && path.exists()) {
-            if let Err(error) = fs::remove_file(usual).and_then(|()| foreign_tree::relocate(path, usual)) {
+        let state = std::mem::replace(
+            &mut *self.state.lock(),
+            AnnexState {
+                has_ended: true,
+                ..AnnexState::default()
+            },
+        );
+        for (usual, path) in state
+            .moved
+            .iter()
+            .filter(|(usual, path)| keep && usual.is_symlink() && path.exists())
+        {
+            if let Err(error) =
+                fs::remove_file(usual).and_then(|()| foreign_tree::relocate(path, usual))
+            {
                 // A full disk may have room only for the name of this file.
-                let _ =
-                    fs::write(format!("{}.incomplete", usual.display()), format!("cannot keep all files: {error}\n"));
+                let _ = fs::write(
+                    format!("{}.incomplete", usual.display()),
+                    format!("cannot keep all files: {error}\n"),
+                );
             }
         }
         if state.entries > 0 {
@@ -113,9 +144,17 @@ impl Annex {
 
 /// Removes this user's annexes whose processes are gone.
 fn sweep(base: &Path) {
-    let was_locked = |path: &Path| path.metadata().is_ok_and(|found| found.mode() & 0o1777 == MODE);
+    let was_locked = |path: &Path| {
+        path.metadata()
+            .is_ok_and(|found| found.mode() & 0o1777 == MODE)
+    };
     let is_free = |file: File| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok();
-    for path in fs::read_dir(base).into_iter().flatten().flatten().map(|entry| entry.path()) {
+    for path in fs::read_dir(base)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+    {
         if is_annex(&path) && was_locked(&path) && File::open(&path).is_ok_and(is_free) {
             // Another process may be removing the same annex.
             let _ = directory::remove(&path);
@@ -132,18 +171,26 @@ fn base() -> PathBuf {
             // Only the peers of root can have another user.
             && (!geteuid().is_root() || path.ancestors().all(is_open))
     };
-    std::env::temp_dir().canonicalize().ok().filter(fits).unwrap_or_else(|| "/tmp".into())
+    std::env::temp_dir()
+        .canonicalize()
+        .ok()
+        .filter(fits)
+        .unwrap_or_else(|| "/tmp".into())
 }
 
 /// Whether `path` is an annex of this user.
 pub fn is_annex(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()))
+    path.file_name()
+        .is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()))
         && secure_dir::is_own(path)
 }
 
 /// Whether `path` is the link that stands for the directory of a peer with another user.
 pub fn is_moved_dir(path: &Path) -> bool {
-    path.read_link().is_ok_and(|target| target.parent().is_some_and(is_annex))
-        && path.symlink_metadata().is_ok_and(|link| link.uid() == geteuid().as_raw())
+    path.read_link()
+        .is_ok_and(|target| target.parent().is_some_and(is_annex))
+        && path
+            .symlink_metadata()
+            .is_ok_and(|link| link.uid() == geteuid().as_raw())
         && path.parent().is_some_and(secure_dir::is_own)
 }

@@ -23,7 +23,13 @@ impl Disposable {
     pub(super) fn mark(directory: &Path) -> Option<Self> {
         sweep(directory.parent()?);
         let file = lock(directory)?;
-        fsetxattr(&file, MARK, directory.file_name()?.as_encoded_bytes(), XattrFlags::empty()).ok()?;
+        fsetxattr(
+            &file,
+            MARK,
+            directory.file_name()?.as_encoded_bytes(),
+            XattrFlags::empty(),
+        )
+        .ok()?;
         Some(Self(file))
     }
 }
@@ -36,12 +42,21 @@ impl Drop for Disposable {
 }
 
 fn lock(directory: &Path) -> Option<File> {
-    File::open(directory).ok().filter(|file| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok())
+    File::open(directory)
+        .ok()
+        .filter(|file| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok())
 }
 
 fn sweep(parent: &Path) {
-    let is_marked = |path: &Path| attribute(path, MARK).is_some_and(|name| path.file_name() == Some(name.as_ref()));
-    for path in fs::read_dir(parent).into_iter().flatten().flatten().map(|entry| entry.path()) {
+    let is_marked = |path: &Path| {
+        attribute(path, MARK).is_some_and(|name| path.file_name() == Some(name.as_ref()))
+    };
+    for path in fs::read_dir(parent)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+    {
         // The owner may remove the mark and release the lock after the first check.
         if is_marked(&path)
             && secure_dir::is_own(&path)
@@ -62,16 +77,24 @@ mod tests {
 
     #[test]
     fn a_directory_stays_while_it_is_locked_or_its_run_goes_on() {
-        let parent = std::env::temp_dir().join(peer_base::util::name::random_name("peer-disposable"));
+        let parent =
+            std::env::temp_dir().join(peer_base::util::name::random_name("peer-disposable"));
         secure_dir::create(&parent).unwrap();
         let all = ["locked", "in_run", "abandoned"].map(|name| parent.join(name));
-        all.iter().for_each(|path| secure_dir::create(path).unwrap());
+        all.iter()
+            .for_each(|path| secure_dir::create(path).unwrap());
         retention::mark(&all[1], u32::MAX, std::process::id());
         let marks = all.each_ref().map(|path| Disposable::mark(path));
         // A kill releases the lock, and leaves the mark.
-        marks[1..].iter().flatten().for_each(|mark| flock(&mark.0, FlockOperation::Unlock).unwrap());
+        marks[1..]
+            .iter()
+            .flatten()
+            .for_each(|mark| flock(&mark.0, FlockOperation::Unlock).unwrap());
         sweep(&parent);
-        assert_eq!(all.map(|path| path.exists()), [true, true, marks[2].is_none()]);
+        assert_eq!(
+            all.map(|path| path.exists()),
+            [true, true, marks[2].is_none()]
+        );
         fs::remove_dir_all(parent).unwrap();
     }
 }

@@ -10,18 +10,32 @@ use super::annex::is_annex;
 
 /// Fails if `path` leads through a link of a peer's user to something that this user does not own.
 pub fn check(path: &Path) -> io::Result<()> {
-    let Some(link) = path.ancestors().find(|path| is_planted(path)) else { return Ok(()) };
-    Err(io::Error::other(format!("`{}` is a link of a peer's `user` to what that user does not own", link.display())))
+    let Some(link) = path.ancestors().find(|path| is_planted(path)) else {
+        return Ok(());
+    };
+    Err(io::Error::other(format!(
+        "`{}` is a link of a peer's `user` to what that user does not own",
+        link.display()
+    )))
 }
 
 fn is_planted(path: &Path) -> bool {
-    let Some(parent) = path.parent().filter(|_| path.is_symlink()).and_then(|it| it.canonicalize().ok()) else {
+    let Some(parent) = path
+        .parent()
+        .filter(|_| path.is_symlink())
+        .and_then(|it| it.canonicalize().ok())
+    else {
         return false;
     };
     // The owner of the directory can also redirect a link of root, by replacing its target.
-    let owners = [path, &parent].into_iter().filter_map(|it| Some(it.symlink_metadata().ok()?.uid()));
+    let owners = [path, &parent]
+        .into_iter()
+        .filter_map(|it| Some(it.symlink_metadata().ok()?.uid()));
     let mut others = owners.filter(|owner| *owner != geteuid().as_raw());
-    parent.ancestors().any(is_annex) && path.metadata().is_ok_and(|target| others.any(|owner| owner != target.uid()))
+    parent.ancestors().any(is_annex)
+        && path
+            .metadata()
+            .is_ok_and(|target| others.any(|owner| owner != target.uid()))
 }
 
 /// Fails if a copy of `sources` into `directory` would read or write through such a link.
@@ -42,6 +56,7 @@ pub(crate) fn check_copy(sources: &[PathBuf], directory: &Path) -> io::Result<()
         return Ok(());
     }
     sources.iter().try_for_each(|from| {
-        check(from).and_then(|()| below(from, &directory.join(from.file_name().unwrap_or_default())))
+        check(from)
+            .and_then(|()| below(from, &directory.join(from.file_name().unwrap_or_default())))
     })
 }

@@ -69,7 +69,9 @@ fn lease() -> Result<(u16, NameLease), Error> {
     os::open_files::make_room();
     let ports = ports();
     for _ in 0..ports.len() {
-        let Some(port) = ports.get(turn.fetch_add(1, Ordering::Relaxed) % ports.len()) else { break };
+        let Some(port) = ports.get(turn.fetch_add(1, Ordering::Relaxed) % ports.len()) else {
+            break;
+        };
         match NameLease::take(format!("peer-port/{port}").as_bytes()) {
             Ok(held) if is_free(port).map_err(|error| failed(&error))? => return Ok((port, held)),
             Ok(_) => {}
@@ -78,13 +80,22 @@ fn lease() -> Result<(u16, NameLease), Error> {
         }
     }
     let what = format!("all {} candidate ports are in use or leased", ports.len());
-    Err(Error::new(ErrorKind::Io, FREE_PORT, what)
-        .hint("a leased port is released when its test ends; `ss -lntu` lists the listening sockets"))
+    Err(Error::new(ErrorKind::Io, FREE_PORT, what).hint(
+        "a leased port is released when its test ends; `ss -lntu` lists the listening sockets",
+    ))
 }
 
 fn failed(error: &io::Error) -> Error {
-    let failed = Error::new(ErrorKind::Io, FREE_PORT, format!("cannot lease a port: {error}"));
-    if name::is_short(error) { failed.hint("each lease needs a file descriptor: raise `ulimit -n`") } else { failed }
+    let failed = Error::new(
+        ErrorKind::Io,
+        FREE_PORT,
+        format!("cannot lease a port: {error}"),
+    );
+    if name::is_short(error) {
+        failed.hint("each lease needs a file descriptor: raise `ulimit -n`")
+    } else {
+        failed
+    }
 }
 
 /// Whether a server can listen on the port, at any address of this machine, by TCP and by UDP.
@@ -100,13 +111,16 @@ fn is_free(port: u16) -> io::Result<bool> {
         Err(_) => &[Type::STREAM, Type::DGRAM],
     };
     for &kind in kinds {
-        for address in
-            [SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)), SocketAddr::from((Ipv6Addr::UNSPECIFIED, port))]
-        {
+        for address in [
+            SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
+            SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)),
+        ] {
             match bind(address, kind) {
                 Ok(()) => {}
                 Err(error) if name::is_short(&error) => return Err(error),
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse || address.is_ipv4() => return Ok(false),
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse || address.is_ipv4() => {
+                    return Ok(false);
+                }
                 // This machine has no IPv6.
                 Err(_) => {}
             }
@@ -135,18 +149,30 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
 /// adds an offset to its port to get a second port.
 fn ports() -> &'static PortSet {
     static PORTS: OnceLock<PortSet> = OnceLock::new();
-    PORTS.get_or_init(|| select(&os::ephemeral_ports().unwrap_or(EPHEMERAL), &os::reserved_ports()))
+    PORTS.get_or_init(|| {
+        select(
+            &os::ephemeral_ports().unwrap_or(EPHEMERAL),
+            &os::reserved_ports(),
+        )
+    })
 }
 
 fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> PortSet {
-    let all = reserved.iter().fold(PortSet(vec![UNPRIVILEGED..=u16::MAX]), |ports, range| ports.without(range));
+    let all = reserved
+        .iter()
+        .fold(PortSet(vec![UNPRIVILEGED..=u16::MAX]), |ports, range| {
+            ports.without(range)
+        });
     let fixed = all.without(ephemeral);
     let high = fixed.without(&(0..=LOWEST - 1));
     let below = high.without(&(*ephemeral.start()..=u16::MAX));
     if below.len() >= ENOUGH {
         return below;
     }
-    [high, fixed].into_iter().find(|ports| ports.len() > 0).unwrap_or(all)
+    [high, fixed]
+        .into_iter()
+        .find(|ports| ports.len() > 0)
+        .unwrap_or(all)
 }
 
 /// A set of ports, stored as ascending ranges. Listing the individual ports would cost each test process 10 ms in an
@@ -169,8 +195,14 @@ impl PortSet {
 
     fn without(&self, other: &RangeInclusive<u16>) -> Self {
         let rest = self.0.iter().flat_map(|own| {
-            let before = other.start().checked_sub(1).map(|last| *own.start()..=last.min(*own.end()));
-            let after = other.end().checked_add(1).map(|first| first.max(*own.start())..=*own.end());
+            let before = other
+                .start()
+                .checked_sub(1)
+                .map(|last| *own.start()..=last.min(*own.end()));
+            let after = other
+                .end()
+                .checked_add(1)
+                .map(|first| first.max(*own.start())..=*own.end());
             before.into_iter().chain(after)
         });
         Self(rest.filter(|range| !range.is_empty()).collect())
@@ -199,23 +231,34 @@ mod tests {
     fn the_best_ports_are_selected() {
         let select = |ephemeral: &_, reserved: &[_]| {
             let ports = select(ephemeral, reserved);
-            (0..).map_while(|index| ports.get(index)).collect::<Vec<_>>()
+            (0..)
+                .map_while(|index| ports.get(index))
+                .collect::<Vec<_>>()
         };
         let ports = select(&EPHEMERAL, &[20_000..=20_000, 61_000..=61_009]);
         assert_eq!((ports[0], ports.len()), (LOWEST, 22_768 - 1));
         assert!(!ports.contains(&20_000) && ports.last() == Some(&32_767));
         let ports = select(&(10_240..=60_999), &[61_000..=61_009]);
         assert!(ports.contains(&LOWEST) && !ports.contains(&61_009) && ports.contains(&61_010));
-        assert_eq!(select(&(LOWEST..=u16::MAX), &[]), (UNPRIVILEGED..LOWEST).collect::<Vec<_>>());
+        assert_eq!(
+            select(&(LOWEST..=u16::MAX), &[]),
+            (UNPRIVILEGED..LOWEST).collect::<Vec<_>>()
+        );
         assert_eq!(select(&(UNPRIVILEGED..=u16::MAX), &[]).len(), 64_512);
     }
 
     #[test]
     fn a_name_is_leased_once_and_can_be_taken_again() {
-        for name in [name::random_name("held"), name::random_name(&*"x".repeat(240))] {
+        for name in [
+            name::random_name("held"),
+            name::random_name(&*"x".repeat(240)),
+        ] {
             let name = name::socket_name(&name);
             let held = NameLease::take(&name).unwrap();
-            assert_eq!(NameLease::take(&name).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            assert_eq!(
+                NameLease::take(&name).unwrap_err().kind(),
+                io::ErrorKind::AddrInUse
+            );
             drop(held);
             after_close(|| NameLease::take(&name).is_ok());
         }
@@ -228,7 +271,9 @@ mod tests {
         after_close(|| is_free(port).unwrap());
         for address in ["127.0.0.1", "0.0.0.0", "::1", "::"] {
             // Skip addresses that cannot be bound, such as IPv6 addresses on a machine without IPv6.
-            let Ok(listener) = TcpListener::bind((address, port)) else { continue };
+            let Ok(listener) = TcpListener::bind((address, port)) else {
+                continue;
+            };
             assert!(!is_free(port).unwrap(), "{address}");
             drop(listener);
             after_close(|| is_free(port).unwrap());

@@ -74,7 +74,9 @@ impl PrivDir {
             *state = PrivDirState::Planned(priv_dir_name::fresh(self.owner.as_deref()));
         }
         match &*state {
-            PrivDirState::Planned(path) | PrivDirState::Made(path) | PrivDirState::Given(path) => Some(path.clone()),
+            PrivDirState::Planned(path) | PrivDirState::Made(path) | PrivDirState::Given(path) => {
+                Some(path.clone())
+            }
             PrivDirState::Unnamed | PrivDirState::Ended => None,
         }
     }
@@ -84,7 +86,10 @@ impl PrivDir {
         match &*self.state.lock() {
             PrivDirState::Made(path) => Some(path.clone()),
             PrivDirState::Planned(path) if is_secure(path) => Some(path.clone()),
-            PrivDirState::Unnamed | PrivDirState::Planned(_) | PrivDirState::Given(_) | PrivDirState::Ended => None,
+            PrivDirState::Unnamed
+            | PrivDirState::Planned(_)
+            | PrivDirState::Given(_)
+            | PrivDirState::Ended => None,
         }
     }
 
@@ -107,7 +112,10 @@ impl PrivDir {
             match secure_dir::create(&path) {
                 Ok(()) => {}
                 // A peer has already created the directory at the chosen path.
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists && planned && is_secure(&path) => {}
+                Err(error)
+                    if error.kind() == io::ErrorKind::AlreadyExists
+                        && planned
+                        && is_secure(&path) => {}
                 // A process with the same pid in another container has created this directory, so choose another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                     *state = PrivDirState::Unnamed;
@@ -123,11 +131,15 @@ impl PrivDir {
 
     /// Returns the path for the directory of the peer `name`. The peer creates the directory when it needs it.
     pub(crate) fn plan_for(&self, name: &str) -> Option<PathBuf> {
-        Some(self.annex.locate(self.plan()?.join(priv_dir_name::of_peer(name))))
+        Some(
+            self.annex
+                .locate(self.plan()?.join(priv_dir_name::of_peer(name))),
+        )
     }
 
     pub(crate) fn make_for(&self, name: &str) -> Result<PathBuf, Error> {
-        self.make_at_usual_place(name).map(|usual| self.annex.locate(usual))
+        self.make_at_usual_place(name)
+            .map(|usual| self.annex.locate(usual))
     }
 
     /// Like [`make_for`](Self::make_for), but returns the link if the directory is in the annex.
@@ -153,7 +165,10 @@ impl PrivDir {
     /// Lets a later run remove the directory if this process is killed, unless the directory is to be kept.
     pub(crate) fn make_disposable(&self) {
         let mut disposable = self.disposable.lock();
-        *disposable = self.made().filter(|_| !self.is_kept()).and_then(|path| Disposable::mark(&path));
+        *disposable = self
+            .made()
+            .filter(|_| !self.is_kept())
+            .and_then(|path| Disposable::mark(&path));
     }
 
     /// Removes the directory, or returns its path if it is to be kept. Fails if the directory cannot be removed.
@@ -163,7 +178,10 @@ impl PrivDir {
         let path = match std::mem::replace(&mut *self.state.lock(), PrivDirState::Ended) {
             PrivDirState::Made(path) => path,
             PrivDirState::Planned(path) if is_secure(&path) => path,
-            PrivDirState::Unnamed | PrivDirState::Planned(_) | PrivDirState::Given(_) | PrivDirState::Ended => {
+            PrivDirState::Unnamed
+            | PrivDirState::Planned(_)
+            | PrivDirState::Given(_)
+            | PrivDirState::Ended => {
                 return Ok(None);
             }
         };
@@ -173,7 +191,12 @@ impl PrivDir {
             retention::mark(&path, std::process::id(), (self.runner)());
             return Ok(Some(path));
         }
-        let why = |error| io::Error::other(format!("cannot remove the directory `{}`: {error}", path.display()));
+        let why = |error| {
+            io::Error::other(format!(
+                "cannot remove the directory `{}`: {error}",
+                path.display()
+            ))
+        };
         remove(&path).map_err(why)?;
         Ok(None)
     }
@@ -197,24 +220,41 @@ impl PrivDir {
 /// Makes the directory of a peer, and its parent.
 fn make_both(path: &Path, runner: fn() -> u32) -> io::Result<()> {
     // The origin has made the directory of a node with another user, in a parent that only root can change.
-    let is_of_root = |parent: &Path| parent.symlink_metadata().is_ok_and(|it| it.uid() == 0 && it.mode() & 0o022 == 0);
+    let is_of_root = |parent: &Path| {
+        parent
+            .symlink_metadata()
+            .is_ok_and(|it| it.uid() == 0 && it.mode() & 0o022 == 0)
+    };
     if is_secure(path) && path.parent().is_some_and(is_of_root) {
         return Ok(());
     }
     if let Some(scope) = path.parent()
         && secure_dir::create(scope).is_ok()
-        && let Some(origin) = priv_dir_name::process_of(scope).filter(|pid| Seen::read(*pid).is_some())
+        && let Some(origin) =
+            priv_dir_name::process_of(scope).filter(|pid| Seen::read(*pid).is_some())
     {
         // Outside nextest, a node does not know the run of its origin.
-        retention::mark(scope, origin, Some(runner()).filter(|pid| *pid != std::process::id()).unwrap_or(origin));
+        retention::mark(
+            scope,
+            origin,
+            Some(runner())
+                .filter(|pid| *pid != std::process::id())
+                .unwrap_or(origin),
+        );
     }
     path.parent().map_or(Ok(()), secure_dir::create_or_open)?;
     secure_dir::create_or_open(path)
 }
 
 fn not_made(path: &Path, error: &io::Error) -> Error {
-    Error::new(ErrorKind::Io, PRIV_DIR, format!("cannot create the directory `{}`: {error}", path.display()))
-        .hint("private directories are in `tmp` of cargo's target directory, or else in `TMPDIR` or /tmp")
+    Error::new(
+        ErrorKind::Io,
+        PRIV_DIR,
+        format!("cannot create the directory `{}`: {error}", path.display()),
+    )
+    .hint(
+        "private directories are in `tmp` of cargo's target directory, or else in `TMPDIR` or /tmp",
+    )
 }
 
 fn ended() -> Error {
@@ -259,7 +299,10 @@ mod tests {
             fs::set_permissions(folder, Permissions::from_mode(0o500)).unwrap();
         }
         make_writable(&directory.make().unwrap()).unwrap();
-        assert_eq!(fs::metadata(closed.join("inner")).unwrap().mode() & 0o777, secure_dir::MODE);
+        assert_eq!(
+            fs::metadata(closed.join("inner")).unwrap().mode() & 0o777,
+            secure_dir::MODE
+        );
         assert_eq!(directory.end(false).unwrap(), None);
     }
 }

@@ -27,8 +27,12 @@ const NUMBERS: usize = 14;
 pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let room = |base: &Path| (DIRECTORY - LINK - NUMBERS).saturating_sub(base.as_os_str().len());
-    let others = [temporary(), "/tmp".into()].into_iter().filter_map(writable);
-    let short = std::iter::once(base().to_owned()).chain(others).find(|base| room(base) > 0);
+    let others = [temporary(), "/tmp".into()]
+        .into_iter()
+        .filter_map(writable);
+    let short = std::iter::once(base().to_owned())
+        .chain(others)
+        .find(|base| room(base) > 0);
     let base = short.unwrap_or_else(|| base().to_owned());
     let prefix = prefix(&name::of_program(&name::own_path()), owner);
     let prefix = truncate::start(&prefix, room(&base).max(1));
@@ -56,7 +60,10 @@ fn prefix(executable: &str, owner: Option<&str>) -> String {
 pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
     let link = || {
         let fits = |scope: &&Path| scope.as_os_str().len() + LINK <= DIRECTORY;
-        let scope = directory.ancestors().take_while(|folder| secure_dir::is_secure(folder)).find(fits)?;
+        let scope = directory
+            .ancestors()
+            .take_while(|folder| secure_dir::is_secure(folder))
+            .find(fits)?;
         let below = directory.strip_prefix(scope).ok()?;
         for n in 1_u32.. {
             let link = scope.join(format!(".n{n}"));
@@ -68,14 +75,21 @@ pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
         }
         None
     };
-    (directory.as_os_str().len() > DIRECTORY).then(link).flatten().unwrap_or(directory)
+    (directory.as_os_str().len() > DIRECTORY)
+        .then(link)
+        .flatten()
+        .unwrap_or(directory)
 }
 
 /// Removes the links that [`shortened`] has made beside `directory`, and that lead into it.
 pub(crate) fn remove_short_links(directory: &Path) -> std::io::Result<()> {
-    let Some((scope, name)) = directory.parent().zip(directory.file_name()) else { return Ok(()) };
+    let Some((scope, name)) = directory.parent().zip(directory.file_name()) else {
+        return Ok(());
+    };
     let siblings = fs::read_dir(scope)?.flatten().map(|entry| entry.path());
-    siblings.filter(|link| fs::read_link(link).is_ok_and(|to| to.starts_with(name))).try_for_each(fs::remove_file)
+    siblings
+        .filter(|link| fs::read_link(link).is_ok_and(|to| to.starts_with(name)))
+        .try_for_each(fs::remove_file)
 }
 
 /// Returns the directory name for the peer `name`, percent-encoding anything that is not allowed in a file name.
@@ -90,7 +104,11 @@ pub(super) fn of_peer(name: &str) -> String {
 /// system's temporary directory.
 pub fn base() -> &'static Path {
     static BASE: OnceLock<PathBuf> = OnceLock::new();
-    BASE.get_or_init(|| cargo::output_dir().and_then(|target| writable(target.join("tmp"))).unwrap_or_else(temporary))
+    BASE.get_or_init(|| {
+        cargo::output_dir()
+            .and_then(|target| writable(target.join("tmp")))
+            .unwrap_or_else(temporary)
+    })
 }
 
 fn temporary() -> PathBuf {
@@ -102,7 +120,9 @@ fn temporary() -> PathBuf {
 /// Returns `folder` if it is writable. Creates the directory if it is missing, as cargo does.
 fn writable(folder: PathBuf) -> Option<PathBuf> {
     let _ = fs::create_dir_all(&folder);
-    rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK).is_ok().then_some(folder)
+    rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK)
+        .is_ok()
+        .then_some(folder)
 }
 
 #[cfg(test)]
@@ -111,12 +131,21 @@ mod tests {
 
     #[test]
     fn a_name_identifies_its_test_and_is_short() {
-        assert_eq!(prefix("store", Some("suite::quick::boots")), "store-suite-quick-boots");
-        assert_eq!(prefix("store", Some("suite::größe::測試")), "store-suite-größe-測試");
+        assert_eq!(
+            prefix("store", Some("suite::quick::boots")),
+            "store-suite-quick-boots"
+        );
+        assert_eq!(
+            prefix("store", Some("suite::größe::測試")),
+            "store-suite-größe-測試"
+        );
         assert_eq!(prefix("store", Some("a/b\u{1b} c")), "store-abc");
         let long = prefix("store", Some(&"測".repeat(64)));
         assert!((LONGEST - 2..=LONGEST).contains(&long.len()), "{long}");
-        assert_eq!(prefix("store", Some(&"very_long::".repeat(20))).len(), LONGEST);
+        assert_eq!(
+            prefix("store", Some(&"very_long::".repeat(20))).len(),
+            LONGEST
+        );
         assert_eq!(name::of_program(&name::own_path()), "peer_runtime");
         let (one, two) = (fresh(Some("a::b")), fresh(Some("a::b")));
         assert_ne!(one, two);
@@ -138,8 +167,13 @@ mod tests {
     #[test]
     fn every_name_of_a_node_is_one_directory() {
         let names = ["db-1", ".", "..", "a/b", "a-b", "a%2Fb", "../up", "%2E"];
-        let all: std::collections::HashSet<String> = names.iter().map(|name| of_peer(name)).collect();
+        let all: std::collections::HashSet<String> =
+            names.iter().map(|name| of_peer(name)).collect();
         assert_eq!(all.len(), names.len());
-        assert!(all.iter().all(|name| !name.contains('/') && name != "." && name != ".."), "{all:?}");
+        assert!(
+            all.iter()
+                .all(|name| !name.contains('/') && name != "." && name != ".."),
+            "{all:?}"
+        );
     }
 }

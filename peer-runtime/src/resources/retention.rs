@@ -27,7 +27,11 @@ const PRUNED: &str = "user.peer.pruned";
 
 /// Selects the runs to remove from `earlier`, which is ordered from old to new and lacks the current run.
 pub fn expired<T>(earlier: &[T], changed: impl Fn(&T) -> SystemTime) -> impl Iterator<Item = &T> {
-    earlier.iter().rev().skip(KEPT - 1).filter(move |run| is_older(changed(run), BUNDLES_KEPT))
+    earlier
+        .iter()
+        .rev()
+        .skip(KEPT - 1)
+        .filter(move |run| is_older(changed(run), BUNDLES_KEPT))
 }
 
 fn is_older(time: SystemTime, age: Duration) -> bool {
@@ -36,11 +40,19 @@ fn is_older(time: SystemTime, age: Duration) -> bool {
 
 /// Names a running process, and no later one with its pid.
 fn identity(pid: u32) -> String {
-    format!("{pid}-{}", Seen::read(pid).filter(|seen| !seen.has_ended()).map_or(0, |seen| seen.started))
+    format!(
+        "{pid}-{}",
+        Seen::read(pid)
+            .filter(|seen| !seen.has_ended())
+            .map_or(0, |seen| seen.started)
+    )
 }
 
 fn is_running(process: &str) -> bool {
-    let pid = process.split_once('-').filter(|(_, started)| *started != "0").and_then(|(pid, _)| pid.parse().ok());
+    let pid = process
+        .split_once('-')
+        .filter(|(_, started)| *started != "0")
+        .and_then(|(pid, _)| pid.parse().ok());
     pid.is_some_and(|pid| identity(pid) == process)
 }
 
@@ -62,7 +74,10 @@ pub(super) fn mark(directory: &Path, process: u32, runner: u32) {
         let _ = lremovexattr(directory, MARK);
         return;
     }
-    let (own, file) = (identity(process), directory.file_name().unwrap_or_default().display());
+    let (own, file) = (
+        identity(process),
+        directory.file_name().unwrap_or_default().display(),
+    );
     let mark = format!("{}/{}/{own}/{file}", name::short_host(), identity(runner));
     // On a file system without extended attributes, the directory is never pruned.
     let _ = lsetxattr(directory, MARK, mark.as_bytes(), XattrFlags::empty());
@@ -90,31 +105,56 @@ struct Kept {
 impl Kept {
     fn read(path: PathBuf) -> Option<Self> {
         let mark = attribute(&path, MARK)?;
-        let [host, runner, process, file] = mark.split('/').collect::<Vec<_>>()[..] else { return None };
+        let [host, runner, process, file] = mark.split('/').collect::<Vec<_>>()[..] else {
+            return None;
+        };
         let changed = path.metadata().ok()?.modified().ok()?;
         let is_unseen = host != name::short_host() && !is_older(changed, UNSEEN);
         let is_in_use = is_unseen || is_running(runner) || is_running(process);
         let is_ours = path.file_name()? == file && secure_dir::is_own(&path);
-        is_ours.then(|| Self { path, run: format!("{host}/{runner}"), changed, is_in_use })
+        is_ours.then(|| Self {
+            path,
+            run: format!("{host}/{runner}"),
+            changed,
+            is_in_use,
+        })
     }
 }
 
 /// Removes the directories of old runs from `parent`.
 pub(super) fn prune(parent: &Path) {
-    let kept = fs::read_dir(parent).into_iter().flatten().flatten().filter_map(|entry| Kept::read(entry.path()));
+    let kept = fs::read_dir(parent)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|entry| Kept::read(entry.path()));
     // Ignore errors: another run may be removing the same directory.
-    removable(kept.collect()).iter().for_each(|path| drop(directory::remove(path)));
+    removable(kept.collect())
+        .iter()
+        .for_each(|path| drop(directory::remove(path)));
 }
 
 fn removable(kept: Vec<Kept>) -> Vec<PathBuf> {
     let mut runs: HashMap<String, Vec<Kept>> = HashMap::new();
     for directory in kept {
-        runs.entry(directory.run.clone()).or_default().push(directory);
+        runs.entry(directory.run.clone())
+            .or_default()
+            .push(directory);
     }
-    let mut ended: Vec<_> = runs.into_values().filter(|run| !run.iter().any(|it| it.is_in_use)).collect();
-    let changed = |run: &Vec<Kept>| run.iter().map(|it| it.changed).fold(SystemTime::UNIX_EPOCH, SystemTime::max);
+    let mut ended: Vec<_> = runs
+        .into_values()
+        .filter(|run| !run.iter().any(|it| it.is_in_use))
+        .collect();
+    let changed = |run: &Vec<Kept>| {
+        run.iter()
+            .map(|it| it.changed)
+            .fold(SystemTime::UNIX_EPOCH, SystemTime::max)
+    };
     sort::by_key(&mut ended, changed);
-    expired(&ended, changed).flatten().map(|it| it.path.clone()).collect()
+    expired(&ended, changed)
+        .flatten()
+        .map(|it| it.path.clone())
+        .collect()
 }
 
 #[cfg(test)]
@@ -123,20 +163,31 @@ mod tests {
 
     fn kept(run: u64, minutes: u64, is_in_use: bool) -> Kept {
         let changed = SystemTime::now() - Duration::from_secs(60 * minutes);
-        Kept { path: run.to_string().into(), run: run.to_string(), changed, is_in_use }
+        Kept {
+            path: run.to_string().into(),
+            run: run.to_string(),
+            changed,
+            is_in_use,
+        }
     }
 
     #[test]
     fn a_run_goes_if_it_has_ended_and_is_old_and_not_among_the_newest() {
         assert!(removable((1..=20).map(|run| kept(run, run, false)).collect()).is_empty());
         let old = (1..=11).map(|run| kept(run, 100 + run, false));
-        let all = old.chain([kept(1, 900, false), kept(10, 900, false), kept(11, 900, true)]);
+        let all = old.chain([
+            kept(1, 900, false),
+            kept(10, 900, false),
+            kept(11, 900, true),
+        ]);
         assert_eq!(removable(all.collect()), [Path::new("10"); 2]);
     }
 
     #[test]
     fn a_process_is_known_by_its_start() {
         let own = identity(std::process::id());
-        assert!(is_running(&own) && !is_running(&format!("{own}1")) && !is_running(&identity(u32::MAX)));
+        assert!(
+            is_running(&own) && !is_running(&format!("{own}1")) && !is_running(&identity(u32::MAX))
+        );
     }
 }

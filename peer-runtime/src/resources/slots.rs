@@ -48,7 +48,10 @@ struct Slots {
 /// Slots that this process holds. Dropping this value releases them.
 #[derive(Debug, Default)]
 pub struct Taken {
-    #[cfg_attr(not(test), expect(dead_code, reason = "dropping the locks releases the slots"))]
+    #[cfg_attr(
+        not(test),
+        expect(dead_code, reason = "dropping the locks releases the slots")
+    )]
     locks: Vec<Lock>,
 }
 
@@ -81,14 +84,29 @@ impl Slots {
 
     fn open(directory: &Path, budget: u32) -> io::Result<Self> {
         user_dir::open(directory)?;
-        let files = (0..MOST).map(|number| directory.join(format!("slot-{number}"))).collect();
-        Ok(Self { turn: directory.join("turn"), files, budget: usize::try_from(budget.clamp(1, MOST)).unwrap_or(1) })
+        let files = (0..MOST)
+            .map(|number| directory.join(format!("slot-{number}")))
+            .collect();
+        Ok(Self {
+            turn: directory.join("turn"),
+            files,
+            budget: usize::try_from(budget.clamp(1, MOST)).unwrap_or(1),
+        })
     }
 
     /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is [`ALONE`], waits for all slots.
     /// Returns `None` if the wait is cancelled.
-    fn take(&self, weight: u32, cancel: &Cancel, on_wait: &mut dyn FnMut(&SlotWait)) -> io::Result<Option<Taken>> {
-        let of = if weight == ALONE { self.files.len() } else { self.budget };
+    fn take(
+        &self,
+        weight: u32,
+        cancel: &Cancel,
+        on_wait: &mut dyn FnMut(&SlotWait),
+    ) -> io::Result<Option<Taken>> {
+        let of = if weight == ALONE {
+            self.files.len()
+        } else {
+            self.budget
+        };
         let weight = clamp(weight, of);
         let since = Instant::now();
         let mut reports = 0;
@@ -96,11 +114,17 @@ impl Slots {
             let time = timeouts::long(reports);
             if since.elapsed() >= time {
                 reports += 1;
-                on_wait(&SlotWait { time, slots: weight, of });
+                on_wait(&SlotWait {
+                    time,
+                    slots: weight,
+                    of,
+                });
             }
             timeouts::long(reports).saturating_sub(since.elapsed())
         };
-        let Some(_turn) = lock::take(&[&self.turn], 1, cancel, &mut patience)? else { return Ok(None) };
+        let Some(_turn) = lock::take(&[&self.turn], 1, cancel, &mut patience)? else {
+            return Ok(None);
+        };
         let locks = lock::take(&self.files[..of], weight, cancel, &mut patience)?;
         Ok(locks.map(|locks| Taken { locks }))
     }
@@ -141,7 +165,10 @@ pub fn take_problem() -> Option<String> {
 /// Sets the budget unless it is already set, and returns the budget in effect. If `jobs` is `None`, the budget is this
 /// machine's default budget multiplied by `machines`.
 pub fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
-    *BUDGET.get_or_init(|| jobs.unwrap_or_else(|| budget::default_budget().saturating_mul(machines)).clamp(1, MOST))
+    *BUDGET.get_or_init(|| {
+        jobs.unwrap_or_else(|| budget::default_budget().saturating_mul(machines))
+            .clamp(1, MOST)
+    })
 }
 
 /// Waits for the slots of a test with `weight` nodes. Returns `None` if [`cancel_all`] was called. Calls `on_wait` when
@@ -149,7 +176,9 @@ pub fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
 ///
 /// On an error the test runs without a budget: see [`take_problem`].
 pub fn take_for(weight: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<Taken> {
-    let Some((slots, cancel)) = &*SHARED else { return Some(Taken::default()) };
+    let Some((slots, cancel)) = &*SHARED else {
+        return Some(Taken::default());
+    };
     slots.take(weight, cancel, on_wait).unwrap_or_else(|error| {
         report(&error);
         Some(Taken::default())

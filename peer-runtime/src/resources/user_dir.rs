@@ -15,18 +15,26 @@ const SOCKET: &str = "fixture-4194304-0123456789abcdef";
 /// Returns `$XDG_RUNTIME_DIR/peer`, or `/tmp/peer-<uid>` if that cannot be created or belongs to another user. It does
 /// not use `TMPDIR`, because all runs must find the same directory.
 pub fn path() -> PathBuf {
-    std::env::var_os("XDG_RUNTIME_DIR").and_then(|session| in_session(session.as_ref())).unwrap_or_else(fallback)
+    std::env::var_os("XDG_RUNTIME_DIR")
+        .and_then(|session| in_session(session.as_ref()))
+        .unwrap_or_else(fallback)
 }
 
 /// Like [`path`], but short enough for the address of a socket. Only sockets leave a long directory: a nested run that
 /// was given its own directory must not wait for the slots of the outer run.
 pub fn for_sockets() -> PathBuf {
-    Some(path()).filter(|directory| fits_socket(directory)).unwrap_or_else(fallback)
+    Some(path())
+        .filter(|directory| fits_socket(directory))
+        .unwrap_or_else(fallback)
 }
 
 fn in_session(session: &Path) -> Option<PathBuf> {
-    let is_own = |path: &Path| path.symlink_metadata().is_ok_and(|found| found.uid() == geteuid().as_raw());
-    Some(session.join("peer")).filter(|path| path.is_absolute() && (secure_dir::create(path).is_ok() || is_own(path)))
+    let is_own = |path: &Path| {
+        path.symlink_metadata()
+            .is_ok_and(|found| found.uid() == geteuid().as_raw())
+    };
+    Some(session.join("peer"))
+        .filter(|path| path.is_absolute() && (secure_dir::create(path).is_ok() || is_own(path)))
 }
 
 fn fits_socket(directory: &Path) -> bool {

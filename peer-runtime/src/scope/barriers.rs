@@ -61,8 +61,14 @@ pub(crate) struct Caller {
 impl Barriers {
     pub(crate) fn new(scope: u64, is_test: bool, peers: Arc<Peers>) -> Arc<Self> {
         let participants = Mutex::new(Participants::NodesAndOrigin);
-        let barriers =
-            Arc::new(Self { scope, is_test, peers, table: Mutex::default(), participants, missed: Mutex::default() });
+        let barriers = Arc::new(Self {
+            scope,
+            is_test,
+            peers,
+            table: Mutex::default(),
+            participants,
+            missed: Mutex::default(),
+        });
         let mut all = OPEN.lock();
         all.retain(|barriers| barriers.strong_count() > 0);
         all.push(Arc::downgrade(&barriers));
@@ -70,7 +76,11 @@ impl Barriers {
     }
 
     pub(super) fn origin_label(&self) -> &'static str {
-        if self.is_test { "the test" } else { "the origin" }
+        if self.is_test {
+            "the test"
+        } else {
+            "the origin"
+        }
     }
 
     fn waits_for_origin(&self) -> bool {
@@ -86,7 +96,13 @@ impl Barriers {
     }
 
     /// Records an arrival. `caller` is set if a thread of another scope arrives.
-    pub(super) fn arrive(self: &Arc<Self>, who: Who, caller: Option<Caller>, arrival: Arrival, is_for_test: bool) {
+    pub(super) fn arrive(
+        self: &Arc<Self>,
+        who: Who,
+        caller: Option<Caller>,
+        arrival: Arrival,
+        is_for_test: bool,
+    ) {
         let mut table = self.table.lock();
         let answers = self.arrived(&mut table, who, caller, arrival, is_for_test);
         drop(table);
@@ -108,26 +124,54 @@ impl Barriers {
         let (label, by) = match (&who, caller) {
             (Who::Node(name), _) => {
                 let node = nodes.iter().find(|node| node.identity.name == *name);
-                (format!("`{}`", node.map_or_else(|| name.to_string(), |node| node.identity.node())), None)
+                (
+                    format!(
+                        "`{}`",
+                        node.map_or_else(|| name.to_string(), |node| node.identity.node())
+                    ),
+                    None,
+                )
             }
             (Who::Origin, Some(caller)) => (caller.label, Some(caller.scope)),
             (Who::Origin, None) => (self.origin_label().to_owned(), Some(self.scope)),
         };
         // Decide whether the test would receive the error if this wait failed. If a node is waiting, its error can
         // reach the test only as the result of a remote call, so a call to that node must be in flight.
-        let is_called = |node: &Arc<Incarnation>| who.is_node(&node.identity.name) && node.link.is_called();
+        let is_called =
+            |node: &Arc<Incarnation>| who.is_node(&node.identity.name) && node.link.is_called();
         let is_for_test = is_for_test && (who == Who::Origin || nodes.iter().any(is_called));
         let names: Vec<&str> = nodes.iter().map(|node| &*node.identity.name).collect();
-        let Arrival { id, name, members, timeout, answer } = arrival;
-        if let Participants::Ranks { left: Some(broken), .. } = &*self.participants.lock()
+        let Arrival {
+            id,
+            name,
+            members,
+            timeout,
+            answer,
+        } = arrival;
+        if let Participants::Ranks {
+            left: Some(broken), ..
+        } = &*self.participants.lock()
             && !matches!(members, Members::Count(_))
         {
             return vec![(answer, BarrierOutcome::Broken(broken.clone()))];
         }
-        if who == Who::Origin && members == Members::All && names.is_empty() && table.closed.is_none() {
+        if who == Who::Origin
+            && members == Members::All
+            && names.is_empty()
+            && table.closed.is_none()
+        {
             return vec![(answer, BarrierOutcome::Broken(self.without_nodes()))];
         }
-        let one = Waiting { id, who: who.clone(), label, by, since: Instant::now(), is_for_test, answer, timer: None };
+        let one = Waiting {
+            id,
+            who: who.clone(),
+            label,
+            by,
+            since: Instant::now(),
+            is_for_test,
+            answer,
+            timer: None,
+        };
         let answers = table.arrive(&name, members, one, &names);
         if answers.is_empty() {
             let timer = self.timer(name.clone(), who.clone(), id, timeout);
@@ -161,12 +205,17 @@ impl Barriers {
 
     fn time_out(&self, name: &str, who: &Who, id: u64, limit: Duration) {
         let mut table = self.table.lock();
-        let Some(meeting) = table.take_with(name, who, id) else { return };
+        let Some(meeting) = table.take_with(name, who, id) else {
+            return;
+        };
         let waits = table.waits(|_| true);
         drop(table);
         let nodes: Vec<Snapshot> = self.nodes().iter().map(Snapshot::of).collect();
-        let mut missing: Vec<_> =
-            nodes.iter().filter(|node| !meeting.has_node(node.name())).map(Snapshot::id).collect();
+        let mut missing: Vec<_> = nodes
+            .iter()
+            .filter(|node| !meeting.has_node(node.name()))
+            .map(Snapshot::id)
+            .collect();
         // If not all of them were needed, it is unknown which ones were meant to arrive.
         if matches!(meeting.members, Members::Count(parties) if meeting.waiting.len() + missing.len() > parties as usize)
         {
@@ -174,12 +223,23 @@ impl Barriers {
         }
         let mut missed = self.missed.lock();
         missed.retain(|earlier| earlier.name != name);
-        missed.push(MissedBarrier { name: name.to_owned(), missing });
+        missed.push(MissedBarrier {
+            name: name.to_owned(),
+            missing,
+        });
         drop(missed);
-        let whose = meeting.waiting.iter().find(|one| one.id == id && one.who == *who);
+        let whose = meeting
+            .waiting
+            .iter()
+            .find(|one| one.id == id && one.who == *who);
         let whose = whose.map_or("a participant", |one| one.label.as_str());
         let origin = self.waits_for_origin().then(|| self.origin_label());
-        let broken = TimeoutReport { whose, limit, origin }.broken(&meeting, &nodes, &waits);
+        let broken = TimeoutReport {
+            whose,
+            limit,
+            origin,
+        }
+        .broken(&meeting, &nodes, &waits);
         break_all([meeting], &broken);
     }
 
@@ -189,14 +249,28 @@ impl Barriers {
 
     /// Breaks the barriers that wait for a node that went down. If one of the resulting errors will reach the test,
     /// first calls `observe`, which records that the test has observed the node's exit.
-    pub(super) fn node_is_down(&self, name: &str, node: &str, reason: &Reason, output: &str, observe: impl FnOnce()) {
+    pub(super) fn node_is_down(
+        &self,
+        name: &str,
+        node: &str,
+        reason: &Reason,
+        output: &str,
+        observe: impl FnOnce(),
+    ) {
         let meetings = self.table.lock().take_concerned(name);
         let broken = Broken {
             node: Some(node.to_owned()),
             output: output.to_owned(),
-            ..Broken::new(Break::Down(reason.clone()), format!("the node went down: {reason}"))
+            ..Broken::new(
+                Break::Down(reason.clone()),
+                format!("the node went down: {reason}"),
+            )
         };
-        if meetings.iter().flat_map(|meeting| &meeting.waiting).any(|one| one.is_for_test) {
+        if meetings
+            .iter()
+            .flat_map(|meeting| &meeting.waiting)
+            .any(|one| one.is_for_test)
+        {
             observe();
         }
         break_all(meetings, &broken);
@@ -211,7 +285,8 @@ impl Barriers {
         table.closed.get_or_insert_with(|| why.to_owned());
         let meetings = table.take_all();
         drop(table);
-        OPEN.lock().retain(|other| !std::ptr::eq(other.as_ptr(), self));
+        OPEN.lock()
+            .retain(|other| !std::ptr::eq(other.as_ptr(), self));
         break_all(meetings, &Broken::new(Break::Ended, why));
     }
 
@@ -222,15 +297,19 @@ impl Barriers {
 
     /// Restricts the participants to the nodes with these names; `None` lifts the restriction.
     pub fn restrict(&self, ranks: Option<Vec<String>>) {
-        *self.participants.lock() =
-            ranks.map_or(Participants::NodesAndOrigin, |names| Participants::Ranks { names, left: None });
+        *self.participants.lock() = ranks.map_or(Participants::NodesAndOrigin, |names| {
+            Participants::Ranks { names, left: None }
+        });
     }
 
     /// Called when the node `name` has finished the body of an `everywhere` test. Breaks all current and future
     /// barriers that wait for that node.
     pub fn rank_leaves(&self, name: &str, node: &str) {
         let text = "the node has finished its test body and will not arrive";
-        let broken = Broken { node: Some(node.to_owned()), ..Broken::new(Break::Ended, text) };
+        let broken = Broken {
+            node: Some(node.to_owned()),
+            ..Broken::new(Break::Ended, text)
+        };
         let mut table = self.table.lock();
         if let Participants::Ranks { left, .. } = &mut *self.participants.lock() {
             left.get_or_insert_with(|| broken.clone());
@@ -248,14 +327,19 @@ impl Barriers {
     /// Returns the barriers at which `node` is waiting, each with the time waited so far.
     pub(super) fn waits_of(&self, node: &str) -> Vec<(String, Duration)> {
         let waits = self.table.lock().waits(|one| one.who.is_node(node));
-        waits.into_iter().map(|wait| (wait.name, wait.time)).collect()
+        waits
+            .into_iter()
+            .map(|wait| (wait.name, wait.time))
+            .collect()
     }
 
     /// Describes each barrier, in any scope, at which a thread of this scope is waiting: its name, the time waited, and
     /// the missing nodes.
     pub fn waits_of_own_threads(&self) -> Vec<String> {
         let all: Vec<_> = OPEN.lock().iter().filter_map(Weak::upgrade).collect();
-        all.iter().flat_map(|other| other.waits_by(self.scope)).collect()
+        all.iter()
+            .flat_map(|other| other.waits_by(self.scope))
+            .collect()
     }
 
     /// Describes each barrier of this scope at which a thread of the scope with id `scope` is waiting.
@@ -264,10 +348,22 @@ impl Barriers {
         let table = self.table.lock();
         let waits = table.waits(|one| one.by == Some(scope));
         let describe = |wait: Wait| {
-            let missing = nodes.iter().filter(|node| !table.has_arrived(&node.identity.name, &wait.name));
-            let missing: Vec<String> = missing.map(|node| format!("`{}`", node.identity.node())).collect();
-            let missing = if missing.is_empty() { String::new() } else { format!("; missing: {}", missing.join(", ")) };
-            format!("`{}`, for {}{missing}", wait.name, timeouts::tenths(wait.time))
+            let missing = nodes
+                .iter()
+                .filter(|node| !table.has_arrived(&node.identity.name, &wait.name));
+            let missing: Vec<String> = missing
+                .map(|node| format!("`{}`", node.identity.node()))
+                .collect();
+            let missing = if missing.is_empty() {
+                String::new()
+            } else {
+                format!("; missing: {}", missing.join(", "))
+            };
+            format!(
+                "`{}`, for {}{missing}",
+                wait.name,
+                timeouts::tenths(wait.time)
+            )
         };
         waits.into_iter().map(describe).collect()
     }
@@ -275,7 +371,12 @@ impl Barriers {
 
 /// Fails all waits at these barriers with `why`. The caller must not hold a lock.
 fn break_all(meetings: impl IntoIterator<Item = Meeting>, why: &Broken) {
-    answer(meetings.into_iter().flat_map(|meeting| meeting.answers(&BarrierOutcome::Broken(why.clone()))).collect());
+    answer(
+        meetings
+            .into_iter()
+            .flat_map(|meeting| meeting.answers(&BarrierOutcome::Broken(why.clone())))
+            .collect(),
+    );
 }
 
 /// Delivers the verdicts to the waiting participants. The caller must not hold a lock.
@@ -292,7 +393,11 @@ mod tests {
     #[test]
     fn later_tests_do_not_visit_the_barriers_of_an_ended_scope() {
         let barriers = Barriers::new(0, true, Arc::default());
-        let is_listed = || OPEN.lock().iter().any(|listed| listed.as_ptr() == Arc::as_ptr(&barriers));
+        let is_listed = || {
+            OPEN.lock()
+                .iter()
+                .any(|listed| listed.as_ptr() == Arc::as_ptr(&barriers))
+        };
         assert!(is_listed());
         barriers.close("the test ended");
         assert!(!is_listed());

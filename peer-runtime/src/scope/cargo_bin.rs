@@ -63,15 +63,29 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 /// ```
 pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
     static BUILT: Mutex<BTreeMap<String, Result<PathBuf, Error>>> = Mutex::new(BTreeMap::new());
-    let Exec { program: name, args } = name.into();
+    let Exec {
+        program: name,
+        args,
+    } = name.into();
     let key = hash(&(&name, &args));
-    BUILT.lock().entry(key).or_insert_with_key(|key| BUILDS.during(|| provide(&name, &args, key))).clone()
+    BUILT
+        .lock()
+        .entry(key)
+        .or_insert_with_key(|key| BUILDS.during(|| provide(&name, &args, key)))
+        .clone()
 }
 
 fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> {
-    let failed = |what: String| Error::new(ErrorKind::Io, format!("building `{}`", name.display()), what);
+    let failed = |what: String| {
+        Error::new(
+            ErrorKind::Io,
+            format!("building `{}`", name.display()),
+            what,
+        )
+    };
     let plan = BinBuild::of(name, args, runner_arguments()).ok_or_else(|| {
-        failed("this executable is not in a target directory of cargo".to_owned()).hint("pass the path of the program")
+        failed("this executable is not in a target directory of cargo".to_owned())
+            .hint("pass the path of the program")
     })?;
     match plan.cargo() {
         Ok(cargo) => {
@@ -99,7 +113,11 @@ fn runner_arguments() -> Vec<String> {
     let mut ancestors = std::iter::successors(Some(Run::own().pid), parent);
     let runner = ancestors.find(|pid| is_runner(*pid));
     let words = runner.map(processes::arguments).unwrap_or_default();
-    words.iter().skip(1).map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+    words
+        .iter()
+        .skip(1)
+        .map(|word| String::from_utf8_lossy(word).into_owned())
+        .collect()
 }
 
 /// Returns the result that another process of this run has recorded for `key`, or else the result of `build`.
@@ -109,12 +127,20 @@ fn once_for_run(
     build: impl FnOnce() -> Result<PathBuf, String>,
 ) -> io::Result<Result<PathBuf, String>> {
     let run = &Run::whole().id;
-    let (records, failed) = (folder.join("runs"), |record: &Path| record.with_extension("failed"));
+    let (records, failed) = (folder.join("runs"), |record: &Path| {
+        record.with_extension("failed")
+    });
     fs::create_dir_all(&records)?;
     // One lock for all builds, because they may write the same executable.
-    let (lock, record) = (File::create(folder.join("lock"))?, records.join(hash(&(run, key))));
+    let (lock, record) = (
+        File::create(folder.join("lock"))?,
+        records.join(hash(&(run, key))),
+    );
     rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
-    let result = match (fs::read_to_string(&record), fs::read_to_string(failed(&record))) {
+    let result = match (
+        fs::read_to_string(&record),
+        fs::read_to_string(failed(&record)),
+    ) {
         (Ok(path), _) => Ok(path.into()),
         (_, Ok(why)) => Err(why),
         _ => {
@@ -123,7 +149,10 @@ fn once_for_run(
                     .and_then(|it| it.modified())
                     .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > RECORD_KEPT))
             };
-            fs::read_dir(&records)?.flatten().filter(is_old).try_for_each(|old| fs::remove_file(old.path()))?;
+            fs::read_dir(&records)?
+                .flatten()
+                .filter(is_old)
+                .try_for_each(|old| fs::remove_file(old.path()))?;
             let result = build();
             match &result {
                 Ok(path) => fs::write(record, path.as_os_str().as_encoded_bytes())?,
@@ -144,18 +173,35 @@ fn hash(value: &impl Hash) -> String {
 }
 
 /// Runs cargo, and links the executable into a folder below `folder`.
-fn build(cargo: &Path, Invocation { args, directory }: Invocation, folder: &Path) -> Result<PathBuf, String> {
+fn build(
+    cargo: &Path,
+    Invocation { args, directory }: Invocation,
+    folder: &Path,
+) -> Result<PathBuf, String> {
     let folder = folder.join(hash(&args));
     // The variables of the test's package would make cargo run some build scripts again, in this build and in the next.
-    let removed = std::env::vars_os().map(|(name, _)| name).filter(|name| cargo::is_of_package(name));
+    let removed = std::env::vars_os()
+        .map(|(name, _)| name)
+        .filter(|name| cargo::is_of_package(name));
     let removals = removed.flat_map(|name| ["-u".into(), name]);
     let request = SpawnRequest {
         current_dir: directory,
-        ..SpawnRequest::new("env", removals.chain([cargo.into()]).chain(args).collect::<Vec<OsString>>())
+        ..SpawnRequest::new(
+            "env",
+            removals
+                .chain([cargo.into()])
+                .chain(args)
+                .collect::<Vec<OsString>>(),
+        )
     };
     let messages = threads::block_on(build::output(request))?.text();
     let built = cargo::executable_in(&messages).ok_or("cargo has reported no executable")?;
-    let (new, own) = (folder.join("new"), folder.join("bin").join(built.file_name().unwrap_or_default()));
+    let (new, own) = (
+        folder.join("new"),
+        folder
+            .join("bin")
+            .join(built.file_name().unwrap_or_default()),
+    );
     let link = || {
         fs::create_dir_all(folder.join("bin"))?;
         // A rename leaves both names in place if they are links to the same file.
@@ -163,5 +209,7 @@ fn build(cargo: &Path, Invocation { args, directory }: Invocation, folder: &Path
         fs::hard_link(&built, &new).or_else(|_| fs::copy(&built, &new).map(drop))?;
         fs::rename(&new, &own)
     };
-    link().map(|()| own.clone()).map_err(|error| format!("cannot create `{}`: {error}", own.display()))
+    link()
+        .map(|()| own.clone())
+        .map_err(|error| format!("cannot create `{}`: {error}", own.display()))
 }

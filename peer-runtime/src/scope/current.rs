@@ -52,7 +52,9 @@ pub fn root() -> &'static Scope {
 
 /// Returns the scope of the calling thread. See [`crate::current_scope`].
 pub fn scope() -> Scope {
-    entered().or_else(|| (THREADS.get()?.created)()).unwrap_or_else(|| root().clone())
+    entered()
+        .or_else(|| (THREADS.get()?.created)())
+        .unwrap_or_else(|| root().clone())
 }
 
 /// Returns the scope that the calling thread has entered or inherited. Creates none.
@@ -62,13 +64,19 @@ pub fn existing() -> Option<Scope> {
 
 /// Returns the loan for what the calling thread takes from its scope now.
 fn loan() -> Option<Loan> {
-    THREADS.get().filter(|_| entered().is_none()).and_then(|threads| (threads.loan)())
+    THREADS
+        .get()
+        .filter(|_| entered().is_none())
+        .and_then(|threads| (threads.loan)())
 }
 
 /// Returns the scope that the calling thread has entered, if any. Also returns `None` once the thread-local storage has
 /// been destroyed.
 pub fn entered() -> Option<Scope> {
-    CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
+    CURRENT
+        .try_with(|current| current.try_borrow().ok()?.clone())
+        .ok()
+        .flatten()
 }
 
 /// Returns the scope of the calling thread, or the error for `operation` if it has ended.
@@ -107,7 +115,10 @@ impl Drop for Entered {
 impl Scope {
     /// Makes the calling thread belong to this scope until the returned guard is dropped.
     pub fn enter(&self) -> Entered {
-        Entered { previous: set(Some(self.clone())), _thread: std::marker::PhantomData }
+        Entered {
+            previous: set(Some(self.clone())),
+            _thread: std::marker::PhantomData,
+        }
     }
 
     /// Makes the calling thread belong to this scope permanently.
@@ -117,7 +128,10 @@ impl Scope {
 }
 
 fn set(scope: Option<Scope>) -> Option<Scope> {
-    CURRENT.try_with(|current| current.replace(scope)).ok().flatten()
+    CURRENT
+        .try_with(|current| current.replace(scope))
+        .ok()
+        .flatten()
 }
 
 /// Starts a peer that is not linked to the current scope. The peer can run until this process exits. Mirrors OTP's
@@ -233,7 +247,11 @@ pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> 
 /// # Ok(()) }
 /// ```
 pub fn priv_dir() -> Result<PathBuf, Error> {
-    lending("priv_dir")?.resources().priv_dir.make().map(crate::resources::shortened)
+    lending("priv_dir")?
+        .resources()
+        .priv_dir
+        .make()
+        .map(crate::resources::shortened)
 }
 
 /// Leases a free port until the current scope ends. During the lease, no other call of this function on this machine
@@ -281,7 +299,9 @@ pub fn free_port() -> Result<u16, Error> {
 /// peer::allow(peer::Warning::Panic); // the server catches the panics of its request handlers
 /// ```
 pub fn allow(kind: Warning) {
-    scope().incidents().add_policy(Policy::default().allowing(&[kind]));
+    scope()
+        .incidents()
+        .add_policy(Policy::default().allowing(&[kind]));
 }
 
 /// Calls `cleanup` after the calling test and its linked peers have ended. The argument says whether the test has passed.
@@ -347,13 +367,21 @@ pub(crate) fn undelivered(problem: &DeliveryProblem) {
     let text = problem.to_string();
     scope.event(&node::name(), PeerEvent::Note(&text));
     if problem.is_loss() && !scope.has_ended() {
-        scope.incidents().add(Incident::Lost(Arc::new(LostError::new(LostKind::Error, &text))));
+        scope
+            .incidents()
+            .add(Incident::Lost(Arc::new(LostError::new(
+                LostKind::Error,
+                &text,
+            ))));
     }
 }
 
 /// Chooses which set of barriers handles the calling thread's wait at the barrier `name`. In a node, the parameter
 /// `origin` forwards the wait to the node's origin.
-pub(crate) fn barrier_gate(name: &str, origin: Option<Arc<dyn BarrierGate>>) -> Result<Arc<dyn BarrierGate>, Error> {
+pub(crate) fn barrier_gate(
+    name: &str,
+    origin: Option<Arc<dyn BarrierGate>>,
+) -> Result<Arc<dyn BarrierGate>, Error> {
     // On a thread of a test, the barrier belongs to that test, even if this process is also a node.
     match (test(), origin) {
         (Some(test), _) => Ok(Arc::new(test)),

@@ -40,20 +40,34 @@ impl PeerEvents for Scope {
             PeerEvent::Crashed(report) => {
                 let Some(listener) = &self.0.listener else {
                     // This is the root scope and not a test's scope, so the whole process exits with its linked peer.
-                    self.0.transcript.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
+                    self.0.transcript.note(
+                        name,
+                        &format!("a linked peer went down, so this program exits:\n{report}"),
+                    );
                     self.keep_directory();
                     if !program::may_exit_after_crash() {
                         return;
                     }
-                    #[expect(clippy::disallowed_methods, reason = "the program exits with its linked peer")]
+                    #[expect(
+                        clippy::disallowed_methods,
+                        reason = "the program exits with its linked peer"
+                    )]
                     std::process::exit(1);
                 };
                 // Pass on only the first line, because the test's report describes all its peers anyway.
                 listener(report.lines().next().unwrap_or_default().to_owned());
             }
-            PeerEvent::Down { node, reason, output, observations } => {
+            PeerEvent::Down {
+                node,
+                reason,
+                output,
+                observations,
+            } => {
                 self.0.teardown.peer_is_down(name, Instant::now());
-                self.barriers().node_is_down(name, node, reason, output, || observations.add(Observation::Error));
+                self.barriers()
+                    .node_is_down(name, node, reason, output, || {
+                        observations.add(Observation::Error)
+                    });
                 in_node::report(self);
             }
             PeerEvent::VerdictMayChange => in_node::report(self),
@@ -78,7 +92,11 @@ impl Owner for Scope {
         // A running history operation or cleanup may receive the error instead of the test. Check for those in the
         // enclosing groups too, because a test may use a group's peers and histories.
         let caller = current::test();
-        caller.as_ref().unwrap_or(self).and_outer().all(|scope| observation::is_for_test(scope.consumers()))
+        caller
+            .as_ref()
+            .unwrap_or(self)
+            .and_outer()
+            .all(|scope| observation::is_for_test(scope.consumers()))
     }
 }
 
@@ -86,11 +104,15 @@ impl BarrierGate for Scope {
     fn arrive(&self, who: Who, arrival: Arrival) {
         // The calling thread may be in another scope, for example when a test waits at a barrier of its group.
         let other = current::existing().filter(|other| other.id() != self.id());
-        let caller = other.map(|other| Caller { label: format!("test `{}`", other.name()), scope: other.id() });
+        let caller = other.map(|other| Caller {
+            label: format!("test `{}`", other.name()),
+            scope: other.id(),
+        });
         if let (Who::Node(name), Some(_)) = (&who, self.0.ended.get()) {
             self.incidents().break_wait(name);
         }
-        self.barriers().arrive(who, caller, arrival, self.errors_reach_test());
+        self.barriers()
+            .arrive(who, caller, arrival, self.errors_reach_test());
     }
 
     fn withdraw(&self, who: &Who, id: u64) {
@@ -138,7 +160,10 @@ impl Adopter for Scope {
     }
 
     fn before_end(&self, peer: &Arc<Incarnation>) {
-        if self.is_test() && !self.has_ended() && (std::thread::panicking() || name_contains(&callers(), DROPS)) {
+        if self.is_test()
+            && !self.has_ended()
+            && (std::thread::panicking() || name_contains(&callers(), DROPS))
+        {
             self.guard_ends(peer);
             current::THREADS.get().inspect(|threads| (threads.flush)());
         }
@@ -146,7 +171,9 @@ impl Adopter for Scope {
 
     fn adopt(&self, handle: &Arc<Handle>, linked: bool) -> Result<(), Error> {
         let peer = Peer::from_handle(Arc::clone(handle));
-        self.0.peers.add(&peer, linked, || self.check(Operation::Start))?;
+        self.0
+            .peers
+            .add(&peer, linked, || self.check(Operation::Start))?;
         route::add_peer(&peer);
         self.incidents().start_began(&peer.current().identity.name);
         // The drops before a start were no teardown.

@@ -72,7 +72,10 @@ const UNFINISHED: &str = "it did not finish";
 /// # member.stop().await?; Ok(()) }
 /// ```
 #[track_caller]
-pub fn eventually<L, F>(limit: Duration, look: impl FnMut() -> F) -> impl Future<Output = Result<L::Found, Error>>
+pub fn eventually<L, F>(
+    limit: Duration,
+    look: impl FnMut() -> F,
+) -> impl Future<Output = Result<L::Found, Error>>
 where
     L: Look,
     F: Future<Output = L>,
@@ -92,11 +95,16 @@ where
     F: Future<Output = L>,
 {
     static CALLS: AtomicU64 = AtomicU64::new(0);
-    let (deadline, call) = (Deadline::of_user(limit), CALLS.fetch_add(1, Ordering::Relaxed));
+    let (deadline, call) = (
+        Deadline::of_user(limit),
+        CALLS.fetch_add(1, Ordering::Relaxed),
+    );
     let (mut pause, mut looks, mut was_quick) = (FIRST_INTERVAL, 0_u32, false);
     let mut unfinished = UNFINISHED.to_owned();
     let give_up = |looks, last: &str, was_quick| {
-        current::test().filter(|_| was_quick).inspect(|test| test.lane().stop_polling());
+        current::test()
+            .filter(|_| was_quick)
+            .inspect(|test| test.lane().stop_polling());
         Err(expired(name, limit, looks, last, at))
     };
     loop {
@@ -105,7 +113,15 @@ where
         let record = move |failure: Option<&str>| {
             let Some(test) = current::test() else { return };
             let (ended, failure) = (Instant::now(), failure.map(str::to_owned));
-            test.lane().tried(AttemptSeries { call, location: at, first: looks, last: looks, begun, ended, failure });
+            test.lane().tried(AttemptSeries {
+                call,
+                location: at,
+                first: looks,
+                last: looks,
+                begun,
+                ended,
+                failure,
+            });
         };
         let Some(seen) = io_thread::within(deadline, attempt(look())).await else {
             record(Some(UNFINISHED));
@@ -114,7 +130,10 @@ where
         let last = match seen {
             Ok(Success { found, unclear }) => {
                 if let Some(answer) = unclear {
-                    let doubt = Doubt::UnclearAnswer { wait: format!("`{name}` at {at}"), answer };
+                    let doubt = Doubt::UnclearAnswer {
+                        wait: format!("`{name}` at {at}"),
+                        answer,
+                    };
                     current::scope().incidents().raise(doubt);
                 }
                 record(None);
@@ -125,7 +144,11 @@ where
         record(Some(&last));
         was_quick = begun.elapsed() < QUICK;
         if deadline.left() <= pause {
-            return give_up(looks, &last, was_quick && !client_errors::mentions_timeout(&last));
+            return give_up(
+                looks,
+                &last,
+                was_quick && !client_errors::mentions_timeout(&last),
+            );
         }
         unfinished = format!("{UNFINISHED}; the one before it: {last}");
         io_thread::within(Deadline::after(pause), std::future::pending::<()>()).await;
@@ -134,7 +157,11 @@ where
 }
 
 fn expired(name: &str, limit: Duration, looks: u32, last: &str, at: &Location<'_>) -> Error {
-    let which = if looks == 1 { "the only attempt".to_owned() } else { format!("the last of {looks} attempts") };
+    let which = if looks == 1 {
+        "the only attempt".to_owned()
+    } else {
+        format!("the last of {looks} attempts")
+    };
     let what = format!("no success within {}; {which}: {last}", display(limit));
     Error::new(ErrorKind::Timeout, format!("`{name}` at {at}"), what)
 }

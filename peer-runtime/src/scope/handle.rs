@@ -76,8 +76,18 @@ impl Scope {
     pub(crate) fn of_program() -> Self {
         let mailboxes = Arc::clone(node::route::root());
         // With no owner name given, the directory is named after the executable.
-        let (transcript, resources) = (Transcript::of_program(), Resources::new(None, leader_of_run));
-        let scope = Self::new("this program".to_owned(), mailboxes, transcript, None, resources, Vec::new());
+        let (transcript, resources) = (
+            Transcript::of_program(),
+            Resources::new(None, leader_of_run),
+        );
+        let scope = Self::new(
+            "this program".to_owned(),
+            mailboxes,
+            transcript,
+            None,
+            resources,
+            Vec::new(),
+        );
         scope.incidents().opened();
         scope
     }
@@ -86,7 +96,14 @@ impl Scope {
     /// `show` is given, it receives the output live; otherwise the scope only logs the output.
     pub fn of_test(name: String, show: Option<Show>, listener: OnCrash, outer: Vec<Self>) -> Self {
         let resources = Resources::new(Some(&name), leader_of_run);
-        Self::new(name, node::route::mailboxes(), Transcript::of_test(show), Some(listener), resources, outer)
+        Self::new(
+            name,
+            node::route::mailboxes(),
+            Transcript::of_test(show),
+            Some(listener),
+            resources,
+            outer,
+        )
     }
 
     fn new(
@@ -99,7 +116,9 @@ impl Scope {
     ) -> Self {
         let peers = Arc::<Peers>::default();
         let barriers = Barriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
-        let policy = outer.last().map_or_else(Policy::of_environment, |it| it.incidents().policy().inherited());
+        let policy = outer.last().map_or_else(Policy::of_environment, |it| {
+            it.incidents().policy().inherited()
+        });
         Self(Arc::new(ScopeState {
             name,
             peers,
@@ -153,7 +172,10 @@ impl Scope {
         if let Err(error) = self.check(Operation::Start) {
             return Start::failed(error);
         }
-        let (start, peers) = (boot::start(options, Arc::new(self.clone()), membership), Arc::clone(&self.0.peers));
+        let (start, peers) = (
+            boot::start(options, Arc::new(self.clone()), membership),
+            Arc::clone(&self.0.peers),
+        );
         stop_order::timed(start, move |peer, span| peers.record_start(peer, span))
     }
 
@@ -163,11 +185,16 @@ impl Scope {
             // A test may start its own executable as a node through a wrapper command. Without this check, that node
             // would run the test again, and so on forever.
             let what = "this process was started as a node but has not called `peer_node::enter()`";
-            let hint = "make `let _node = peer_node::enter();` the first line of this executable's `main`";
+            let hint =
+                "make `let _node = peer_node::enter();` the first line of this executable's `main`";
             return Err(Error::new(ErrorKind::NoScope, operation, what).hint(hint));
         }
         match self.0.ended.get() {
-            Some(why) => Err(Error::new(ErrorKind::NoScope, operation, format!("{}: {why}", self.text_of_end()))),
+            Some(why) => Err(Error::new(
+                ErrorKind::NoScope,
+                operation,
+                format!("{}: {why}", self.text_of_end()),
+            )),
             None => Ok(()),
         }
     }
@@ -206,7 +233,9 @@ impl Scope {
 
     /// Returns the record of the scope's nemesis and histories. The first call creates it with `new`.
     pub fn trial<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> Arc<T>) -> Arc<T> {
-        Arc::clone(self.0.trial.get_or_init(|| new())).downcast().expect("all trials have the same type")
+        Arc::clone(self.0.trial.get_or_init(|| new()))
+            .downcast()
+            .expect("all trials have the same type")
     }
 
     /// Returns the counter of the history operations and cleanup jobs that are in progress. While one of them runs, a
@@ -235,6 +264,8 @@ impl Scope {
 
 impl fmt::Debug for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Scope").field("name", &self.0.name).finish_non_exhaustive()
+        f.debug_struct("Scope")
+            .field("name", &self.0.name)
+            .finish_non_exhaustive()
     }
 }

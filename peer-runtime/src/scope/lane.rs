@@ -51,7 +51,10 @@ struct TestOutput {
 
 impl Default for TestOutput {
     fn default() -> Self {
-        Self { lines: BoundedLog::new(OUTPUT), partial: None }
+        Self {
+            lines: BoundedLog::new(OUTPUT),
+            partial: None,
+        }
     }
 }
 
@@ -60,7 +63,10 @@ impl Lane {
     pub(crate) fn printed(&self, bytes: &[u8]) {
         let mut output = self.output.lock();
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let (at, mut line) = output.partial.take().unwrap_or_else(|| (Instant::now(), Vec::new()));
+            let (at, mut line) = output
+                .partial
+                .take()
+                .unwrap_or_else(|| (Instant::now(), Vec::new()));
             let text = part.strip_suffix(b"\n").unwrap_or(part);
             line.extend_from_slice(&text[..text.len().min(LONGEST_LINE - line.len())]);
             if text.len() == part.len() {
@@ -75,7 +81,9 @@ impl Lane {
 
     /// Records an attempt. If the previous attempt of the same call had the same result, extends that series instead.
     pub(super) fn tried(&self, mut attempt: AttemptSeries) {
-        attempt.failure = attempt.failure.map(|text| truncate::start(&text, LONGEST_RESULT).to_owned());
+        attempt.failure = attempt
+            .failure
+            .map(|text| truncate::start(&text, LONGEST_RESULT).to_owned());
         let mut all = self.attempts.lock();
         let before = all.iter_mut().rfind(|series| series.call == attempt.call);
         if let Some(series) = before.filter(|series| series.failure == attempt.failure) {
@@ -101,13 +109,33 @@ impl Lane {
 
     /// The lines, oldest first, and then the attempts. Their times are measured from `since`.
     pub fn entries(&self, since: Instant) -> Vec<TestActivity> {
-        let (output, time) = (self.output.lock(), |at: Instant| at.saturating_duration_since(since));
-        let oldest = output.lines.iter().next().filter(|_| output.lines.dropped() > 0);
-        let dropped = oldest.map(|(at, _)| TestActivity::Dropped { at: time(*at), lines: output.lines.dropped() });
-        let partial = output.partial.iter().map(|(at, line)| (*at, String::from_utf8_lossy(line).into_owned()));
+        let (output, time) = (self.output.lock(), |at: Instant| {
+            at.saturating_duration_since(since)
+        });
+        let oldest = output
+            .lines
+            .iter()
+            .next()
+            .filter(|_| output.lines.dropped() > 0);
+        let dropped = oldest.map(|(at, _)| TestActivity::Dropped {
+            at: time(*at),
+            lines: output.lines.dropped(),
+        });
+        let partial = output
+            .partial
+            .iter()
+            .map(|(at, line)| (*at, String::from_utf8_lossy(line).into_owned()));
         let lines = output.lines.iter().cloned().chain(partial);
         let lines = lines.map(|(at, text)| TestActivity::Line { at: time(at), text });
-        let series = |AttemptSeries { location, first, last, begun, ended, failure, .. }| TestActivity::Attempts {
+        let series = |AttemptSeries {
+                          location,
+                          first,
+                          last,
+                          begun,
+                          ended,
+                          failure,
+                          ..
+                      }| TestActivity::Attempts {
             at: time(begun),
             took: ended - begun,
             location: location.into(),
@@ -115,7 +143,11 @@ impl Lane {
             last,
             failure,
         };
-        dropped.into_iter().chain(lines).chain(self.attempts.lock().iter().cloned().map(series)).collect()
+        dropped
+            .into_iter()
+            .chain(lines)
+            .chain(self.attempts.lock().iter().cloned().map(series))
+            .collect()
     }
 }
 
@@ -133,24 +165,44 @@ mod tests {
     }
 
     fn attempt(call: u64, number: u32, failure: &str) -> AttemptSeries {
-        let (now, location, failure) = (Instant::now(), Location::caller(), Some(failure.to_owned()));
-        AttemptSeries { call, location, first: number, last: number, begun: now, ended: now, failure }
+        let (now, location, failure) =
+            (Instant::now(), Location::caller(), Some(failure.to_owned()));
+        AttemptSeries {
+            call,
+            location,
+            first: number,
+            last: number,
+            begun: now,
+            ended: now,
+            failure,
+        }
     }
 
     #[test]
     fn pieces_become_lines_within_the_limits() {
         let lane = Lane::default();
-        [&b"a\n\nb\xc3"[..], b"\xa4\nunfinished"].iter().for_each(|piece| lane.printed(piece));
+        [&b"a\n\nb\xc3"[..], b"\xa4\nunfinished"]
+            .iter()
+            .for_each(|piece| lane.printed(piece));
         assert_eq!(shown(&lane), ["a", "", "bä", "unfinished"]);
         (0..100).for_each(|_| lane.printed(("x".repeat(2 * LONGEST_LINE) + "\n").as_bytes()));
         let lines = shown(&lane);
-        assert_eq!((&*lines[0], lines[1].len(), lines.len()), ("dropped", LONGEST_LINE, OUTPUT / LONGEST_LINE));
+        assert_eq!(
+            (&*lines[0], lines[1].len(), lines.len()),
+            ("dropped", LONGEST_LINE, OUTPUT / LONGEST_LINE)
+        );
     }
 
     #[test]
     fn equal_attempts_of_one_call_are_folded_and_the_newest_are_kept() {
         let lane = Lane::default();
-        for (call, number, failure) in [(1, 1, "a"), (2, 1, "a"), (1, 2, "a"), (1, 3, "b"), (1, 4, "a")] {
+        for (call, number, failure) in [
+            (1, 1, "a"),
+            (2, 1, "a"),
+            (1, 2, "a"),
+            (1, 3, "b"),
+            (1, 4, "a"),
+        ] {
             lane.tried(attempt(call, number, failure));
         }
         assert_eq!(shown(&lane), ["1-2", "1-1", "3-3", "4-4"]);

@@ -30,13 +30,20 @@ impl Nested {
         // The owner reads the crashes from the scope's incidents, so the listener has nothing to do.
         let scope = Scope::of_test(parent.name().to_owned(), None, Arc::new(drop), outer);
         scope.resources().priv_dir.give(&directory);
-        let ((in_use, released), ending, parent_ended) = (oneshot::channel(), scope.clone(), parent.until_ended());
+        let ((in_use, released), ending, parent_ended) =
+            (oneshot::channel(), scope.clone(), parent.until_ended());
         let cleanup = io_thread::spawn(async move {
             tokio::select! {
                 _ = released => {}
                 () = parent_ended => {}
             }
-            Scope::end(&[&ending], Occasion::DuringTest { why: "its check ended" }).await;
+            Scope::end(
+                &[&ending],
+                Occasion::DuringTest {
+                    why: "its check ended",
+                },
+            )
+            .await;
             ending.forget_peers();
             let remove = move || {
                 ending
@@ -49,7 +56,11 @@ impl Nested {
             let _ = tokio::task::spawn_blocking(remove).await;
             drop(starting);
         });
-        Ok(Self { scope, in_use, cleanup })
+        Ok(Self {
+            scope,
+            in_use,
+            cleanup,
+        })
     }
 
     pub fn scope(&self) -> &Scope {

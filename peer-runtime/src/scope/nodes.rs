@@ -169,10 +169,18 @@ pub fn ct_peer_labelled(path: &str, mut options: StartOptions, label: Option<Str
 /// Implements `ct_peer_name!()`: returns a peer name derived from the function at `path`. If that function is not part
 /// of the running test, the name is derived from the test instead.
 pub fn ct_peer_name(path: &str) -> String {
-    let is_within =
-        |test: &String| path.strip_prefix(test).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"));
-    let test = Some(current::scope()).filter(Scope::is_test).map(|test| test.path());
-    name::from_function(&test.filter(|test| !is_within(test)).unwrap_or_else(|| path.to_owned()))
+    let is_within = |test: &String| {
+        path.strip_prefix(test)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+    };
+    let test = Some(current::scope())
+        .filter(Scope::is_test)
+        .map(|test| test.path());
+    name::from_function(
+        &test
+            .filter(|test| !is_within(test))
+            .unwrap_or_else(|| path.to_owned()),
+    )
 }
 
 /// Implements `ct_peer_name!("case")`: returns a peer name derived from the function `case` in `module`.
@@ -194,7 +202,12 @@ pub fn ct_peer_name_of(module: &str, case: impl AsRef<str>) -> String {
 /// }
 /// ```
 pub fn test_options() -> StartOptions {
-    current::scope().0.test_options.get().cloned().unwrap_or_default()
+    current::scope()
+        .0
+        .test_options
+        .get()
+        .cloned()
+        .unwrap_or_default()
 }
 
 impl Scope {

@@ -46,8 +46,17 @@ struct PanicLog {
 
 impl Panics {
     pub(crate) fn new() -> Self {
-        let state = PanicLog { count: 0, kept: BoundedLog::new(KEPT), is_closed: false, skip: None, remote: None };
-        Self { since: Instant::now(), state: Mutex::new(state) }
+        let state = PanicLog {
+            count: 0,
+            kept: BoundedLog::new(KEPT),
+            is_closed: false,
+            skip: None,
+            remote: None,
+        };
+        Self {
+            since: Instant::now(),
+            state: Mutex::new(state),
+        }
     }
 
     /// Records a panic. Returns false if the report has already been written.
@@ -88,14 +97,26 @@ impl Panics {
     pub fn find(&self, message: &str) -> Option<usize> {
         let own = std::thread::current().id();
         let state = self.state.lock();
-        let newest = || state.kept.iter().rev().filter(|panic| panic.message == message);
-        newest().find(|panic| panic.thread == own).or_else(|| newest().next()).map(|panic| panic.number)
+        let newest = || {
+            state
+                .kept
+                .iter()
+                .rev()
+                .filter(|panic| panic.message == message)
+        };
+        newest()
+            .find(|panic| panic.thread == own)
+            .or_else(|| newest().next())
+            .map(|panic| panic.number)
     }
 
     /// Removes the panic with this number, because it is reported as the test's failure. Returns its stack.
     pub fn remove(&self, number: usize) -> Option<Frames> {
         let kept = &mut self.state.lock().kept;
-        let frames = kept.iter().find(|panic| panic.number == number).map(|panic| panic.frames.clone());
+        let frames = kept
+            .iter()
+            .find(|panic| panic.number == number)
+            .map(|panic| panic.frames.clone());
         kept.retain(|panic| panic.number != number);
         frames
     }
@@ -120,23 +141,45 @@ impl Panics {
         let mut lines = Vec::new();
         if let (1.., Some(oldest)) = (dropped, panics.first()) {
             let text = format!("({dropped} earlier panics were dropped)");
-            lines.push(Line { at: oldest.at, node: String::new(), text, is_shown: false, kind: LineKind::Note });
+            lines.push(Line {
+                at: oldest.at,
+                node: String::new(),
+                text,
+                is_shown: false,
+                kind: LineKind::Note,
+            });
         }
-        lines.extend(panics.iter().filter(|panic| !panic.is_printed).flat_map(Panicked::lines));
+        lines.extend(
+            panics
+                .iter()
+                .filter(|panic| !panic.is_printed)
+                .flat_map(Panicked::lines),
+        );
         lines
     }
 }
 
 impl Panicked {
     fn lines(&self) -> Vec<Line> {
-        let Self { thread_name, location, message, .. } = self;
+        let Self {
+            thread_name,
+            location,
+            message,
+            ..
+        } = self;
         let head = format!("thread '{thread_name}' panicked at {location}:");
         let message = truncate::text(message);
         let message = message.lines().map(|line| format!("  {line}"));
         let backtrace = self.frames.asked().unwrap_or_default();
         let backtrace = backtrace.lines().map(str::to_owned);
         let all = std::iter::once(head).chain(message).chain(backtrace);
-        all.map(|text| Line { at: self.at, node: String::new(), text, is_shown: false, kind: LineKind::Output })
-            .collect()
+        all.map(|text| Line {
+            at: self.at,
+            node: String::new(),
+            text,
+            is_shown: false,
+            kind: LineKind::Output,
+        })
+        .collect()
     }
 }

@@ -38,7 +38,11 @@ pub trait PeerSlice: sealed::Peers {
     }
 
     /// Does for these peers what [`Nodes::try_call_all`](crate::Nodes::try_call_all) does.
-    fn try_call_all<F: RemoteFn<A, M>, A, M>(&self, _function: F, args: A) -> TryCallAll<F::Output> {
+    fn try_call_all<F: RemoteFn<A, M>, A, M>(
+        &self,
+        _function: F,
+        args: A,
+    ) -> TryCallAll<F::Output> {
         calls::<F, A, M>(&self.to_peers(), &args).with_each_result()
     }
 
@@ -54,7 +58,12 @@ pub trait PeerSlice: sealed::Peers {
     /// `is_timeout` after `limit`, with the last answers or errors. `is_badarg` if there are no peers. Any other
     /// [error of a call](Peer::call), such as a panic, ends the wait.
     #[track_caller]
-    fn agree<F, A, M>(&self, limit: Duration, _function: F, args: A) -> impl Future<Output = Result<F::Output, Error>>
+    fn agree<F, A, M>(
+        &self,
+        limit: Duration,
+        _function: F,
+        args: A,
+    ) -> impl Future<Output = Result<F::Output, Error>>
     where
         F: RemoteFn<A, M, Output: PartialEq + Debug>,
     {
@@ -62,12 +71,18 @@ pub trait PeerSlice: sealed::Peers {
         let caller = Location::caller();
         async move {
             if peers.is_empty() {
-                return Err(Error::new(ErrorKind::BadArg, format!("`agree` at {caller}"), "no peer is selected"));
+                return Err(Error::new(
+                    ErrorKind::BadArg,
+                    format!("`agree` at {caller}"),
+                    "no peer is selected",
+                ));
             }
 
             let peers = &peers;
             let attempt = move || {
-                let answers = calls::<F, A, M>(peers, &args).with_one_result().timeout(UNLIMITED);
+                let answers = calls::<F, A, M>(peers, &args)
+                    .with_one_result()
+                    .timeout(UNLIMITED);
                 async move {
                     let result = match answers.await {
                         Ok(answers) => Ok(common_answer(peers, answers)?),
@@ -104,16 +119,28 @@ mod sealed {
 }
 
 fn calls<F: RemoteFn<A, M>, A, M>(peers: &[Peer], args: &A) -> Calls<F::Output> {
-    Calls::new::<F, A, M>(peers.iter().map(|peer| Arc::clone(&peer.handle)).collect(), args)
+    Calls::new::<F, A, M>(
+        peers.iter().map(|peer| Arc::clone(&peer.handle)).collect(),
+        args,
+    )
 }
 
 /// The error lists the answer of each peer.
-fn common_answer<R: PartialEq + Debug + Serialize>(peers: &[Peer], mut answers: Vec<R>) -> Result<R, String> {
+fn common_answer<R: PartialEq + Debug + Serialize>(
+    peers: &[Peer],
+    mut answers: Vec<R>,
+) -> Result<R, String> {
     let is_negative = value::encode(&answers[0]).is_ok_and(|bytes| value::is_negative(&bytes));
     if !is_negative && answers.iter().all(|answer| *answer == answers[0]) {
         return Ok(answers.swap_remove(0));
     }
 
-    let describe = |(peer, answer): (&Peer, &R)| one_line(&format!("`{}` answered {answer:?}", peer.name()));
-    Err(peers.iter().zip(&answers).map(describe).collect::<Vec<_>>().join(", "))
+    let describe =
+        |(peer, answer): (&Peer, &R)| one_line(&format!("`{}` answered {answer:?}", peer.name()));
+    Err(peers
+        .iter()
+        .zip(&answers)
+        .map(describe)
+        .collect::<Vec<_>>()
+        .join(", "))
 }

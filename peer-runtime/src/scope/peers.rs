@@ -40,7 +40,11 @@ impl PeerEntry {
     }
 
     fn process(&self) -> Survivor {
-        Survivor { current: self.peer.current(), is_linked: self.is_linked, is_held: self.is_held() }
+        Survivor {
+            current: self.peer.current(),
+            is_linked: self.is_linked,
+            is_held: self.is_held(),
+        }
     }
 }
 
@@ -54,7 +58,11 @@ pub(crate) struct Survivor {
 
 impl Default for Peers {
     fn default() -> Self {
-        Self { entries: Mutex::default(), starting: watch::channel(0).0, has_ended: watch::channel(false).0 }
+        Self {
+            entries: Mutex::default(),
+            starting: watch::channel(0).0,
+            has_ended: watch::channel(false).0,
+        }
     }
 }
 
@@ -81,7 +89,9 @@ impl Peers {
         check: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut entries = self.entries.lock();
-        let known = entries.iter().find(|known| known.peer.handle.is(&peer.handle));
+        let known = entries
+            .iter()
+            .find(|known| known.peer.handle.is(&peer.handle));
         // Check while holding the lock, to avoid a race with the end of the scope. Either the ending scope finds this
         // peer, or this check sees that the scope has ended.
         if !known.is_some_and(|known| known.survives) {
@@ -99,12 +109,22 @@ impl Peers {
                 io_thread::spawn(lease.leave());
             }
         }
-        entries.push(PeerEntry { peer: peer.clone(), is_linked: linked, survives: !linked, first_start: None });
+        entries.push(PeerEntry {
+            peer: peer.clone(),
+            is_linked: linked,
+            survives: !linked,
+            first_start: None,
+        });
         Ok(())
     }
 
     pub(super) fn record_start(&self, peer: &Peer, span: Span) {
-        if let Some(entry) = self.entries.lock().iter_mut().rfind(|entry| entry.peer.handle.is(&peer.handle)) {
+        if let Some(entry) = self
+            .entries
+            .lock()
+            .iter_mut()
+            .rfind(|entry| entry.peer.handle.is(&peer.handle))
+        {
             entry.first_start = span;
         }
     }
@@ -114,18 +134,36 @@ impl Peers {
     pub(super) fn until_ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut has_ended = self.has_ended.subscribe();
         let is_survivor = *has_ended.borrow() && !self.survivors().is_empty();
-        async move { if is_survivor { std::future::pending().await } else { io_thread::is_set(&mut has_ended).await } }
+        async move {
+            if is_survivor {
+                std::future::pending().await
+            } else {
+                io_thread::is_set(&mut has_ended).await
+            }
+        }
     }
 
     /// The peers that survive the scope.
     pub(super) fn survivors(&self) -> Vec<Survivor> {
-        self.entries.lock().iter().filter(|entry| entry.survives).map(PeerEntry::process).collect()
+        self.entries
+            .lock()
+            .iter()
+            .filter(|entry| entry.survives)
+            .map(PeerEntry::process)
+            .collect()
     }
 
     /// The nodes that can be called and are not down.
     pub(super) fn nodes(&self) -> Vec<Arc<Incarnation>> {
-        let is_up = |peer: &Arc<Incarnation>| peer.identity.kind.dialect().is_some() && !peer.life.is_down();
-        self.entries.lock().iter().map(|entry| entry.peer.current()).filter(is_up).collect()
+        let is_up = |peer: &Arc<Incarnation>| {
+            peer.identity.kind.dialect().is_some() && !peer.life.is_down()
+        };
+        self.entries
+            .lock()
+            .iter()
+            .map(|entry| entry.peer.current())
+            .filter(is_up)
+            .collect()
     }
 }
 
@@ -133,13 +171,19 @@ impl Peers {
 impl Peers {
     pub(super) async fn started(&self) {
         // `wait_for` fails only if the sender is dropped, and `self` owns the sender.
-        let _ = self.starting.subscribe().wait_for(|count| *count == 0).await;
+        let _ = self
+            .starting
+            .subscribe()
+            .wait_for(|count| *count == 0)
+            .await;
     }
 
     /// Lets each linked peer outlive the scope if code outside the scope still has a handle to it. Returns those peers.
     pub(super) fn spare_held(&self) -> Vec<Arc<Incarnation>> {
         let mut entries = self.entries.lock();
-        let held = entries.iter_mut().filter(|entry| !entry.survives && entry.is_held());
+        let held = entries
+            .iter_mut()
+            .filter(|entry| !entry.survives && entry.is_held());
         held.map(|entry| {
             entry.survives = true;
             entry.peer.current()
@@ -152,11 +196,19 @@ impl Peers {
     pub(super) fn spare_loans(&self) -> Vec<(Arc<str>, Loan)> {
         let spare = |entry: &mut PeerEntry| {
             let identity = &entry.peer.current().identity;
-            let loan = identity.loan.clone().filter(|loan| loan.has_thread() || entry.is_held())?;
+            let loan = identity
+                .loan
+                .clone()
+                .filter(|loan| loan.has_thread() || entry.is_held())?;
             entry.survives = true;
             Some((Arc::clone(&identity.name), loan))
         };
-        self.entries.lock().iter_mut().filter(|entry| entry.is_linked).filter_map(spare).collect()
+        self.entries
+            .lock()
+            .iter_mut()
+            .filter(|entry| entry.is_linked)
+            .filter_map(spare)
+            .collect()
     }
 
     /// The peers that are about to be stopped, and are not down.
@@ -166,7 +218,12 @@ impl Peers {
 
     /// The peers to which a handle exists outside the scope.
     pub(super) fn held(&self) -> Vec<Peer> {
-        self.entries.lock().iter().filter(|entry| entry.is_held()).map(|entry| entry.peer.clone()).collect()
+        self.entries
+            .lock()
+            .iter()
+            .filter(|entry| entry.is_held())
+            .map(|entry| entry.peer.clone())
+            .collect()
     }
 
     pub(super) fn processes(&self) -> Vec<Survivor> {
@@ -183,30 +240,53 @@ impl Peers {
     /// Returns the peers that end with the scope, or all peers, each with its first start.
     pub(super) fn with_starts(&self, with_survivors: bool) -> Vec<(Peer, Span)> {
         let entries = self.entries.lock();
-        let ending = entries.iter().filter(|entry| with_survivors || !entry.survives);
-        ending.map(|entry| (entry.peer.clone(), entry.first_start.clone())).collect()
+        let ending = entries
+            .iter()
+            .filter(|entry| with_survivors || !entry.survives);
+        ending
+            .map(|entry| (entry.peer.clone(), entry.first_start.clone()))
+            .collect()
     }
 
     /// Drops the peers, except the survivors for which `keeps` returns true.
     pub(crate) fn clear(&self, keeps: impl Fn(&Survivor) -> bool) {
-        self.entries.lock().retain(|entry| entry.survives && keeps(&entry.process()));
+        self.entries
+            .lock()
+            .retain(|entry| entry.survives && keeps(&entry.process()));
     }
 
     /// Returns a snapshot of each peer: first the test's nodes by rank, then the other peers in start order.
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
-        let mut all: Vec<_> = self.entries.lock().iter().map(|entry| Snapshot::of(&entry.peer.current())).collect();
+        let mut all: Vec<_> = self
+            .entries
+            .lock()
+            .iter()
+            .map(|entry| Snapshot::of(&entry.peer.current()))
+            .collect();
         // Labels differ only in their numbers, so sorting by length and then by text gives numeric order.
-        sort::by_key(&mut all, |peer| peer.id().label.map_or((usize::MAX, None), |label| (label.len(), Some(label))));
+        sort::by_key(&mut all, |peer| {
+            peer.id()
+                .label
+                .map_or((usize::MAX, None), |label| (label.len(), Some(label)))
+        });
         all
     }
 
     pub(super) fn all(&self) -> Vec<Peer> {
-        self.entries.lock().iter().map(|entry| entry.peer.clone()).collect()
+        self.entries
+            .lock()
+            .iter()
+            .map(|entry| entry.peer.clone())
+            .collect()
     }
 
     /// Returns the `HostLease` of each peer that was started on another host.
     pub(super) fn host_leases(&self) -> Vec<HostLease> {
-        self.entries.lock().iter().filter_map(|entry| entry.peer.current().identity.host_lease()).collect()
+        self.entries
+            .lock()
+            .iter()
+            .filter_map(|entry| entry.peer.current().identity.host_lease())
+            .collect()
     }
 
     /// The linked peers that are not down.
@@ -216,14 +296,25 @@ impl Peers {
 
     fn running(&self, is_wanted: impl Fn(&&PeerEntry) -> bool) -> Vec<Arc<Incarnation>> {
         let entries = self.entries.lock();
-        entries.iter().filter(is_wanted).map(|entry| entry.peer.current()).filter(|it| !it.life.is_down()).collect()
+        entries
+            .iter()
+            .filter(is_wanted)
+            .map(|entry| entry.peer.current())
+            .filter(|it| !it.life.is_down())
+            .collect()
     }
 
     /// Finds the linked peers, or all peers, that have already begun to exit by themselves. The peers are queried immediately; the future
     /// completes once the processes of the exiting peers are gone.
-    pub(super) fn ending(&self, with_survivors: bool) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
+    pub(super) fn ending(
+        &self,
+        with_survivors: bool,
+    ) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
         let peers = self.running(|entry| entry.is_linked || with_survivors);
-        let asked: Vec<_> = peers.into_iter().map(|peer| (peer.life.confirm(), peer)).collect();
+        let asked: Vec<_> = peers
+            .into_iter()
+            .map(|peer| (peer.life.confirm(), peer))
+            .collect();
         async {
             let mut ending = Vec::new();
             for (is_running, peer) in asked {

@@ -36,7 +36,10 @@ impl Progress {
         if current.take_if(|(_, due)| *due <= now).is_some() {
             self.announce(text.clone());
         }
-        *current = Some((text, current.as_ref().map_or(now + INTERVAL, |(_, due)| *due)));
+        *current = Some((
+            text,
+            current.as_ref().map_or(now + INTERVAL, |(_, due)| *due),
+        ));
     }
 
     /// Removes the text, and returns it.

@@ -25,11 +25,15 @@ pub(super) fn add_peer(peer: &Peer) {
 /// Sends `message` to the peer that `home` identifies. `home` is the part of a mailbox address that names the owning
 /// process. Returns `None` if there never was such a peer.
 pub(crate) fn send_to_peer(home: u128, message: &Message) -> Option<Result<(), DeliveryProblem>> {
-    let peers: Vec<_> =
-        PEERS.lock().iter().filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current())).collect();
+    let peers: Vec<_> = PEERS
+        .lock()
+        .iter()
+        .filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current()))
+        .collect();
     let name = message.to.name();
     let Some(peer) = peers.iter().find(|peer| peer.link.home() == Some(home)) else {
-        return connection::has_greeted(home).then(|| Err(DeliveryProblem::NodeEnded(name.to_owned())));
+        return connection::has_greeted(home)
+            .then(|| Err(DeliveryProblem::NodeEnded(name.to_owned())));
     };
 
     if let Err(error) = send::post(peer, message) {

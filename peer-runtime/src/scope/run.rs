@@ -33,6 +33,8 @@ use crate::options::StartOptions;
 /// assert_eq!(error.down_reason(), Some(&peer::Reason::Exited(1)));
 /// # Ok(()) }
 /// ```
-pub fn run(options: impl Into<StartOptions>) -> impl Future<Output = Result<String, Error>> + Send + 'static {
+pub fn run(
+    options: impl Into<StartOptions>,
+) -> impl Future<Output = Result<String, Error>> + Send + 'static {
     tool::output(tool::options(options.into()).map_or_else(Start::failed, start_link))
 }

@@ -40,7 +40,10 @@ pub fn test_writer() -> TestWriter {
 pub struct TestWriter(());
 
 impl io::Write for TestWriter {
-    #[expect(clippy::print_stdout, reason = "libtest captures this macro, but not direct writes to standard output")]
+    #[expect(
+        clippy::print_stdout,
+        reason = "libtest captures this macro, but not direct writes to standard output"
+    )]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         current::test().inspect(|test| test.lane().printed(bytes));
         print!("{}", String::from_utf8_lossy(bytes));

@@ -6,7 +6,10 @@ use peer_base::util::mutex::Mutex;
 
 /// The time of builds. Every test of the process gets it, because any of them may be waiting for the result, as in a
 /// `LazyLock`.
-pub(super) static BUILDS: TimeOff = TimeOff(Mutex::new(TimeTaken { total: Duration::ZERO, current: Vec::new() }));
+pub(super) static BUILDS: TimeOff = TimeOff(Mutex::new(TimeTaken {
+    total: Duration::ZERO,
+    current: Vec::new(),
+}));
 
 #[derive(Default)]
 pub struct TimeOff(Mutex<TimeTaken>);
@@ -41,7 +44,12 @@ impl TimeOff {
 
     fn own(&self) -> Duration {
         let taken = self.0.lock();
-        taken.total + taken.current.iter().map(|(began, most)| began.elapsed().min(*most)).sum::<Duration>()
+        taken.total
+            + taken
+                .current
+                .iter()
+                .map(|(began, most)| began.elapsed().min(*most))
+                .sum::<Duration>()
     }
 }
 

@@ -17,16 +17,26 @@ impl Snapshot {
         let mut all = self.peer.history.all();
         // Drop the activities that finished after the snapshot. Those that were in flight are added from `self.calls`.
         all.retain(|activity| activity.since + activity.took <= self.at);
-        all.extend(self.calls.iter().map(|CallInFlight { name, time, .. }| Done {
-            kind: ActivityKind::Call,
-            name: name.shown(),
-            since: self.at.checked_sub(*time).unwrap_or(self.at),
-            took: *time,
-            error: None,
-        }));
+        all.extend(
+            self.calls
+                .iter()
+                .map(|CallInFlight { name, time, .. }| Done {
+                    kind: ActivityKind::Call,
+                    name: name.shown(),
+                    since: self.at.checked_sub(*time).unwrap_or(self.at),
+                    took: *time,
+                    error: None,
+                }),
+        );
         all.retain(|activity| activity.since + activity.took >= since);
         sort::by_key(&mut all, |activity| activity.since);
-        let activity = |Done { kind, name, since: begun, took, error }| Activity {
+        let activity = |Done {
+                            kind,
+                            name,
+                            since: begun,
+                            took,
+                            error,
+                        }| Activity {
             kind,
             name: name.to_string(),
             at: begun.saturating_duration_since(since),

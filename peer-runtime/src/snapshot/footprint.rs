@@ -40,12 +40,25 @@ impl Footprint {
     pub(crate) fn of(peer: &Incarnation, state: PeerState) -> Self {
         let mut directory = std::env::current_dir().unwrap_or_default();
         directory.extend(&peer.identity.options.current_dir);
-        let values = peer.identity.options.given.env.iter().filter_map(|(_, value)| match value {
-            EnvValue::Set(value) => Some(value),
-            EnvValue::Remove => None,
-        });
-        let words = peer.identity.command_line.iter().skip(1).chain(values).filter_map(|word| word.to_str());
-        let is_built = |path: PathBuf| path == name::own_path() || cargo::Profile::of(&path).is_some();
+        let values = peer
+            .identity
+            .options
+            .given
+            .env
+            .iter()
+            .filter_map(|(_, value)| match value {
+                EnvValue::Set(value) => Some(value),
+                EnvValue::Remove => None,
+            });
+        let words = peer
+            .identity
+            .command_line
+            .iter()
+            .skip(1)
+            .chain(values)
+            .filter_map(|word| word.to_str());
+        let is_built =
+            |path: PathBuf| path == name::own_path() || cargo::Profile::of(&path).is_some();
         Self {
             name: peer.identity.name.to_string(),
             pid: address::local_pid(peer),
@@ -57,11 +70,21 @@ impl Footprint {
                 .filter(|path| path.is_file())
                 .any(is_built),
             shares_output: !peer.identity.options.given.relays_console(),
-            far: peer.identity.host_lease().zip(peer.identity.directory.as_ref().map(PathBuf::from)),
+            far: peer
+                .identity
+                .host_lease()
+                .zip(peer.identity.directory.as_ref().map(PathBuf::from)),
             state,
             since: SystemTime::now() - peer.identity.since.elapsed() - FILE_TIME,
-            program: peer.identity.command_line.first().map(PathBuf::from).unwrap_or_default(),
-            named: words.map(|word| directory.join(word.split_once('=').map_or(word, |(_, value)| value))).collect(),
+            program: peer
+                .identity
+                .command_line
+                .first()
+                .map(PathBuf::from)
+                .unwrap_or_default(),
+            named: words
+                .map(|word| directory.join(word.split_once('=').map_or(word, |(_, value)| value)))
+                .collect(),
             files: peer.identity.options.given.files.clone(),
             directory,
         }
@@ -69,7 +92,9 @@ impl Footprint {
 
     /// The files that the option `files` has copied into the peer's directory, each with its original.
     pub fn copies(&self) -> impl Iterator<Item = (PathBuf, PathBuf)> {
-        let all = files::list(&self.files).into_iter().flat_map(|listing| listing.files);
+        let all = files::list(&self.files)
+            .into_iter()
+            .flat_map(|listing| listing.files);
         all.map(|file| (self.directory.join(file.to), file.from))
     }
 }

@@ -22,7 +22,11 @@ impl Snapshot {
         if !may_run || self.state() != PeerState::Running {
             return Vec::new();
         }
-        let places = if self.peer.identity.kind == PeerKind::Erlang { erlang::places } else { backtraces::places };
+        let places = if self.peer.identity.kind == PeerKind::Erlang {
+            erlang::places
+        } else {
+            backtraces::places
+        };
         places(&self.peer, deadline)
     }
 
@@ -51,10 +55,18 @@ impl Snapshot {
     /// cannot interpret the peer's stacks, or if the peer is paused or not running.
     pub fn process(&self) -> Option<(String, Option<u32>)> {
         let is_here = self.peer.process.is_here();
-        let is_known =
-            if is_here { address::check_here(&self.peer, "look").is_ok() } else { self.peer.link.same_build() };
+        let is_known = if is_here {
+            address::check_here(&self.peer, "look").is_ok()
+        } else {
+            self.peer.link.same_build()
+        };
         let is_running = is_known && !self.paused && self.state() == PeerState::Running;
-        is_running.then(|| (self.name().to_owned(), is_here.then(|| self.peer.identity.os_pid())))
+        is_running.then(|| {
+            (
+                self.name().to_owned(),
+                is_here.then(|| self.peer.identity.os_pid()),
+            )
+        })
     }
 
     /// Returns the peer's process id, if the process runs on this machine and has not exited.
@@ -67,7 +79,15 @@ impl Snapshot {
     pub fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
         let has_crashed = || match at < self.peer.identity.since {
             true => self.peer.history.crashed_after(at),
-            false => self.peer.has_crashed() && self.peer.life.unexpected.get().is_some_and(|exit| exit.at <= until),
+            false => {
+                self.peer.has_crashed()
+                    && self
+                        .peer
+                        .life
+                        .unexpected
+                        .get()
+                        .is_some_and(|exit| exit.at <= until)
+            }
         };
         &*self.peer.identity.name == name && has_crashed()
     }
@@ -79,7 +99,11 @@ impl Snapshot {
 
     /// Returns a note for the report on how tracing the process may have changed the peer's behaviour.
     pub fn tracing_remark(&self) -> Option<String> {
-        Some(format!("{}: {}", self.id(), self.peer.process.tracing_remark()?))
+        Some(format!(
+            "{}: {}",
+            self.id(),
+            self.peer.process.tracing_remark()?
+        ))
     }
 
     /// Whether a function of the peer has returned an error between `since` and the time of the snapshot.

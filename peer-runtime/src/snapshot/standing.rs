@@ -18,16 +18,33 @@ impl Snapshot {
             PeerState::Running => self.paused.then(|| "paused".to_owned()),
             state => Some(state.to_string()),
         };
-        let boots = self.activities(since).into_iter().filter(|activity| activity.kind == ActivityKind::Boot);
-        let ready = self.peer.history.first_ready.lock().filter(|_| !self.peer.identity.is_tool());
+        let boots = self
+            .activities(since)
+            .into_iter()
+            .filter(|activity| activity.kind == ActivityKind::Boot);
+        let ready = self
+            .peer
+            .history
+            .first_ready
+            .lock()
+            .filter(|_| !self.peer.identity.is_tool());
         Standing {
             absence,
             role: nickname::role(&self.peer.identity.options.given),
-            ready_at: ready.map(|at| at.saturating_duration_since(since)).unwrap_or_default(),
+            ready_at: ready
+                .map(|at| at.saturating_duration_since(since))
+                .unwrap_or_default(),
             ip: Some(address::ip(&self.peer)),
             ports: self.ports(),
             boots: boots.map(|boot| boot.at..boot.at + boot.took).collect(),
-            stops: self.peer.history.stops.lock().iter().filter_map(|at| at.checked_duration_since(since)).collect(),
+            stops: self
+                .peer
+                .history
+                .stops
+                .lock()
+                .iter()
+                .filter_map(|at| at.checked_duration_since(since))
+                .collect(),
             ..Standing::of(self.id())
         }
     }
@@ -49,11 +66,16 @@ impl Snapshot {
             .ports
             .0
             .iter()
-            .map(|(name, number)| Port { number: *number, name: Some(name.clone()) })
+            .map(|(name, number)| Port {
+                number: *number,
+                name: Some(name.clone()),
+            })
             .collect();
         let probed = self.probed_port();
         all.extend(
-            probed.filter(|number| all.iter().all(|it| it.number != *number)).map(|number| Port { number, name: None }),
+            probed
+                .filter(|number| all.iter().all(|it| it.number != *number))
+                .map(|number| Port { number, name: None }),
         );
         all
     }

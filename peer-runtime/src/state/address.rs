@@ -13,14 +13,23 @@ use crate::options::{Exec, ReadyCondition, Server, abstract_name, peer_ip};
 
 pub(crate) fn ip(peer: &Incarnation) -> IpAddr {
     // The error can be ignored here, because an invalid address has already made the start of the peer fail.
-    let chosen = peer_ip::of_peer(&peer.identity.options.given).ok().flatten();
-    chosen.or_else(|| Some(peer.process.host_address()?.ip)).unwrap_or_else(ip::own)
+    let chosen = peer_ip::of_peer(&peer.identity.options.given)
+        .ok()
+        .flatten();
+    chosen
+        .or_else(|| Some(peer.process.host_address()?.ip))
+        .unwrap_or_else(ip::own)
 }
 
 /// Returns the host name of the peer, or `None` if the peer runs on this machine.
 pub(crate) fn other_host(peer: &Incarnation) -> Option<&str> {
     // A peer in a `network` has its own host name, so a different name does not mean a different machine.
-    let host = &peer.link.hello.get().filter(|_| peer.identity.options.endpoint().is_none())?.host;
+    let host = &peer
+        .link
+        .hello
+        .get()
+        .filter(|_| peer.identity.options.endpoint().is_none())?
+        .host;
     (*host != name::short_host() && *host != name::full_host()).then_some(host)
 }
 
@@ -36,8 +45,11 @@ pub(crate) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Erro
         (None, Some(host)) => format!("on host `{host}`"),
         (None, None) => return Ok(()),
     };
-    let what = format!("the node runs {place}, where this process cannot access the node's process");
-    Err(peer.error(ErrorKind::BadOption, operation, what).hint("do this in a `#[remote]` function"))
+    let what =
+        format!("the node runs {place}, where this process cannot access the node's process");
+    Err(peer
+        .error(ErrorKind::BadOption, operation, what)
+        .hint("do this in a `#[remote]` function"))
 }
 
 /// Returns the process id of the peer, if the peer runs on this machine.
@@ -48,7 +60,9 @@ pub(crate) fn local_pid(peer: &Incarnation) -> Option<u32> {
 /// Returns a hint for the user if the peer's host has its own loopback interface, so that 127.0.0.1 does not reach the
 /// peer.
 pub(crate) fn loopback_hint(peer: &Incarnation) -> Option<String> {
-    peer.process.host_address().filter(|host| host.has_own_loopback)?;
+    peer.process
+        .host_address()
+        .filter(|host| host.has_own_loopback)?;
     let back = if ip::own().is_loopback() {
         "; that peer can reach peers on this machine only if you set PEER_IP"
     } else {
@@ -67,7 +81,10 @@ pub(crate) fn loopback_hint(peer: &Incarnation) -> Option<String> {
 
 /// Returns the condition of the option `ready`. For a peer on another host or in a network, 127.0.0.1 in the condition
 /// is replaced with the peer's address.
-pub(crate) fn for_readiness(options: &Resolved, host: Option<&HostConnection>) -> Result<ReadyCondition, Error> {
+pub(crate) fn for_readiness(
+    options: &Resolved,
+    host: Option<&HostConnection>,
+) -> Result<ReadyCondition, Error> {
     let ready = options.given.ready.clone().unwrap_or_default();
     let refuse = |problem| {
         Error::option("ready", &ready, problem)
@@ -77,29 +94,43 @@ pub(crate) fn for_readiness(options: &Resolved, host: Option<&HostConnection>) -
     // Returns the address of the peer, or `None` if the peer uses the network of this machine.
     let elsewhere = || match (options.endpoint(), host.map(HostConnection::host_address)) {
         (Some(endpoint), _) => Ok(Some(endpoint.ip())),
-        (None, Some(host)) if chosen.is_none() && host.has_own_loopback && host.ip.is_loopback() => {
-            Err(refuse("the peer's host has no address that this machine can reach"))
+        (None, Some(host))
+            if chosen.is_none() && host.has_own_loopback && host.ip.is_loopback() =>
+        {
+            Err(refuse(
+                "the peer's host has no address that this machine can reach",
+            ))
         }
         (None, host) => Ok(host.map(|host| chosen.unwrap_or(host.ip))),
     };
     let (mut condition, is_in_network) = (ready.0.clone(), options.endpoint().is_some());
     match &mut condition {
-        ReadyCondition::Tcp(at) if at.ip() == Ipv4Addr::LOCALHOST => at.set_ip(elsewhere()?.unwrap_or(at.ip())),
-        ReadyCondition::Http(url, _) => match url.request.as_mut().map(|request| &mut request.server) {
-            Ok(server) if server.is_peer() => *server = elsewhere()?.map_or_else(|| server.clone(), Server::Ip),
-            Ok(Server::Name(_)) if is_in_network => {
-                return Err(Error::option(
+        ReadyCondition::Tcp(at) if at.ip() == Ipv4Addr::LOCALHOST => {
+            at.set_ip(elsewhere()?.unwrap_or(at.ip()))
+        }
+        ReadyCondition::Http(url, _) => {
+            match url.request.as_mut().map(|request| &mut request.server) {
+                Ok(server) if server.is_peer() => {
+                    *server = elsewhere()?.map_or_else(|| server.clone(), Server::Ip)
+                }
+                Ok(Server::Name(_)) if is_in_network => {
+                    return Err(Error::option(
                     "ready",
                     &ready,
                     "the test cannot resolve the host names that are used inside a simulated `network`",
                 )
                 .hint("write `localhost`, which stands for the address of the peer"));
+                }
+                _ => {}
             }
-            _ => {}
-        },
-        ReadyCondition::Check(check) if check.needs_ip => check.ip = elsewhere()?.or(chosen).unwrap_or_else(ip::own),
+        }
+        ReadyCondition::Check(check) if check.needs_ip => {
+            check.ip = elsewhere()?.or(chosen).unwrap_or_else(ip::own)
+        }
         ReadyCondition::Unix(path) if is_in_network && abstract_name(path).is_some() => {
-            return Err(refuse("the test cannot reach an abstract socket in a `network`"));
+            return Err(refuse(
+                "the test cannot reach an abstract socket in a `network`",
+            ));
         }
         _ => {}
     }

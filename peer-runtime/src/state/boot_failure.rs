@@ -59,12 +59,20 @@ pub(crate) enum BootPhase {
 impl BootFailure {
     /// Converts this failure into the error that the caller of `start` receives.
     pub(crate) fn into_error(self) -> Error {
-        let kind =
-            ErrorKind::BootFailed { reason: self.reason().cloned(), is_infrastructure: self.is_infrastructure() };
+        let kind = ErrorKind::BootFailed {
+            reason: self.reason().cloned(),
+            is_infrastructure: self.is_infrastructure(),
+        };
         let may_be_slow = self.reason() == Some(&Reason::BootTimeout) && self.is_infrastructure();
-        let hints = self.hint().into_iter().chain(may_be_slow.then(|| SLOW.to_owned()));
+        let hints = self
+            .hint()
+            .into_iter()
+            .chain(may_be_slow.then(|| SLOW.to_owned()));
         let hint = hints.reduce(|first, second| format!("{first}\n  {second}"));
-        hint.into_iter().fold(Error::new(kind, Operation::Start, self.to_string()), Error::hint)
+        hint.into_iter().fold(
+            Error::new(kind, Operation::Start, self.to_string()),
+            Error::hint,
+        )
     }
 
     fn reason(&self) -> Option<&Reason> {
@@ -81,9 +89,16 @@ impl BootFailure {
             Self::Host(failure) => failure.is_infrastructure(),
             // This time-out is not transient: the executable did not call `enter`, and will not call it on a retry
             // either.
-            Self::Down { phase: BootPhase::Hello { has_exec: true }, reason: Reason::BootTimeout, .. } => false,
+            Self::Down {
+                phase: BootPhase::Hello { has_exec: true },
+                reason: Reason::BootTimeout,
+                ..
+            } => false,
             Self::Down { reason, .. } => {
-                matches!(reason, Reason::BootTimeout | Reason::KeeperLost | Reason::Unheard(_))
+                matches!(
+                    reason,
+                    Reason::BootTimeout | Reason::KeeperLost | Reason::Unheard(_)
+                )
             }
         }
     }
@@ -93,17 +108,36 @@ impl BootFailure {
             Self::Spawn(problem) => return problem.hint(),
             Self::Host(failure) => return failure.hint(),
             // No hint is needed, because the test itself ended the boot.
-            Self::Down { by_kill: true, .. } | Self::Down { reason: Reason::ScopeEnded, .. } => return None,
+            Self::Down { by_kill: true, .. }
+            | Self::Down {
+                reason: Reason::ScopeEnded,
+                ..
+            } => return None,
             Self::Down { phase, reason, .. } => (phase, reason),
         };
         let hint = match (phase, reason) {
-            (BootPhase::Ready { problem: Some(_), advice, .. }, _) => advice.as_ref()?,
+            (
+                BootPhase::Ready {
+                    problem: Some(_),
+                    advice,
+                    ..
+                },
+                _,
+            ) => advice.as_ref()?,
             (_, Reason::Stopped) => return None,
             (BootPhase::Ready { .. }, Reason::Exited(0)) => {
                 "if the program turns itself into a daemon, configure it to stay in the foreground"
             }
-            (BootPhase::Ready { advice: Some(advice), .. }, Reason::BootTimeout) => advice,
-            (BootPhase::Ready { .. }, Reason::BootTimeout) => "raise `wait_boot`, or correct `ready`",
+            (
+                BootPhase::Ready {
+                    advice: Some(advice),
+                    ..
+                },
+                Reason::BootTimeout,
+            ) => advice,
+            (BootPhase::Ready { .. }, Reason::BootTimeout) => {
+                "raise `wait_boot`, or correct `ready`"
+            }
             (BootPhase::Refused, _) | (_, Reason::NoNode) => {
                 "for your own server, make `let _node = peer_node::enter();` the first line of its main, and set \
                  `ready`. If the executable is not yours, start it with `program`, not `exec`"
@@ -134,37 +168,75 @@ impl BootFailure {
 impl fmt::Display for BootFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (phase, reason, explanation, by_kill, timeout, command_line, outdated) = match self {
-            Self::Spawn(SpawnProblem::Listen(error)) => return write!(f, "cannot listen for its connection: {error}"),
+            Self::Spawn(SpawnProblem::Listen(error)) => {
+                return write!(f, "cannot listen for its connection: {error}");
+            }
             Self::Host(failure) => return failure.fmt(f),
             Self::Spawn(SpawnProblem::Execute { program, error, .. }) => {
                 return write!(f, "cannot execute `{program}`: {error}");
             }
-            Self::Down { phase, reason, explanation, by_kill, timeout, command_line, outdated } => {
-                (phase, reason, explanation, by_kill, display(*timeout), command_line, outdated)
-            }
+            Self::Down {
+                phase,
+                reason,
+                explanation,
+                by_kill,
+                timeout,
+                command_line,
+                outdated,
+            } => (
+                phase,
+                reason,
+                explanation,
+                by_kill,
+                display(*timeout),
+                command_line,
+                outdated,
+            ),
         };
         let (what, when) = match phase {
             BootPhase::Ready { .. } => ("the program", "before it was ready"),
             _ => ("the node", "while booting"),
         };
         match (phase, reason) {
-            (BootPhase::Ready { problem: Some(problem), .. }, _) => f.write_str(problem)?,
+            (
+                BootPhase::Ready {
+                    problem: Some(problem),
+                    ..
+                },
+                _,
+            ) => f.write_str(problem)?,
             (BootPhase::Erlang(problem), _) => f.write_str(problem)?,
-            (BootPhase::Ready { waited_for, last, .. }, Reason::BootTimeout) => {
-                write!(f, "{what} was not ready within {timeout}: waited for {waited_for}")?;
+            (
+                BootPhase::Ready {
+                    waited_for, last, ..
+                },
+                Reason::BootTimeout,
+            ) => {
+                write!(
+                    f,
+                    "{what} was not ready within {timeout}: waited for {waited_for}"
+                )?;
                 last.iter().try_for_each(|last| write!(f, "\n{last}"))?;
             }
             (_, Reason::BootTimeout) => write!(f, "{what} did not start within {timeout}")?,
-            (_, Reason::Stopped | Reason::ScopeEnded) => write!(f, "{what} was stopped {when}: {reason}")?,
+            (_, Reason::Stopped | Reason::ScopeEnded) => {
+                write!(f, "{what} was stopped {when}: {reason}")?
+            }
             _ if *by_kill => write!(f, "{what} was killed {when}: {reason}")?,
             _ => {
-                write!(f, "{what} ended {when}: {}", explained(reason, explanation.as_ref()))?;
+                write!(
+                    f,
+                    "{what} ended {when}: {}",
+                    explained(reason, explanation.as_ref())
+                )?;
             }
         }
         if let (Reason::BootTimeout, Some(place)) = (reason, explanation) {
             write!(f, "\n{}", place.text)?;
         }
         write!(f, "\ncommand line: {command_line}")?;
-        outdated.iter().try_for_each(|outdated| write!(f, "\n{outdated}"))
+        outdated
+            .iter()
+            .try_for_each(|outdated| write!(f, "\n{outdated}"))
     }
 }

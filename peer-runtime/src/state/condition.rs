@@ -39,15 +39,25 @@ pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
     let (busy, ending) = (Deadline::after(BUSY), Deadline::after(BUSY + LOOK_AT_CRASH));
     let reset = Deadline::after(BUSY + RESET);
     // A node without `main` has no code whose return could end it.
-    let peers = peers.iter().filter(|peer| peer.identity.kind != PeerKind::Node);
-    for (peer, before) in peers.map(|peer| (peer, peer.process.busy())).collect::<Vec<_>>() {
-        let is_busy = |before| peer.process.busy().is_some_and(|now| now < before + BUSY_CPU);
+    let peers = peers
+        .iter()
+        .filter(|peer| peer.identity.kind != PeerKind::Node);
+    for (peer, before) in peers
+        .map(|peer| (peer, peer.process.busy()))
+        .collect::<Vec<_>>()
+    {
+        let is_busy = |before| {
+            peer.process
+                .busy()
+                .is_some_and(|now| now < before + BUSY_CPU)
+        };
         while !busy.left().is_zero() && before.is_some_and(is_busy) {
             io_thread::sleep(BETWEEN_LOOKS_AT_BUSY).await;
         }
         io_thread::run(io_thread::arrived()).await;
         let may_end = || !ending.left().is_zero() && has_announced_end(peer);
-        let is_in_reset = || !reset.left().is_zero() && peer.console.announcements.lock().is_in_reset();
+        let is_in_reset =
+            || !reset.left().is_zero() && peer.console.announcements.lock().is_in_reset();
         while !peer.process.has_ended() && (may_end() || is_in_reset()) {
             io_thread::sleep(BETWEEN_LOOKS).await;
         }
@@ -58,9 +68,14 @@ pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
 /// line of a test would race with the stop of its node.
 pub(crate) async fn await_unheard_work(peers: &[&Incarnation]) {
     let deadline = Deadline::after(BUSY);
-    let has_work =
-        |peer: &&&Incarnation| peer.history.has_cast.load(Ordering::Relaxed) || !peer.link.calls.in_flight().is_empty();
-    let working: Vec<_> = peers.iter().filter(has_work).map(|peer| (peer, peer.process.busy())).collect();
+    let has_work = |peer: &&&Incarnation| {
+        peer.history.has_cast.load(Ordering::Relaxed) || !peer.link.calls.in_flight().is_empty()
+    };
+    let working: Vec<_> = peers
+        .iter()
+        .filter(has_work)
+        .map(|peer| (peer, peer.process.busy()))
+        .collect();
 
     for (peer, mut cpu_before) in working {
         // One look can miss the work while a thread hands it to another.
@@ -87,7 +102,8 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
     // First handle pending I/O, because the console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;
     probe_link(peer);
-    let (mut deadline, mut has_seen_handler, mut spare_looks) = (Deadline::after(LOOK_AT_CRASH), false, SPARE_LOOKS);
+    let (mut deadline, mut has_seen_handler, mut spare_looks) =
+        (Deadline::after(LOOK_AT_CRASH), false, SPARE_LOOKS);
     loop {
         let of_process = peer.process.ask_condition(depth).await;
         // Handle what has arrived during the check. A relay may send output with its answer. And a thread that is
@@ -96,7 +112,9 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
         let condition = record(peer, of_process);
         // Restart the deadline when the process is first seen in a crash handler. An earlier sign of a crash may have
         // used up part of `LOOK_AT_CRASH`, and the handler should get the full time to finish.
-        if matches!(condition, Condition::InCrashHandler(_)) && !std::mem::replace(&mut has_seen_handler, true) {
+        if matches!(condition, Condition::InCrashHandler(_))
+            && !std::mem::replace(&mut has_seen_handler, true)
+        {
             deadline = Deadline::after(LOOK_AT_CRASH);
         }
         if matches!(condition, Condition::Healthy | Condition::Unknown) {
@@ -118,33 +136,48 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
 /// `condition`.
 fn doubt_failed_look(peer: &Incarnation, of_process: Condition, condition: Condition) -> Condition {
     let why = match (of_process, condition) {
-        (Condition::Unknown, _) if peer.process.is_here() => "this process has too many open files; see `ulimit -n`",
+        (Condition::Unknown, _) if peer.process.is_here() => {
+            "this process has too many open files; see `ulimit -n`"
+        }
         (Condition::Unknown, _) => "its host did not answer in time, or could not inspect it",
         (Condition::Suspect, Condition::Suspect) => {
             "a thread that may be handling a crash signal could not be inspected"
         }
         // A printed report is an incident already.
-        (_, Condition::Suspect) if !has_announced_end(peer) => "it showed signs of a crash for 5 s, but did not exit",
+        (_, Condition::Suspect) if !has_announced_end(peer) => {
+            "it showed signs of a crash for 5 s, but did not exit"
+        }
         _ => return condition,
     };
-    peer.incidents().raise(Doubt::NotInspected { node: peer.identity.name.to_string(), why });
+    peer.incidents().raise(Doubt::NotInspected {
+        node: peer.identity.name.to_string(),
+        why,
+    });
     condition
 }
 
 /// Pings a node whose console has closed, to find out whether its TCP connection is still open.
 pub(crate) fn probe_link(peer: &Incarnation) {
     let link = &peer.link;
-    let is_tcp = matches!(peer.identity.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
+    let is_tcp = matches!(
+        peer.identity.options.connection,
+        Connection::Tcp(_) | Connection::TcpAt(..)
+    );
     let is_suspended = || peer.pause.is_paused() || peer.process.is_stopped();
     if is_tcp && peer.identity.kind != PeerKind::Erlang && link.hello.get().is_some() {
-        link.probe.lock().probe(|| !is_suspended() && link.outbox.send(&message::small(&ToPeer::Ping)));
+        link.probe
+            .lock()
+            .probe(|| !is_suspended() && link.outbox.send(&message::small(&ToPeer::Ping)));
     }
 }
 
 /// Checks once whether the process seems to be exiting. If so, records the current time as the start of the exit,
 /// unless an earlier time is already recorded. Can be called from any thread.
 pub fn look_for_end(peer: &Incarnation) -> bool {
-    !matches!(record(peer, peer.process.condition(CheckDepth::Gentle)), Condition::Healthy | Condition::Unknown)
+    !matches!(
+        record(peer, peer.process.condition(CheckDepth::Gentle)),
+        Condition::Healthy | Condition::Unknown
+    )
 }
 
 /// Like [`look_for_end`], but true only if the process cannot recover.
@@ -165,19 +198,25 @@ fn record(peer: &Incarnation, of_process: Condition) -> Condition {
         other => other,
     };
     let mut since = peer.life.ending_since.lock();
-    *since =
-        (!matches!(condition, Condition::Healthy | Condition::Unknown)).then(|| since.unwrap_or_else(Instant::now));
+    *since = (!matches!(condition, Condition::Healthy | Condition::Unknown))
+        .then(|| since.unwrap_or_else(Instant::now));
     condition
 }
 
 /// Whether an Erlang node has its crash dump open.
 fn is_writing_dump(peer: &Incarnation) -> bool {
-    let Some(dump) = peer.erlang.dump().and_then(|dump| dump.canonicalize().ok()) else { return false };
-    os::written_files(peer.process.pid).iter().any(|(_, path, _)| *path == dump)
+    let Some(dump) = peer.erlang.dump().and_then(|dump| dump.canonicalize().ok()) else {
+        return false;
+    };
+    os::written_files(peer.process.pid)
+        .iter()
+        .any(|(_, path, _)| *path == dump)
 }
 
 fn is_ending(pid: u32) -> bool {
-    os::awaits_crash_signal(pid, false) || os::is_dumping_core(pid) || os::processes::is_exiting(pid)
+    os::awaits_crash_signal(pid, false)
+        || os::is_dumping_core(pid)
+        || os::processes::is_exiting(pid)
 }
 
 /// Whether there is any sign of a crash. None of these signs is proof: a server may survive a fault, and a child

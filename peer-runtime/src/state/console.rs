@@ -74,7 +74,8 @@ impl Console {
             behind_mark: 0,
         });
         let taken = Arc::new(Mutex::new(LineReader::at(start, Splitter::default())));
-        let (announcements, has_printed_crash) = (Mutex::new(announcements), AtomicBool::new(false));
+        let (announcements, has_printed_crash) =
+            (Mutex::new(announcements), AtomicBool::new(false));
         Self {
             name,
             owner,
@@ -95,7 +96,8 @@ impl Console {
             return;
         }
         let (stored, loss) = self.write(source, bytes);
-        self.owner.event(&self.name, PeerEvent::Console(bytes, stored));
+        self.owner
+            .event(&self.name, PeerEvent::Console(bytes, stored));
         self.find_crashes(source, bytes);
         self.end.lock().withheld = None;
         self.note_loss(loss);
@@ -105,21 +107,28 @@ impl Console {
     /// Handles the incomplete last lines. Call it when the output has ended.
     pub(crate) fn finish(&self) {
         self.owner.event(&self.name, PeerEvent::ConsoleEnd);
-        [Source::Console, Source::Stderr].into_iter().for_each(|source| self.find_crashes(source, &[]));
+        [Source::Console, Source::Stderr]
+            .into_iter()
+            .for_each(|source| self.find_crashes(source, &[]));
     }
 
     fn find_crashes(&self, source: Source, bytes: &[u8]) {
-        let Some(begun) = self.announcements.lock().read(source, bytes) else { return };
+        let Some(begun) = self.announcements.lock().read(source, bytes) else {
+            return;
+        };
         // The report counts the replies after a panic. A reading at each of many panics would slow the I/O thread.
         if !begun.is_empty() && !self.has_printed_crash.swap(true, Ordering::Relaxed) {
             peer_inspect::count_replies();
         }
-        begun.into_iter().for_each(|printed| self.owner.incidents().add(Incident::Printed(printed)));
+        begun
+            .into_iter()
+            .for_each(|printed| self.owner.incidents().add(Incident::Printed(printed)));
         self.owner.incidents().notify();
     }
 
     fn write(&self, source: Source, bytes: &[u8]) -> (Excerpt, Option<Loss>) {
-        let (time, mut end, mut journal) = (self.since.elapsed(), self.end.lock(), self.journal.lock());
+        let (time, mut end, mut journal) =
+            (self.since.elapsed(), self.end.lock(), self.journal.lock());
         // The entries of a process must be consecutive. The scope's transcript still gets what comes later.
         if journal.processes() != self.number {
             return (Excerpt::apart(source, bytes), None);
@@ -198,14 +207,20 @@ impl Console {
     }
 
     pub(crate) fn newest(&self, with_notes: bool) -> Tail {
-        let (mut tail, mut range) =
-            (Tail::default(), Some(self.end.lock()).map_or(0..0, |it| it.marks[0]..it.position));
+        let (mut tail, mut range) = (
+            Tail::default(),
+            Some(self.end.lock()).map_or(0..0, |it| it.marks[0]..it.position),
+        );
         while !range.is_empty() {
             let read = self.journal.lock().read(range.clone());
             let Ok(records) = read else {
                 // Continue behind the part that is lost.
                 let behind = self.journal.lock().after_loss().0;
-                range.start = if behind > range.start { behind } else { range.end };
+                range.start = if behind > range.start {
+                    behind
+                } else {
+                    range.end
+                };
                 continue;
             };
             for record in records.iter() {
@@ -222,8 +237,14 @@ impl Console {
 
     /// Finds a one-line explanation in the output of a process that went down for `reason`.
     pub(super) fn last_words(&self, reason: &Reason) -> Option<LastWords> {
-        let report = self.announcements.lock().explaining(reason).map(|(_, report)| report);
-        report.map(LastWords::of_report).or_else(|| LastWords::find(&self.newest(false).text(), reason))
+        let report = self
+            .announcements
+            .lock()
+            .explaining(reason)
+            .map(|(_, report)| report);
+        report
+            .map(LastWords::of_report)
+            .or_else(|| LastWords::find(&self.newest(false).text(), reason))
     }
 
     /// Returns the last lines of output, for inclusion in an error.

@@ -50,7 +50,8 @@ impl CrashSite {
             // location stays unknown.
             let (found, place) = oneshot::channel();
             let find = move || drop(found.send(stacks::describe(&crash))); // The peer may be gone.
-            *site = threads::spawn("peer-names", find).map_or(Site::Unknown, |_| Site::Looking(place));
+            *site =
+                threads::spawn("peer-names", find).map_or(Site::Unknown, |_| Site::Looking(place));
         }
     }
 
@@ -60,7 +61,10 @@ impl CrashSite {
 
     /// Returns when the node announced a crash, if it did so within the last `time`.
     pub(crate) fn announced_within(&self, time: Duration) -> Option<Instant> {
-        self.announced.get().copied().filter(|at| at.elapsed() < time)
+        self.announced
+            .get()
+            .copied()
+            .filter(|at| at.elapsed() < time)
     }
 
     fn is_looking(&self) -> bool {
@@ -74,7 +78,9 @@ impl CrashSite {
         }
         let site = std::mem::take(&mut *self.site.lock());
         if let Site::Looking(looking) = site {
-            let found = interrupt::within(limit, looking).await.map_or(Some(CrashReport::overdue()), Result::ok);
+            let found = interrupt::within(limit, looking)
+                .await
+                .map_or(Some(CrashReport::overdue()), Result::ok);
             *self.site.lock() = found.map_or(Site::Unknown, Site::Known);
         }
     }
@@ -96,7 +102,9 @@ impl CrashSite {
     pub(crate) fn explain(&self, said: Option<LastWords>) -> Option<Explanation> {
         let said = match &said {
             // The location of a panic or an error is more informative than the location of the exit that follows it.
-            Some(words @ (LastWords::Panic { location, .. } | LastWords::Error { location, .. })) => {
+            Some(
+                words @ (LastWords::Panic { location, .. } | LastWords::Error { location, .. }),
+            ) => {
                 return Some(Explanation {
                     text: words.to_string(),
                     location: Some(location.clone()),
@@ -108,9 +116,16 @@ impl CrashSite {
         };
         let site = self.site.lock();
         let (said, place, location) = match &*site {
-            Site::Known(CrashReport { place, is_overflow, location, .. }) => {
-                (said.or(is_overflow.then_some("stack overflow")), place.as_deref(), location.clone())
-            }
+            Site::Known(CrashReport {
+                place,
+                is_overflow,
+                location,
+                ..
+            }) => (
+                said.or(is_overflow.then_some("stack overflow")),
+                place.as_deref(),
+                location.clone(),
+            ),
             Site::Explained(why) => (said, Some(why.as_str()), None),
             Site::Unknown | Site::Looking(_) => (said, None, None),
         };
@@ -118,17 +133,34 @@ impl CrashSite {
             (Some(said), Some(place)) => format!("{said}, {place}"),
             (said, place) => said.or(place)?.to_owned(),
         };
-        Some(Explanation { text, location, is_crash_site: said.is_none() && matches!(*site, Site::Known(_)) })
+        Some(Explanation {
+            text,
+            location,
+            is_crash_site: said.is_none() && matches!(*site, Site::Known(_)),
+        })
     }
 
     /// Says where the node was when its stop hung.
     pub(crate) fn explain_hang(&self) -> Option<Explanation> {
-        let places = self.hung.get()?.stacks.iter().filter_map(|it| Some((it, place::trace(&it.frames)?)));
+        let places = self
+            .hung
+            .get()?
+            .stacks
+            .iter()
+            .filter_map(|it| Some((it, place::trace(&it.frames)?)));
         let (places, locations): (Vec<_>, Vec<_>) = places
             .take(HUNG)
-            .map(|(it, trace)| (format!("a {} was {}", it.kind, trace.place()), trace.location().cloned()))
+            .map(|(it, trace)| {
+                (
+                    format!("a {} was {}", it.kind, trace.place()),
+                    trace.location().cloned(),
+                )
+            })
             .unzip();
-        Some(Explanation { location: locations.first()?.clone(), ..Explanation::without_location(places.join("; ")) })
+        Some(Explanation {
+            location: locations.first()?.clone(),
+            ..Explanation::without_location(places.join("; "))
+        })
     }
 
     /// Returns the details that a crash dump shows in addition to the crash location, and the source locations in them.
@@ -150,18 +182,42 @@ mod tests {
     #[test]
     fn the_location_is_that_of_the_panic_or_else_that_of_the_crash() {
         let (site, at) = (CrashSite::default(), |text| Location::parse(text).unwrap());
-        let explained = |text: &str, location| Some(Explanation { location, ..Explanation::without_location(text) });
+        let explained = |text: &str, location| {
+            Some(Explanation {
+                location,
+                ..Explanation::without_location(text)
+            })
+        };
         let line = || Some(LastWords::Line("panicked at noon".to_owned()));
         assert_eq!(site.explain(line()), explained("panicked at noon", None));
 
-        let (place, location) = (Some("at src/exit.rs:7:5".to_owned()), Some(at("src/exit.rs:7:5")));
-        site.set(CrashReport { place, location: location.clone(), ..CrashReport::default() });
-        let crash_site =
-            Explanation { text: "at src/exit.rs:7:5".to_owned(), location: location.clone(), is_crash_site: true };
+        let (place, location) = (
+            Some("at src/exit.rs:7:5".to_owned()),
+            Some(at("src/exit.rs:7:5")),
+        );
+        site.set(CrashReport {
+            place,
+            location: location.clone(),
+            ..CrashReport::default()
+        });
+        let crash_site = Explanation {
+            text: "at src/exit.rs:7:5".to_owned(),
+            location: location.clone(),
+            is_crash_site: true,
+        };
         assert_eq!(site.explain(None), Some(crash_site));
-        assert_eq!(site.explain(line()), explained("panicked at noon, at src/exit.rs:7:5", location));
-        let panic = LastWords::Panic { location: at("src/kv.rs:3:5"), message: "no quorum".to_owned() };
-        let expected = explained("panicked at src/kv.rs:3:5: no quorum", Some(at("src/kv.rs:3:5")));
+        assert_eq!(
+            site.explain(line()),
+            explained("panicked at noon, at src/exit.rs:7:5", location)
+        );
+        let panic = LastWords::Panic {
+            location: at("src/kv.rs:3:5"),
+            message: "no quorum".to_owned(),
+        };
+        let expected = explained(
+            "panicked at src/kv.rs:3:5: no quorum",
+            Some(at("src/kv.rs:3:5")),
+        );
         assert_eq!(site.explain(Some(panic)), expected);
     }
 
@@ -172,7 +228,10 @@ mod tests {
         peer_base::util::io_thread::handle().block_on(site.wait(Duration::ZERO));
         assert_eq!(
             last_words::explained(&Reason::Exited(1), site.explain(None).as_ref()),
-            format!("{} at an unknown line (reading the debug information took too long)", Reason::Exited(1))
+            format!(
+                "{} at an unknown line (reading the debug information took too long)",
+                Reason::Exited(1)
+            )
         );
     }
 
@@ -185,11 +244,20 @@ mod tests {
         };
         let exited = Reason::Exited(1).to_string();
         assert_eq!(shown(None), exited);
-        assert_eq!(shown(Some("at least one seed is needed")), format!("{exited}: at least one seed is needed"));
+        assert_eq!(
+            shown(Some("at least one seed is needed")),
+            format!("{exited}: at least one seed is needed")
+        );
         site.set_explanation("memory ran out");
         assert_eq!(shown(None), format!("{exited}: memory ran out"));
-        site.set(CrashReport { place: Some("at src/exit.rs:7:5".to_owned()), ..CrashReport::default() });
+        site.set(CrashReport {
+            place: Some("at src/exit.rs:7:5".to_owned()),
+            ..CrashReport::default()
+        });
         assert_eq!(shown(None), format!("{exited} at src/exit.rs:7:5"));
-        assert_eq!(shown(Some("at most 3 nodes")), format!("{exited}: at most 3 nodes, at src/exit.rs:7:5"));
+        assert_eq!(
+            shown(Some("at most 3 nodes")),
+            format!("{exited}: at most 3 nodes, at src/exit.rs:7:5")
+        );
     }
 }

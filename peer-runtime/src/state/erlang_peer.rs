@@ -45,12 +45,21 @@ impl ErlangPeer {
     /// If a Rust node's control connection is Erlang distribution, adds the connection details to its boot
     /// specification.
     pub(crate) fn complete(&self, spec: BootSpec) -> BootSpec {
-        let Some((member, process)) = &*self.control.lock() else { return spec };
+        let Some((member, process)) = &*self.control.lock() else {
+            return spec;
+        };
         let origin = encoded::term(&Term::Pid(process.pid().clone()));
-        let connect =
-            Connect::Distribution { origin, cookie: member.cookie().to_owned(), epmd_port: member.epmd_port() };
+        let connect = Connect::Distribution {
+            origin,
+            cookie: member.cookie().to_owned(),
+            epmd_port: member.epmd_port(),
+        };
         // Set the host to `localhost`, so that `Peer::node` returns the node's name in the cluster.
-        BootSpec { connect, host: Some("localhost".to_owned()), ..spec }
+        BootSpec {
+            connect,
+            host: Some("localhost".to_owned()),
+            ..spec
+        }
     }
 
     pub(crate) fn boot_problem(&self) -> Option<String> {
@@ -62,7 +71,11 @@ impl ErlangPeer {
         term::too_long(name)
     }
 
-    pub(crate) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), CodecError> {
+    pub(crate) fn append_arguments(
+        &self,
+        args: &impl Serialize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), CodecError> {
         let appended = if self.is_none_nil {
             term::append_arguments(&NoneAsNil(args), out)
         } else {
@@ -72,7 +85,11 @@ impl ErlangPeer {
     }
 
     /// Encodes a message as a term.
-    pub(crate) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, CodecError> {
+    pub(crate) fn message(
+        &self,
+        to: Target,
+        content: &impl Serialize,
+    ) -> Result<Message, CodecError> {
         let to = match to {
             Target::Name(name) => self.process(&name),
             to => to,
@@ -88,7 +105,11 @@ impl ErlangPeer {
     /// bare name that is not registered, but never when sending to this tuple.
     fn process(&self, name: &str) -> Target {
         let node = self.node.get().map_or("nonode@nohost", String::as_str);
-        Target::Term(Term::Tuple([name, node].map(|name| Term::Atom(Atom::new(name.to_owned()))).into()))
+        Target::Term(Term::Tuple(
+            [name, node]
+                .map(|name| Term::Atom(Atom::new(name.to_owned())))
+                .into(),
+        ))
     }
 
     pub(crate) fn feed(&self, bytes: &[u8]) {
@@ -109,9 +130,17 @@ impl ErlangPeer {
     pub(super) fn slogan(&self) -> Option<String> {
         let path = self.dump.as_ref()?;
         let dump = std::fs::File::open(path).ok()?;
-        let lines = io::BufRead::lines(io::BufReader::new(dump)).map_while(Result::ok).take(10);
-        let slogan = lines.filter_map(|line| line.strip_prefix("Slogan: ").map(str::to_owned)).next();
-        Some(format!("{} (crash dump: {})", slogan.unwrap_or_default(), path.display()))
+        let lines = io::BufRead::lines(io::BufReader::new(dump))
+            .map_while(Result::ok)
+            .take(10);
+        let slogan = lines
+            .filter_map(|line| line.strip_prefix("Slogan: ").map(str::to_owned))
+            .next();
+        Some(format!(
+            "{} (crash dump: {})",
+            slogan.unwrap_or_default(),
+            path.display()
+        ))
     }
 }
 
@@ -154,7 +183,10 @@ impl IoServer {
     }
 
     /// Waits until `take` extracts some text from the input. Returns `None` at the end of the input.
-    pub(crate) async fn read(&self, mut take: impl FnMut(&mut VecDeque<char>) -> Option<String>) -> Option<String> {
+    pub(crate) async fn read(
+        &self,
+        mut take: impl FnMut(&mut VecDeque<char>) -> Option<String>,
+    ) -> Option<String> {
         loop {
             let fed = self.fed.notified();
             {

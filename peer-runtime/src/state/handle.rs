@@ -101,7 +101,10 @@ pub(crate) struct LaunchSpec {
 impl LaunchSpec {
     /// The name that no other peer may have while this one runs.
     pub(crate) fn reserved_name(&self) -> String {
-        self.location.as_ref().map_or_else(|| self.name.to_string(), |location| location.qualify(&self.name))
+        self.location.as_ref().map_or_else(
+            || self.name.to_string(),
+            |location| location.qualify(&self.name),
+        )
     }
 
     /// Returns the spawn request for a restart. It uses the original working directory, even if the origin has since
@@ -116,7 +119,8 @@ impl LaunchSpec {
 }
 
 /// A callback that runs after each restart. On failure it returns an error message.
-pub type AfterRestart = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
+pub type AfterRestart =
+    Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
 
 /// An entry in a linked list of launch specifications, from oldest to newest. Old entries are never freed, because
 /// [`Peer::options`](crate::Peer::options) returns references that live as long as the handle.
@@ -127,7 +131,9 @@ struct Revision {
 
 impl Revision {
     fn newest(&self) -> &Self {
-        std::iter::successors(Some(self), |revision| Some(revision.next.get()?)).last().unwrap_or(self)
+        std::iter::successors(Some(self), |revision| Some(revision.next.get()?))
+            .last()
+            .unwrap_or(self)
     }
 }
 
@@ -171,8 +177,14 @@ impl Handle {
     /// Ends the faults of the disk, and stops counting the reads of the clock, because the test has ended.
     pub(crate) fn before_final_stop(&self) {
         if !self.current().life.is_down() {
-            self.launch_spec().disk.iter().for_each(|disk| disk.before_stop(true));
-            self.launch_spec().clock.iter().for_each(|clock| clock.before_final_stop());
+            self.launch_spec()
+                .disk
+                .iter()
+                .for_each(|disk| disk.before_stop(true));
+            self.launch_spec()
+                .clock
+                .iter()
+                .for_each(|clock| clock.before_final_stop());
         }
     }
 
@@ -202,7 +214,10 @@ impl Handle {
 
     pub(crate) fn new(launch_spec: LaunchSpec, current: Arc<Incarnation>) -> Arc<Self> {
         Arc::new(Self {
-            first: Revision { launch_spec, next: OnceLock::new() },
+            first: Revision {
+                launch_spec,
+                next: OnceLock::new(),
+            },
             current: Mutex::new(current),
             replaced: Notify::new(),
             restarting: AtomicBool::new(false),
@@ -217,7 +232,12 @@ impl Handle {
 
     /// Replaces the launch specification. Call it only while holding [`Restarting`].
     pub(crate) fn revise(&self, launch_spec: LaunchSpec) {
-        self.first.newest().next.get_or_init(|| Box::new(Revision { launch_spec, next: OnceLock::new() }));
+        self.first.newest().next.get_or_init(|| {
+            Box::new(Revision {
+                launch_spec,
+                next: OnceLock::new(),
+            })
+        });
     }
 
     pub fn current(&self) -> Arc<Incarnation> {
@@ -226,7 +246,11 @@ impl Handle {
 
     pub(crate) fn replace(&self, current: Arc<Incarnation>) {
         let old = self.current();
-        current.history.inherit(&old.history, old.identity.since..current.identity.since, old.has_crashed());
+        current.history.inherit(
+            &old.history,
+            old.identity.since..current.identity.since,
+            old.has_crashed(),
+        );
         *self.current.lock() = current;
         self.replaced.notify_waiters();
     }

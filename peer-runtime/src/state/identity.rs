@@ -46,7 +46,10 @@ impl Identity {
     }
 
     pub(crate) fn id(&self) -> NodeId {
-        NodeId { name: Arc::clone(&self.name), label: self.label.clone() }
+        NodeId {
+            name: Arc::clone(&self.name),
+            label: self.label.clone(),
+        }
     }
 
     pub(crate) fn nickname(&self) -> String {

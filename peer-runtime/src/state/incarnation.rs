@@ -56,7 +56,8 @@ impl Incarnation {
     /// Records that the test has received a panic of this process as an error, unless the error goes elsewhere.
     pub fn panic_received(&self, location: &str) {
         if self.owner.errors_reach_test() {
-            self.incidents().panic_received(&self.identity.name, location);
+            self.incidents()
+                .panic_received(&self.identity.name, location);
         }
     }
 
@@ -72,7 +73,9 @@ impl Incarnation {
     /// Records that a public function has told its caller something about the peer. `Observation::Error` is recorded
     /// only if the peer is down and the error reaches the test.
     pub(crate) fn observe(&self, observation: Observation) {
-        if observation != Observation::Error || self.life.is_down() && self.owner.errors_reach_test() {
+        if observation != Observation::Error
+            || self.life.is_down() && self.owner.errors_reach_test()
+        {
             self.life.observations.add(observation);
             if self.life.unexpected_exit().is_some() {
                 self.event(PeerEvent::VerdictMayChange);
@@ -82,7 +85,10 @@ impl Incarnation {
 
     /// Whether the process has ended by a crash, expected or not.
     pub(crate) fn has_crashed(&self) -> bool {
-        self.life.unexpected.get().is_some_and(|exit| exit.ending.cause() == Cause::Crash && !exit.is_result())
+        self.life
+            .unexpected
+            .get()
+            .is_some_and(|exit| exit.ending.cause() == Cause::Crash && !exit.is_result())
     }
 
     /// Kills the process, and waits until it is gone. `operation` names the caller in the console note. Returns `false`
@@ -98,7 +104,9 @@ impl Incarnation {
         self.life.wait_gone().await;
         let is_killed = self.life.ending.get().is_some_and(Ending::is_by_kill);
         if was_running && !is_killed {
-            self.console.note(&format!("`{operation}` came too late: the process had already begun to end"));
+            self.console.note(&format!(
+                "`{operation}` came too late: the process had already begun to end"
+            ));
         }
         is_killed
     }
@@ -118,7 +126,9 @@ impl Incarnation {
     /// location.
     pub(crate) fn explanation(&self, reason: &Reason) -> Option<Explanation> {
         if let Some(error) = self.process.keeper_error() {
-            return Some(Explanation::without_location(format!("the keeper failed: {error}")));
+            return Some(Explanation::without_location(format!(
+                "the keeper failed: {error}"
+            )));
         }
         let slogan = self.erlang.slogan().map(Explanation::without_location);
         slogan.or_else(|| self.crash_site.explain(self.console.last_words(reason)))
@@ -129,25 +139,59 @@ impl Incarnation {
         explained(reason, self.explanation(reason).as_ref())
     }
 
-    pub(crate) fn error(&self, kind: ErrorKind, operation: impl Into<String>, what: impl Into<String>) -> Error {
+    pub(crate) fn error(
+        &self,
+        kind: ErrorKind,
+        operation: impl Into<String>,
+        what: impl Into<String>,
+    ) -> Error {
         // A panic error gets no output attached, because the panic text already contains what the node printed last.
-        let tail = if matches!(kind, ErrorKind::Panic(_)) { String::new() } else { self.console.last_lines() };
-        Error::new(kind, operation, what).on(self.identity.node()).output(tail)
+        let tail = if matches!(kind, ErrorKind::Panic(_)) {
+            String::new()
+        } else {
+            self.console.last_lines()
+        };
+        Error::new(kind, operation, what)
+            .on(self.identity.node())
+            .output(tail)
     }
 
     /// Fails with an error for `operation` unless the peer is running.
     pub(crate) fn check_running(&self, operation: impl FnOnce() -> String) -> Result<(), Error> {
         let (kind, what) = match self.life.status() {
-            Status { state: PeerState::Running, is_stopping: false, .. } => return Ok(()),
-            Status { state: PeerState::Running, .. } => {
-                (ErrorKind::NoConnection(None), "the node is stopping".to_owned())
-            }
-            Status { state: PeerState::Booting, .. } => {
-                (ErrorKind::NoConnection(None), "the node is still booting; wait until it has started".to_owned())
-            }
-            Status { state: PeerState::Down(reason), is_kept, .. } => {
+            Status {
+                state: PeerState::Running,
+                is_stopping: false,
+                ..
+            } => return Ok(()),
+            Status {
+                state: PeerState::Running,
+                ..
+            } => (
+                ErrorKind::NoConnection(None),
+                "the node is stopping".to_owned(),
+            ),
+            Status {
+                state: PeerState::Booting,
+                ..
+            } => (
+                ErrorKind::NoConnection(None),
+                "the node is still booting; wait until it has started".to_owned(),
+            ),
+            Status {
+                state: PeerState::Down(reason),
+                is_kept,
+                ..
+            } => {
                 let what = format!("the node is down: {}", self.explain(&reason));
-                (if is_kept { ErrorKind::NoConnection(Some(reason)) } else { ErrorKind::NoProcess(Some(reason)) }, what)
+                (
+                    if is_kept {
+                        ErrorKind::NoConnection(Some(reason))
+                    } else {
+                        ErrorKind::NoProcess(Some(reason))
+                    },
+                    what,
+                )
             }
         };
         Err(self.error(kind, operation(), what))

@@ -51,7 +51,11 @@ pub(crate) struct Status {
 impl Life {
     pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<Order>) {
         let (orders, inbox) = mpsc::unbounded_channel();
-        let status = Mutex::new(Status { state: PeerState::Booting, is_stopping: false, is_kept: false });
+        let status = Mutex::new(Status {
+            state: PeerState::Booting,
+            is_stopping: false,
+            is_kept: false,
+        });
         let (ending_since, ending, unexpected, observations, exits) = Default::default();
         (
             Self {
@@ -85,7 +89,9 @@ impl Life {
 
     /// Whether the process has ended while a fault allowed that.
     pub fn has_left(&self) -> bool {
-        self.ending.get().is_some_and(|ending| ending.requests.may_end && !ending.exit.shows_crash_signal())
+        self.ending
+            .get()
+            .is_some_and(|ending| ending.requests.may_end && !ending.exit.shows_crash_signal())
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -152,17 +158,25 @@ impl Life {
     /// Waits until the process has ended and its name and ports are free. Returns why it went down.
     pub async fn wait_gone(&self) -> Reason {
         io_thread::is_set(&mut self.gone.subscribe()).await;
-        self.ending.get().map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
+        self.ending
+            .get()
+            .map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
     }
 
     /// When the process began to exit on its own, or else when its end was requested.
     pub(crate) fn end_began_at(&self) -> Option<Instant> {
-        self.unexpected.get().map(|exit| exit.at).or(self.end_requested_at.get().copied())
+        self.unexpected
+            .get()
+            .map(|exit| exit.at)
+            .or(self.end_requested_at.get().copied())
     }
 
     /// Returns the exit reason if the process had begun to exit on its own by `time`.
     pub(crate) fn ended_by(&self, time: Instant) -> Option<Reason> {
-        let exit = self.unexpected.get().filter(|exit| exit.at <= time && !exit.was_stopping())?;
+        let exit = self
+            .unexpected
+            .get()
+            .filter(|exit| exit.at <= time && !exit.was_stopping())?;
         Some(exit.ending.exit.clone())
     }
 }

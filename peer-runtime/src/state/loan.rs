@@ -25,11 +25,16 @@ impl Loan {
     }
 
     pub(crate) fn has_thread(&self) -> bool {
-        self.threads.iter().any(|thread| thread.has_changed().is_ok())
+        self.threads
+            .iter()
+            .any(|thread| thread.has_changed().is_ok())
     }
 
     fn is_of_same_thread(&self, other: &Self) -> bool {
-        self.threads.last().zip(other.threads.last()).is_some_and(|(own, other)| own.same_channel(other))
+        self.threads
+            .last()
+            .zip(other.threads.last())
+            .is_some_and(|(own, other)| own.same_channel(other))
     }
 
     pub(crate) async fn other_tests_ended(&self) {

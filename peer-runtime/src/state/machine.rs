@@ -139,7 +139,12 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     pub(crate) fn new(rules: Rules) -> Self {
-        Self { rules, phase: Phase::Up, queue: VecDeque::new(), delivered: Requests::default() }
+        Self {
+            rules,
+            phase: Phase::Up,
+            queue: VecDeque::new(),
+            delivered: Requests::default(),
+        }
     }
 
     pub(crate) fn handle(&mut self, event: Event) -> Vec<Action> {
@@ -151,7 +156,13 @@ impl StateMachine {
             }
             (_, Phase::Ended) => Vec::new(),
             (Event::Exited(exit), _) => self.exited(exit),
-            (Event::Waited { is_suspended, is_ending }, _) => self.waited(is_suspended, is_ending),
+            (
+                Event::Waited {
+                    is_suspended,
+                    is_ending,
+                },
+                _,
+            ) => self.waited(is_suspended, is_ending),
             (Event::Booted, Phase::Up) if self.rules.boot_reports > 0 => {
                 self.rules.boot_reports -= 1;
                 Vec::from_iter((self.rules.boot_reports == 0).then_some(Action::ReportStart))
@@ -164,15 +175,26 @@ impl StateMachine {
             (Event::Requested(Request::Abandon(_)), Phase::Disconnected { .. }) => {
                 self.kill(Some(Reason::ConnectionClosed))
             }
-            (Event::Requested(request), Phase::Up | Phase::Stopping { .. }) => self.enqueue(request),
-            (Event::Examined(condition), Phase::Up | Phase::Stopping { .. }) => self.examined(condition),
-            (Event::Asked(true), Phase::Stopping { .. }) => vec![Action::Wait(FIRST_CHECK.min(self.rules.grace))],
+            (Event::Requested(request), Phase::Up | Phase::Stopping { .. }) => {
+                self.enqueue(request)
+            }
+            (Event::Examined(condition), Phase::Up | Phase::Stopping { .. }) => {
+                self.examined(condition)
+            }
+            (Event::Asked(true), Phase::Stopping { .. }) => {
+                vec![Action::Wait(FIRST_CHECK.min(self.rules.grace))]
+            }
             (Event::Asked(false), Phase::Stopping { .. }) => {
-                self.delivered.stop.iter_mut().for_each(|stop| stop.must_succeed = false);
+                self.delivered
+                    .stop
+                    .iter_mut()
+                    .for_each(|stop| stop.must_succeed = false);
                 self.stop_by_kill()
             }
             (Event::LinkLost, Phase::Up) => {
-                self.phase = Phase::Disconnected { is_first_wait: true };
+                self.phase = Phase::Disconnected {
+                    is_first_wait: true,
+                };
                 vec![Action::Wait(self.rules.exit_after_link)]
             }
             (Event::Failed(reason), Phase::Up) => self.kill(Some(reason)),
@@ -206,12 +228,22 @@ impl StateMachine {
             // `Suspect` means that the process showed signs of a crash. It has not exited during the check, so deliver
             // the request. The signs, or the failure of the check, are incidents of their own.
             Condition::Healthy | Condition::Suspect | Condition::Unknown => {
-                let mut actions = self.queue.pop_front().map(|request| self.deliver(request)).unwrap_or_default();
-                actions.extend(self.examine_next().filter(|_| !matches!(self.phase, Phase::Killing { .. })));
+                let mut actions = self
+                    .queue
+                    .pop_front()
+                    .map(|request| self.deliver(request))
+                    .unwrap_or_default();
+                actions.extend(
+                    self.examine_next()
+                        .filter(|_| !matches!(self.phase, Phase::Killing { .. })),
+                );
                 return actions;
             }
         };
-        [Action::ReportStuckCrash].into_iter().chain(self.kill(signal.map(Reason::Killed))).collect()
+        [Action::ReportStuckCrash]
+            .into_iter()
+            .chain(self.kill(signal.map(Reason::Killed)))
+            .collect()
     }
 
     fn deliver(&mut self, request: Request) -> Vec<Action> {
@@ -230,8 +262,13 @@ impl StateMachine {
             // Ask for a stop only after the boot is complete. A booting process is killed instead: it has no work to
             // finish, and may not read the request.
             Request::Stop(why) if self.rules.boot_reports == 0 => {
-                self.record_stop(why.clone(), self.rules.is_graceful && why == Reason::Stopped);
-                self.phase = Phase::Stopping { is_first_wait: true };
+                self.record_stop(
+                    why.clone(),
+                    self.rules.is_graceful && why == Reason::Stopped,
+                );
+                self.phase = Phase::Stopping {
+                    is_first_wait: true,
+                };
                 vec![Action::AskToStop(why)]
             }
             Request::Stop(why) | Request::Abandon(why) => {
@@ -242,34 +279,57 @@ impl StateMachine {
                 if let (Some(stop), Escalation::Overdue(grace)) = (&mut self.delivered.stop, why) {
                     stop.exceeded = Some(grace);
                 }
-                [Action::ReportEscalation(why)].into_iter().chain(self.stop_by_kill()).collect()
+                [Action::ReportEscalation(why)]
+                    .into_iter()
+                    .chain(self.stop_by_kill())
+                    .collect()
             }
         }
     }
 
     fn record_stop(&mut self, why: Reason, must_succeed: bool) {
         let usual = self.rules.usual_stops.clone();
-        self.delivered.stop = Some(StopRequest { why, must_succeed, usual, has_halted: false, exceeded: None });
+        self.delivered.stop = Some(StopRequest {
+            why,
+            must_succeed,
+            usual,
+            has_halted: false,
+            exceeded: None,
+        });
     }
 
     fn stop_by_kill(&mut self) -> Vec<Action> {
-        self.delivered.stop.iter_mut().for_each(|stop| stop.usual.push(ending::KILLED));
+        self.delivered
+            .stop
+            .iter_mut()
+            .for_each(|stop| stop.usual.push(ending::KILLED));
         self.kill(None)
     }
 
     fn kill(&mut self, reason: Option<Reason>) -> Vec<Action> {
-        self.phase = Phase::Killing { reason, is_first_wait: true };
+        self.phase = Phase::Killing {
+            reason,
+            is_first_wait: true,
+        };
         vec![Action::Kill, Action::Wait(FIRST_CHECK)]
     }
 
     fn waited(&mut self, is_suspended: bool, is_ending: bool) -> Vec<Action> {
-        let is_final_stop = self.delivered.stop.as_ref().is_some_and(|stop| stop.why == Reason::ScopeEnded);
+        let is_final_stop = self
+            .delivered
+            .stop
+            .as_ref()
+            .is_some_and(|stop| stop.why == Reason::ScopeEnded);
         match &mut self.phase {
             // Kill a suspended process without further waiting, because nothing will resume it once its test has ended.
-            Phase::Stopping { is_first_wait: true } if is_suspended && is_final_stop => {
+            Phase::Stopping {
+                is_first_wait: true,
+            } if is_suspended && is_final_stop => {
                 self.enqueue(Request::Escalate(Escalation::Suspended))
             }
-            Phase::Stopping { is_first_wait: first @ true } => {
+            Phase::Stopping {
+                is_first_wait: first @ true,
+            } => {
                 *first = false;
                 vec![Action::Wait(self.rules.grace.saturating_sub(FIRST_CHECK))]
             }
@@ -277,8 +337,12 @@ impl StateMachine {
             Phase::Stopping { .. } if is_final_stop && !self.rules.has_shutdown => {
                 self.enqueue(Request::Abandon(Reason::ScopeEnded))
             }
-            Phase::Stopping { .. } => self.enqueue(Request::Escalate(Escalation::Overdue(self.rules.grace))),
-            Phase::Disconnected { is_first_wait: first @ true } if is_ending || self.rules.is_exit_slow => {
+            Phase::Stopping { .. } => {
+                self.enqueue(Request::Escalate(Escalation::Overdue(self.rules.grace)))
+            }
+            Phase::Disconnected {
+                is_first_wait: first @ true,
+            } if is_ending || self.rules.is_exit_slow => {
                 *first = false;
                 vec![Action::Wait(KILLED)]
             }
@@ -286,13 +350,17 @@ impl StateMachine {
             // Close the control connection only now that SIGKILL has had time to act. If it were closed earlier, the
             // peer could see the end of its input and exit by itself. The close is still useful now, because it can end
             // a process that the signal could not kill.
-            Phase::Killing { is_first_wait: first @ true, .. } => {
+            Phase::Killing {
+                is_first_wait: first @ true,
+                ..
+            } => {
                 *first = false;
                 vec![Action::CloseLink, Action::Wait(KILLED - FIRST_CHECK)]
             }
-            Phase::Killing { .. } => {
-                [Action::ReportSurvivor].into_iter().chain(self.exited(self.rules.unknown_end.clone())).collect()
-            }
+            Phase::Killing { .. } => [Action::ReportSurvivor]
+                .into_iter()
+                .chain(self.exited(self.rules.unknown_end.clone()))
+                .collect(),
             Phase::Up | Phase::Ended => Vec::new(),
         }
     }
@@ -303,11 +371,18 @@ impl StateMachine {
             self.record_stop(why.clone(), false);
         }
         let (exit, is_orderly) = match std::mem::replace(&mut self.phase, Phase::Ended) {
-            Phase::Killing { reason: Some(Reason::Killed(_)), .. } if exit != ending::KILLED => (exit, false),
+            Phase::Killing {
+                reason: Some(Reason::Killed(_)),
+                ..
+            } if exit != ending::KILLED => (exit, false),
             Phase::Killing { reason, .. } => (reason.unwrap_or(exit), false),
             _ => (exit.clone(), matches!(exit, Reason::Exited(_))),
         };
-        let ending = Ending { exit, requests: std::mem::take(&mut self.delivered), is_announced: false };
+        let ending = Ending {
+            exit,
+            requests: std::mem::take(&mut self.delivered),
+            is_announced: false,
+        };
         vec![Action::End { ending, is_orderly }]
     }
 }

@@ -6,7 +6,10 @@ use crate::options::StartOptions;
 
 /// Returns the part of the peer's name that its user has chosen, or else the name of its program.
 pub(crate) fn of(name: &str, options: &StartOptions) -> String {
-    name::chosen_part(name).map(str::to_owned).or_else(|| program(options)).unwrap_or_else(|| "node".to_owned())
+    name::chosen_part(name)
+        .map(str::to_owned)
+        .or_else(|| program(options))
+        .unwrap_or_else(|| "node".to_owned())
 }
 
 /// Returns the file name of the peer's program. A node that runs the origin's own executable has none.
@@ -16,21 +19,39 @@ pub(crate) fn program(options: &StartOptions) -> Option<String> {
     }
     // `exec` may be a prefix for that executable, such as `ssh`.
     let own = name::own_path();
-    let exec = options.exec.as_ref().filter(|it| it.program != own && !it.args.iter().any(|word| *word == own));
+    let exec = options
+        .exec
+        .as_ref()
+        .filter(|it| it.program != own && !it.args.iter().any(|word| *word == own));
     let file = options.program.as_ref().or(exec)?.program.file_name()?;
-    Some(file.to_string_lossy().replace(|c: char| c == '`' || c.is_control(), "?"))
+    Some(
+        file.to_string_lossy()
+            .replace(|c: char| c == '`' || c.is_control(), "?"),
+    )
 }
 
 /// Returns a text that is equal for peers that run the same program. It includes the first argument that is no option, which
 /// may be a script or a subcommand.
 pub(crate) fn role(options: &StartOptions) -> String {
-    let words = options.program.iter().chain(&options.exec).flat_map(|it| &it.args).chain(&options.args);
+    let words = options
+        .program
+        .iter()
+        .chain(&options.exec)
+        .flat_map(|it| &it.args)
+        .chain(&options.args);
     let mut follows_option = false;
     let first = words.filter_map(|word| word.to_str()).find(|word| {
-        let is_value = std::mem::replace(&mut follows_option, word.starts_with("--") && !word.contains('='));
+        let is_value = std::mem::replace(
+            &mut follows_option,
+            word.starts_with("--") && !word.contains('='),
+        );
         !is_value && !word.starts_with('-')
     });
-    format!("{} {}", program(options).unwrap_or_default(), first.unwrap_or_default().replace(char::is_numeric, ""))
+    format!(
+        "{} {}",
+        program(options).unwrap_or_default(),
+        first.unwrap_or_default().replace(char::is_numeric, "")
+    )
 }
 
 #[cfg(test)]
@@ -39,9 +60,15 @@ mod tests {
 
     #[test]
     fn a_chosen_name_comes_before_the_program() {
-        let (derived, redis) = (name::from_function("api::t"), StartOptions::new().program("/bin/redis-server"));
+        let (derived, redis) = (
+            name::from_function("api::t"),
+            StartOptions::new().program("/bin/redis-server"),
+        );
         let names = [&derived, "cache", &name::random_name("queue")];
-        assert_eq!(names.map(|name| of(name, &redis)), ["redis-server", "cache", "queue"]);
+        assert_eq!(
+            names.map(|name| of(name, &redis)),
+            ["redis-server", "cache", "queue"]
+        );
         assert_eq!(of(&derived, &StartOptions::new()), "node");
     }
 

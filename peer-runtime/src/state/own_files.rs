@@ -39,7 +39,10 @@ fn source(file: &CopiedFile) -> FileSource {
     if let Some(target) = &file.link {
         return (target.clone(), None);
     }
-    (file.from.clone(), file.from.metadata().and_then(|found| found.modified()).ok())
+    (
+        file.from.clone(),
+        file.from.metadata().and_then(|found| found.modified()).ok(),
+    )
 }
 
 /// Describes the files that were not copied.
@@ -69,35 +72,56 @@ pub(crate) async fn copy(
     host: Option<&Arc<HostConnection>>,
     directory: Option<&Path>,
 ) -> Result<Option<KeptFiles>, Error> {
-    let Some(directory) = directory.filter(|_| !options.given.files.is_empty()) else { return Ok(None) };
+    let Some(directory) = directory.filter(|_| !options.given.files.is_empty()) else {
+        return Ok(None);
+    };
     let is_first = copied.lock().options.strong_count() == 0;
     let (files, left_out) = {
         let (mut copied, host) = (copied.lock(), host.map(Arc::downgrade).unwrap_or_default());
         if !copied.host.ptr_eq(&host) {
-            *copied = Copied { host, ..Copied::default() };
+            *copied = Copied {
+                host,
+                ..Copied::default()
+            };
         }
         if copied.options.ptr_eq(&Arc::downgrade(options)) {
             return Ok(None);
         }
-        let only_new = |file: CopiedFile| CopiedFile { adds: !copied.paths.contains_key(&file.to), ..file };
+        let only_new = |file: CopiedFile| CopiedFile {
+            adds: !copied.paths.contains_key(&file.to),
+            ..file
+        };
         let Listing { files, left_out } = list(options)?;
-        (files.into_iter().map(only_new).collect::<Arc<[_]>>(), left_out)
+        (
+            files.into_iter().map(only_new).collect::<Arc<[_]>>(),
+            left_out,
+        )
     };
     let placed = match host {
-        Some(host) => {
-            host.copy_files(&files, directory).await.map_err(|failure| BootFailure::Host(failure).into_error())?
-        }
+        Some(host) => host
+            .copy_files(&files, directory)
+            .await
+            .map_err(|failure| BootFailure::Host(failure).into_error())?,
         None => {
             let (files, directory) = (Arc::clone(&files), directory.to_owned());
             let (all, target) = (options.given.files.clone(), directory.clone());
             // A restart does not bring back the directories that the peer has removed.
-            let sources = if is_first { options.given.files.clone() } else { Vec::new() };
-            let copy =
-                move || files::copy_directories(&sources, &directory).and_then(|()| files::copy(&files, &directory));
+            let sources = if is_first {
+                options.given.files.clone()
+            } else {
+                Vec::new()
+            };
+            let copy = move || {
+                files::copy_directories(&sources, &directory)
+                    .and_then(|()| files::copy(&files, &directory))
+            };
             let copy = move || planted::check_copy(&all, &target).and_then(|()| copy());
             // Copy off the I/O thread, because the files may be large.
             let placed = tokio::task::spawn_blocking(copy).await;
-            placed.map_err(io::Error::other).and_then(|placed| placed).map_err(|error| invalid(options, &error))?
+            placed
+                .map_err(io::Error::other)
+                .and_then(|placed| placed)
+                .map_err(|error| invalid(options, &error))?
         }
     };
     let mut copied = copied.lock();
@@ -105,26 +129,44 @@ pub(crate) async fn copy(
     let mut outdated = None;
     for (file, placed) in files.iter().zip(&placed) {
         let now = source(file);
-        let is_new = copied.paths.insert(file.to.clone(), now.clone()).is_none_or(|before| before != now);
+        let is_new = copied
+            .paths
+            .insert(file.to.clone(), now.clone())
+            .is_none_or(|before| before != now);
         if is_new && *placed != Placed::Equal {
             outdated.get_or_insert_with(|| file.to.clone());
         }
     }
-    Ok(Some(KeptFiles { note: note(&files, &placed), left_out, outdated }))
+    Ok(Some(KeptFiles {
+        note: note(&files, &placed),
+        left_out,
+        outdated,
+    }))
 }
 
 fn note(files: &[CopiedFile], placed: &[Placed]) -> Option<String> {
     let line = |(kind, why): (Placed, &str)| {
-        let paths = files.iter().zip(placed).filter(|(_, placed)| **placed == kind);
-        let mut names: Vec<_> = paths.map(|(file, _)| format!("`{}`", file.to.display())).collect();
+        let paths = files
+            .iter()
+            .zip(placed)
+            .filter(|(_, placed)| **placed == kind);
+        let mut names: Vec<_> = paths
+            .map(|(file, _)| format!("`{}`", file.to.display()))
+            .collect();
         if let Some(others @ 1..) = names.len().checked_sub(NAMED) {
             names.splice(NAMED.., [format!("and {others} more")]);
         }
         (!names.is_empty()).then(|| format!("`files` did not copy {}: {why}\n", names.join(", ")))
     };
     let kinds = [
-        (Placed::Different, "the peer's directory already has a different file of that name, which is kept"),
-        (Placed::Missing, "the file was copied before, and has been deleted since"),
+        (
+            Placed::Different,
+            "the peer's directory already has a different file of that name, which is kept",
+        ),
+        (
+            Placed::Missing,
+            "the file was copied before, and has been deleted since",
+        ),
     ];
     Some(kinds.into_iter().filter_map(line).collect::<String>()).filter(|note| !note.is_empty())
 }

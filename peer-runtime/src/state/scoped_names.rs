@@ -20,7 +20,12 @@ type Located = (Option<HostLocation>, NodeId);
 impl ScopedNames {
     /// Returns the identity of a peer. The scoped name is `name`, or `name@host` if a peer on another host used `name`
     /// first. A later peer with the same name and location gets the same identity, and therefore the same directory.
-    pub(crate) fn of(&self, name: &str, location: Option<&HostLocation>, label: Option<Arc<str>>) -> NodeId {
+    pub(crate) fn of(
+        &self,
+        name: &str,
+        location: Option<&HostLocation>,
+        label: Option<Arc<str>>,
+    ) -> NodeId {
         let mut all = self.0.lock();
         let known = all.entry(name.to_owned()).or_default();
         if let Some((_, id)) = known.iter().find(|(other, _)| other.as_ref() == location) {
@@ -28,19 +33,29 @@ impl ScopedNames {
         }
         let mut scoped = name.to_owned();
         if !known.is_empty() {
-            scoped =
-                format!("{name}@{}", location.map_or_else(peer_base::util::name::short_host, HostLocation::to_string));
+            scoped = format!(
+                "{name}@{}",
+                location.map_or_else(peer_base::util::name::short_host, HostLocation::to_string)
+            );
         }
         while known.iter().any(|(_, other)| *other.name == scoped) {
             scoped = format!("{scoped}-{}", known.len() + 1);
         }
-        let id = NodeId { label, ..NodeId::named(&scoped) };
+        let id = NodeId {
+            label,
+            ..NodeId::named(&scoped)
+        };
         known.push((location.cloned(), id.clone()));
         id
     }
 
     /// The identities of all peers that have been started.
     pub(crate) fn all(&self) -> Vec<NodeId> {
-        self.0.lock().values().flatten().map(|(_, id)| id.clone()).collect()
+        self.0
+            .lock()
+            .values()
+            .flatten()
+            .map(|(_, id)| id.clone())
+            .collect()
     }
 }

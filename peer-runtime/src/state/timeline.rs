@@ -46,7 +46,13 @@ impl History {
         self.add_with_error(kind, name, since, None);
     }
 
-    pub(crate) fn add_with_error(&self, kind: ActivityKind, name: Arc<str>, since: Instant, error: Option<String>) {
+    pub(crate) fn add_with_error(
+        &self,
+        kind: ActivityKind,
+        name: Arc<str>,
+        since: Instant,
+        error: Option<String>,
+    ) {
         if &*name == QUESTION {
             return;
         }
@@ -62,8 +68,18 @@ impl History {
         }
         // Record an exit with a duration of zero. The origin may learn of the exit only after the test has failed, and
         // the test's timeline omits activities that end after its failure.
-        let took = if matches!(kind, ActivityKind::End) { Duration::ZERO } else { since.elapsed() };
-        all.push_back(Done { kind, name, since, took, error });
+        let took = if matches!(kind, ActivityKind::End) {
+            Duration::ZERO
+        } else {
+            since.elapsed()
+        };
+        all.push_back(Done {
+            kind,
+            name,
+            since,
+            took,
+            error,
+        });
     }
 
     pub(crate) fn add_stop(&self) {
@@ -73,18 +89,33 @@ impl History {
     /// Prepends `old`, the history of the process that a restart has replaced. `life` is the time span during which
     /// that process ran.
     pub(crate) fn inherit(&self, old: &Self, life: Range<Instant>, has_crashed: bool) {
-        *self.crashed.lock() = old.crashed.lock().iter().cloned().chain(has_crashed.then_some(life)).collect();
+        *self.crashed.lock() = old
+            .crashed
+            .lock()
+            .iter()
+            .cloned()
+            .chain(has_crashed.then_some(life))
+            .collect();
         if let Some(at) = *old.first_ready.lock() {
             *self.first_ready.lock() = Some(at);
         }
         let stops = old.stops.lock().clone();
-        self.stops.lock().splice(0..0, stops[stops.len().saturating_sub(KEPT)..].iter().copied());
+        self.stops.lock().splice(
+            0..0,
+            stops[stops.len().saturating_sub(KEPT)..].iter().copied(),
+        );
         let mut old = old.all();
-        if let Some(end) = old.iter_mut().rfind(|activity| has_crashed && matches!(activity.kind, ActivityKind::End)) {
+        if let Some(end) = old
+            .iter_mut()
+            .rfind(|activity| has_crashed && matches!(activity.kind, ActivityKind::End))
+        {
             end.kind = ActivityKind::Crash;
         }
         let mut all = self.newest.lock();
-        old.into_iter().rev().take(KEPT - all.len()).for_each(|activity| all.push_front(activity));
+        old.into_iter()
+            .rev()
+            .take(KEPT - all.len())
+            .for_each(|activity| all.push_front(activity));
     }
 
     /// Whether an earlier process of the peer was running at time `at` and later crashed.

@@ -14,7 +14,12 @@ pub(crate) struct BoundedLog<T> {
 
 impl<T> BoundedLog<T> {
     pub(crate) fn new(limit: usize) -> Self {
-        Self { limit, bytes: 0, entries: VecDeque::new(), dropped: 0 }
+        Self {
+            limit,
+            bytes: 0,
+            entries: VecDeque::new(),
+            dropped: 0,
+        }
     }
 
     /// Appends an entry of `bytes` bytes, and drops the oldest entries beyond the limit.
@@ -53,7 +58,10 @@ impl<T> BoundedLog<T> {
 
     pub(crate) fn take(&mut self) -> (Vec<T>, usize) {
         let log = std::mem::replace(self, Self::new(self.limit));
-        (log.entries.into_iter().map(|(entry, _)| entry).collect(), log.dropped)
+        (
+            log.entries.into_iter().map(|(entry, _)| entry).collect(),
+            log.dropped,
+        )
     }
 }
 
@@ -67,7 +75,10 @@ mod tests {
         for (entry, bytes) in [("a", 4), ("b", 4), ("c", 2)] {
             log.push(entry, bytes);
         }
-        assert_eq!((log.iter().copied().collect::<Vec<_>>(), log.dropped()), (vec!["a", "b", "c"], 0));
+        assert_eq!(
+            (log.iter().copied().collect::<Vec<_>>(), log.dropped()),
+            (vec!["a", "b", "c"], 0)
+        );
         log.push("d", 1);
         log.retain(|entry| *entry != "c");
         log.push("e", 5);

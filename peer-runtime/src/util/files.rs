@@ -23,8 +23,15 @@ pub struct FetchedFile {
 }
 
 pub fn is_log(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    name.contains("log") || [".dump", ".out", ".err"].iter().any(|end| name.ends_with(end))
+    let name = path
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase();
+    name.contains("log")
+        || [".dump", ".out", ".err"]
+            .iter()
+            .any(|end| name.ends_with(end))
 }
 
 /// A local file to copy, and its destination path in the peer's directory.
@@ -49,10 +56,19 @@ pub(crate) struct Listing {
 pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Listing> {
     let (mut files, mut links) = (Vec::new(), Vec::new());
     for path in paths {
-        add(path, Path::new(path.file_name().unwrap_or_default()), &mut files, &mut links)
-            .map_err(|error| with_path(path, &error))?;
+        add(
+            path,
+            Path::new(path.file_name().unwrap_or_default()),
+            &mut files,
+            &mut links,
+        )
+        .map_err(|error| with_path(path, &error))?;
     }
-    let left_out = if links.is_empty() { Vec::new() } else { add_links(links, paths, &mut files) };
+    let left_out = if links.is_empty() {
+        Vec::new()
+    } else {
+        add_links(links, paths, &mut files)
+    };
     // If two files have the same destination path, keep the later one.
     let mut seen = HashSet::new();
     files.reverse();
@@ -62,13 +78,25 @@ pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Listing> {
 }
 
 /// Adds the links that can lead to the copy of their target, and returns the others.
-fn add_links(links: Vec<CopiedFile>, paths: &[PathBuf], files: &mut Vec<CopiedFile>) -> Vec<PathBuf> {
+fn add_links(
+    links: Vec<CopiedFile>,
+    paths: &[PathBuf],
+    files: &mut Vec<CopiedFile>,
+) -> Vec<PathBuf> {
     // Directories with the same name are merged. A link in one of them must not replace anything of another one.
-    let places = files.iter().map(|file| &*file.to).chain(links.iter().filter_map(|link| link.to.parent()));
-    let taken: HashSet<_> = places.flat_map(Path::ancestors).map(Path::to_owned).collect();
+    let places = files
+        .iter()
+        .map(|file| &*file.to)
+        .chain(links.iter().filter_map(|link| link.to.parent()));
+    let taken: HashSet<_> = places
+        .flat_map(Path::ancestors)
+        .map(Path::to_owned)
+        .collect();
     let mut left_out = Vec::new();
     for file in links {
-        match links::target_of_copy(&file.from, &file.to, paths).filter(|_| !taken.contains(&file.to)) {
+        match links::target_of_copy(&file.from, &file.to, paths)
+            .filter(|_| !taken.contains(&file.to))
+        {
             None => left_out.push(file.from),
             link => files.push(CopiedFile { link, ..file }),
         }
@@ -76,14 +104,24 @@ fn add_links(links: Vec<CopiedFile>, paths: &[PathBuf], files: &mut Vec<CopiedFi
     left_out
 }
 
-fn add(from: &Path, to: &Path, files: &mut Vec<CopiedFile>, links: &mut Vec<CopiedFile>) -> io::Result<()> {
+fn add(
+    from: &Path,
+    to: &Path,
+    files: &mut Vec<CopiedFile>,
+    links: &mut Vec<CopiedFile>,
+) -> io::Result<()> {
     let found = fs::metadata(from)?;
     if !found.is_dir() && !found.is_file() {
         let what = format!("`{}` is neither a file nor a directory", from.display());
         return Err(io::Error::new(io::ErrorKind::InvalidInput, what));
     }
     if found.is_file() {
-        files.push(CopiedFile { from: from.to_owned(), to: to.to_owned(), adds: true, link: None });
+        files.push(CopiedFile {
+            from: from.to_owned(),
+            to: to.to_owned(),
+            adds: true,
+            link: None,
+        });
         return Ok(());
     }
     for entry in fs::read_dir(from)? {
@@ -91,7 +129,12 @@ fn add(from: &Path, to: &Path, files: &mut Vec<CopiedFile>, links: &mut Vec<Copi
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         // A link to a file becomes a file. Other links are not followed: they could form a cycle.
         if entry.file_type()?.is_symlink() && !from.is_file() {
-            links.push(CopiedFile { from, to, adds: true, link: None });
+            links.push(CopiedFile {
+                from,
+                to,
+                adds: true,
+                link: None,
+            });
         } else {
             add(&from, &to, files, links)?;
         }
@@ -129,23 +172,45 @@ pub(crate) fn copy_directories(paths: &[PathBuf], directory: &Path) -> io::Resul
         }
         Ok(())
     }
-    paths.iter().filter(|path| path.is_dir()).try_for_each(|path| {
-        copy(path, &directory.join(path.file_name().unwrap_or_default())).map_err(|error| with_path(path, &error))
-    })
+    paths
+        .iter()
+        .filter(|path| path.is_dir())
+        .try_for_each(|path| {
+            copy(path, &directory.join(path.file_name().unwrap_or_default()))
+                .map_err(|error| with_path(path, &error))
+        })
 }
 
 /// Copies the files into `directory`, and overwrites none.
 pub(crate) fn copy(files: &[CopiedFile], directory: &Path) -> io::Result<Vec<Placed>> {
-    let copy = |CopiedFile { from, to, adds, link }: &CopiedFile| {
+    let copy = |CopiedFile {
+                    from,
+                    to,
+                    adds,
+                    link,
+                }: &CopiedFile| {
         if let Some(target) = link {
-            let modes = adds.then_some(Modes { file: 0o777, directories: 0o777 });
-            return place_link(&mut target.as_os_str().as_encoded_bytes(), &directory.join(to), modes);
+            let modes = adds.then_some(Modes {
+                file: 0o777,
+                directories: 0o777,
+            });
+            return place_link(
+                &mut target.as_os_str().as_encoded_bytes(),
+                &directory.join(to),
+                modes,
+            );
         }
         let mut file = File::open(from)?;
-        let modes = Modes { file: file.metadata()?.mode(), directories: 0o777 };
+        let modes = Modes {
+            file: file.metadata()?.mode(),
+            directories: 0o777,
+        };
         place(&mut file, &directory.join(to), adds.then_some(modes))
     };
-    files.iter().map(|file| copy(file).map_err(|error| with_path(&file.from, &error))).collect()
+    files
+        .iter()
+        .map(|file| copy(file).map_err(|error| with_path(&file.from, &error)))
+        .collect()
 }
 
 /// The permissions of a new file, and of the new directories above it.
@@ -156,37 +221,67 @@ pub(crate) struct Modes {
 }
 
 /// Compares `content` with what is at `path`. If nothing is there, and `new` is set, creates the file.
-pub(crate) fn place(content: &mut impl Read, path: &Path, new: Option<Modes>) -> io::Result<Placed> {
-    let modes = match (fs::symlink_metadata(path).map_err(|error| (error.kind(), error)), new) {
+pub(crate) fn place(
+    content: &mut impl Read,
+    path: &Path,
+    new: Option<Modes>,
+) -> io::Result<Placed> {
+    let modes = match (
+        fs::symlink_metadata(path).map_err(|error| (error.kind(), error)),
+        new,
+    ) {
         (Err((ErrorKind::NotFound, _)), Some(modes)) => modes,
         (Err((ErrorKind::NotFound, _)), None) => return Ok(Placed::Missing),
         // Compare only regular files, because opening a fifo would block. A file that cannot be read counts as
         // different.
-        (Ok(_), _) if path.is_file() && is_equal(content, path).unwrap_or(false) => return Ok(Placed::Equal),
+        (Ok(_), _) if path.is_file() && is_equal(content, path).unwrap_or(false) => {
+            return Ok(Placed::Equal);
+        }
         (Ok(_) | Err((ErrorKind::NotADirectory, _)), _) => return Ok(Placed::Different),
         (Err((_, error)), _) => return Err(error),
     };
     if let Some(parent) = path.parent() {
-        DirBuilder::new().recursive(true).mode(modes.directories).create(parent)?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(modes.directories)
+            .create(parent)?;
     }
-    let mut file = File::options().write(true).create_new(true).mode(modes.file).open(path)?;
-    let written = io::copy(content, &mut file).and_then(|_| file.set_permissions(Permissions::from_mode(modes.file)));
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(modes.file)
+        .open(path)?;
+    let written = io::copy(content, &mut file)
+        .and_then(|_| file.set_permissions(Permissions::from_mode(modes.file)));
     // Remove a partly written file, which the next start would otherwise keep. If the removal also fails, report the
     // write error, which is more informative.
-    written.map(|()| Placed::Equal).inspect_err(|_| drop(fs::remove_file(path)))
+    written
+        .map(|()| Placed::Equal)
+        .inspect_err(|_| drop(fs::remove_file(path)))
 }
 
 /// Like [`place`], for a symbolic link whose target is `content`.
-pub(crate) fn place_link(content: &mut impl Read, path: &Path, new: Option<Modes>) -> io::Result<Placed> {
+pub(crate) fn place_link(
+    content: &mut impl Read,
+    path: &Path,
+    new: Option<Modes>,
+) -> io::Result<Placed> {
     let mut target = Vec::new();
     content.read_to_end(&mut target)?;
     let target = PathBuf::from(OsString::from_vec(target));
     match fs::read_link(path).map_err(|error| (error.kind(), error)) {
         Ok(found) if found == target => Ok(Placed::Equal),
-        Ok(_) | Err((ErrorKind::InvalidInput | ErrorKind::NotADirectory, _)) => Ok(Placed::Different),
+        Ok(_) | Err((ErrorKind::InvalidInput | ErrorKind::NotADirectory, _)) => {
+            Ok(Placed::Different)
+        }
         Err((ErrorKind::NotFound, _)) => {
-            let Some((modes, parent)) = new.zip(path.parent()) else { return Ok(Placed::Missing) };
-            DirBuilder::new().recursive(true).mode(modes.directories).create(parent)?;
+            let Some((modes, parent)) = new.zip(path.parent()) else {
+                return Ok(Placed::Missing);
+            };
+            DirBuilder::new()
+                .recursive(true)
+                .mode(modes.directories)
+                .create(parent)?;
             symlink(target, path).map(|()| Placed::Equal)
         }
         Err((_, error)) => Err(error),
@@ -223,13 +318,19 @@ mod tests {
         fs::write(path("data/rows"), "1").unwrap();
         fs::write(path("data/below/index"), "2").unwrap();
         symlink(&folder, path("data/loop")).unwrap();
-        let Listing { mut files, left_out } = list(&[path("data"), path("data/rows")]).unwrap();
+        let Listing {
+            mut files,
+            left_out,
+        } = list(&[path("data"), path("data/rows")]).unwrap();
         assert_eq!(left_out, [path("data/loop")]);
         files.sort();
         let to: Vec<_> = files.iter().map(|file| file.to.to_str().unwrap()).collect();
         assert_eq!(to, ["data/below/index", "data/rows", "rows"]);
         copy(&files, &path("copy")).unwrap();
-        assert_eq!(fs::read_to_string(path("copy/data/below/index")).unwrap(), "2");
+        assert_eq!(
+            fs::read_to_string(path("copy/data/below/index")).unwrap(),
+            "2"
+        );
         let missing = list(&[path("none")]).unwrap_err().to_string();
         assert!(missing.contains("none`: No such file"), "{missing}");
         fs::remove_dir_all(folder).unwrap();

@@ -50,7 +50,8 @@ pub(crate) struct Announcements {
 
 impl Announcements {
     pub(crate) fn new(node: Arc<str>, pid: u32, crashes: Option<Crashes>) -> Self {
-        let (streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end) = Default::default();
+        let (streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end) =
+            Default::default();
         Self {
             node,
             pid,
@@ -74,7 +75,9 @@ impl Announcements {
         let (stream, mut all, mut begun) = (source as usize, Vec::new(), Vec::new());
         match bytes {
             [] => self.streams[stream].0.finish(&mut |found| all.push(found)),
-            _ => self.streams[stream].0.read(bytes, &mut |found| all.push(found)),
+            _ => self.streams[stream]
+                .0
+                .read(bytes, &mut |found| all.push(found)),
         }
         let has_found = !all.is_empty();
         for found in all {
@@ -98,14 +101,21 @@ impl Announcements {
     }
 
     fn begin(&mut self, report: Report) -> Arc<PrintedCrash> {
-        let printed = Arc::new(PrintedCrash::new(Arc::clone(&self.node), self.crashes, report.clone()));
+        let printed = Arc::new(PrintedCrash::new(
+            Arc::clone(&self.node),
+            self.crashes,
+            report.clone(),
+        ));
         if !self.is_asked {
             self.first.get_or_insert_with(|| Arc::clone(&printed));
         }
         if !report.is_follow_up() {
             let previous = self.newest.replace((Arc::clone(&printed), !self.is_asked));
-            let site = previous.and_then(|(previous, _)| previous.report()).map(|previous| previous.site());
-            self.survived.extend(site.filter(|_| self.survived.len() < SITES));
+            let site = previous
+                .and_then(|(previous, _)| previous.report())
+                .map(|previous| previous.site());
+            self.survived
+                .extend(site.filter(|_| self.survived.len() < SITES));
         }
         self.note(&report, &printed);
         printed
@@ -114,7 +124,8 @@ impl Announcements {
     fn note(&mut self, report: &Report, printed: &Arc<PrintedCrash>) {
         // The site of a traceback is known only with its last line.
         let has_site = report.location.is_some() || !report.message.is_empty();
-        let is_new = has_site && self.survived.len() < SITES && !self.survived.contains(&report.site());
+        let is_new =
+            has_site && self.survived.len() < SITES && !self.survived.contains(&report.site());
         if is_new && report.kind == Kind::Panic {
             self.panic = Some(Arc::clone(printed));
         }
@@ -148,14 +159,21 @@ impl Announcements {
 
     /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and abort afterwards.
     pub(crate) fn may_be_panicking(&self) -> bool {
-        self.panic.as_ref().is_some_and(|it| is_recent(Some(it.at)) && !it.is_received.load(Ordering::Acquire))
+        self.panic
+            .as_ref()
+            .is_some_and(|it| is_recent(Some(it.at)) && !it.is_received.load(Ordering::Acquire))
     }
 
     /// Whether the first report was a panic or an exception outside of a call, which the process has survived.
     pub(crate) fn has_survived_first_error(&self) -> bool {
-        let is_accounted_for =
-            |it: &PrintedCrash| it.is_received.load(Ordering::Acquire) || it.is_fatal.load(Ordering::Acquire);
-        let first = self.first.as_ref().filter(|it| !is_accounted_for(it)).and_then(|it| it.report());
+        let is_accounted_for = |it: &PrintedCrash| {
+            it.is_received.load(Ordering::Acquire) || it.is_fatal.load(Ordering::Acquire)
+        };
+        let first = self
+            .first
+            .as_ref()
+            .filter(|it| !is_accounted_for(it))
+            .and_then(|it| it.report());
         first.is_some_and(|report| matches!(report.kind, Kind::Panic | Kind::Exception))
     }
 
@@ -165,8 +183,16 @@ impl Announcements {
 
     /// Returns the newest report, if a process that dies of it ends with `exit`.
     pub(crate) fn explaining(&self, exit: &Reason) -> Option<(&Arc<PrintedCrash>, Report)> {
-        let (printed, _) = self.newest.as_ref().filter(|(it, _)| !it.is_received.load(Ordering::Acquire))?;
-        Some((printed, printed.report().filter(|report| report.explains(exit) || self.is_doomed_by(report))?))
+        let (printed, _) = self
+            .newest
+            .as_ref()
+            .filter(|(it, _)| !it.is_received.load(Ordering::Acquire))?;
+        Some((
+            printed,
+            printed
+                .report()
+                .filter(|report| report.explains(exit) || self.is_doomed_by(report))?,
+        ))
     }
 
     /// Returns the report of the crash of which the process has just died with `exit`. It may have survived an older one.
@@ -177,7 +203,10 @@ impl Announcements {
 
     /// Whether the process announced the end with `exit` before the origin requested one.
     pub(crate) fn announce(&self, exit: &Reason) -> bool {
-        let is_before_request = self.newest.as_ref().is_some_and(|(_, is_before)| *is_before);
+        let is_before_request = self
+            .newest
+            .as_ref()
+            .is_some_and(|(_, is_before)| *is_before);
         self.has_halted || is_before_request && self.fatal(exit).is_some()
     }
 
@@ -233,14 +262,21 @@ mod tests {
     #[test]
     fn a_crash_signal_before_the_request_is_a_failure_also_as_the_status_of_a_shell() {
         let has_failed = |exit| after("").has_failed_unasked(&exit);
-        assert!(has_failed(Reason::Killed(6)) && has_failed(Reason::Exited(134)) && !has_failed(Reason::Exited(143)));
+        assert!(
+            has_failed(Reason::Killed(6))
+                && has_failed(Reason::Exited(134))
+                && !has_failed(Reason::Exited(143))
+        );
     }
 
     #[test]
     fn a_certain_death_is_announced_whatever_ends_the_process() {
         let killed = |text| after(text).announce(&Reason::Killed(9));
         assert!(killed("==7==ERROR: AddressSanitizer: SEGV\n"));
-        assert!(!killed("==8==ERROR: AddressSanitizer: SEGV\n"), "a child has printed it");
+        assert!(
+            !killed("==8==ERROR: AddressSanitizer: SEGV\n"),
+            "a child has printed it"
+        );
     }
 
     #[test]
@@ -248,26 +284,46 @@ mod tests {
         let mut announcements = after(MAIN);
         assert!(announcements.may_end() && !after(&MAIN.replace("main", "kv")).may_end());
         (announcements.may_end, announcements.panic) = (None, None);
-        assert_eq!(announcements.read(Source::Console, MAIN.as_bytes()).unwrap().len(), 1);
+        assert_eq!(
+            announcements
+                .read(Source::Console, MAIN.as_bytes())
+                .unwrap()
+                .len(),
+            1
+        );
         assert!(!announcements.may_end() && !announcements.may_be_panicking());
     }
 
     #[test]
     fn a_reset_is_no_incident_and_lasts_until_the_server_starts_again() {
         let mut announcements = after("");
-        let begun = announcements.read(Source::Console, b"[7] LOG:  terminating any other active server processes\n");
-        assert!(begun.unwrap().is_empty() && announcements.is_in_reset() && !announcements.may_end());
+        let begun = announcements.read(
+            Source::Console,
+            b"[7] LOG:  terminating any other active server processes\n",
+        );
+        assert!(
+            begun.unwrap().is_empty() && announcements.is_in_reset() && !announcements.may_end()
+        );
         assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
-        announcements.read(Source::Console, b"[7] LOG:  all server processes terminated; reinitializing\n");
+        announcements.read(
+            Source::Console,
+            b"[7] LOG:  all server processes terminated; reinitializing\n",
+        );
         assert!(!announcements.is_in_reset());
     }
 
     #[test]
     fn the_notice_of_an_abort_leaves_the_panic_as_the_cause() {
-        let notice =
-            "thread 'kv' panicked at library/core/src/panicking.rs:1:1:\npanic in a function that cannot unwind\n";
+        let notice = "thread 'kv' panicked at library/core/src/panicking.rs:1:1:\npanic in a function that cannot unwind\n";
         let announcements = after(&(MAIN.replace("main", "kv") + notice));
         assert!(announcements.may_end());
-        assert_eq!(announcements.explaining(&Reason::Killed(6)).unwrap().1.message, "no quorum");
+        assert_eq!(
+            announcements
+                .explaining(&Reason::Killed(6))
+                .unwrap()
+                .1
+                .message,
+            "no quorum"
+        );
     }
 }

@@ -23,9 +23,17 @@ pub enum Doubt {
     /// The doubt of the checker about a valid history.
     InHistory(String),
     /// A client of a workload had no success at its end. `last` describes the client's last error.
-    SilentClient { client: usize, what: String, last: Option<String> },
+    SilentClient {
+        client: usize,
+        what: String,
+        last: Option<String>,
+    },
     /// Without any fault in effect, the clients had only a few successes within the time of a recovery.
-    Trickle { successes: usize, operations: usize, within: Duration },
+    Trickle {
+        successes: usize,
+        operations: usize,
+        within: Duration,
+    },
     /// The final phase of a history left this killed node down, because another node has its name.
     NotRestarted(String),
     /// The nemesis ended before it injected this fault.
@@ -43,7 +51,11 @@ pub enum Doubt {
     /// A schedule file has `fault` begin during the faults `during`, but they were not in effect then.
     OverlapMissed { fault: String, during: String },
     /// A node went down after the end of a custom fault that allowed it to, while another fault could have delayed it.
-    LeftLate { node: String, fault: String, reason: String },
+    LeftLate {
+        node: String,
+        fault: String,
+        reason: String,
+    },
     /// This network fault did not affect any traffic.
     NoTraffic(String),
     /// The network lost this many frames through overload, not through an injected fault.
@@ -59,7 +71,12 @@ pub enum Doubt {
     /// A process of a node reads the true time, as `what` says.
     ClockMissed { node: String, what: String },
     /// A program of a node whose clock had a fault made a system call that uses the true time.
-    ClockNotFollowed { node: String, program: String, call: &'static str, remedy: &'static str },
+    ClockNotFollowed {
+        node: String,
+        program: String,
+        call: &'static str,
+        remedy: &'static str,
+    },
     /// A power loss found no file in the directory of this node.
     NoFile(String),
     /// No torn power loss of this node found an unsynced change.
@@ -86,7 +103,11 @@ pub enum Doubt {
     /// The program of a peer is older than its sources, as this text says.
     Outdated(String),
     /// A node did not stop when asked, and was killed with SIGKILL. `place` says where it hung.
-    Killed { node: String, why: Escalation, place: Option<String> },
+    Killed {
+        node: String,
+        why: Escalation,
+        place: Option<String>,
+    },
     /// The origin could not find out whether a node was crashing, for the reason `why`.
     NotInspected { node: String, why: &'static str },
     /// A wait ended with an answer that may mean "not yet".
@@ -116,8 +137,12 @@ impl fmt::Display for Escalation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Overdue(grace) => write!(f, "did not stop within {}", display(*grace)),
-            Self::Suspended => f.write_str("did not run, because a signal such as SIGSTOP had stopped it"),
-            Self::ScopeDeadline => f.write_str("did not stop within the cleanup time limit of its test or group"),
+            Self::Suspended => {
+                f.write_str("did not run, because a signal such as SIGSTOP had stopped it")
+            }
+            Self::ScopeDeadline => {
+                f.write_str("did not stop within the cleanup time limit of its test or group")
+            }
         }
     }
 }
@@ -281,8 +306,15 @@ impl Caveat {
     }
 
     /// Creates a caveat for an effect that causes no event. It counts as withdrawn while `is_refuted` returns true.
-    pub fn unless(doubt: Doubt, is_refuted: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static) -> Self {
-        Self(Arc::new(CaveatState { doubt, is_withdrawn: false.into(), is_refuted: Box::new(is_refuted) }))
+    pub fn unless(
+        doubt: Doubt,
+        is_refuted: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        Self(Arc::new(CaveatState {
+            doubt,
+            is_withdrawn: false.into(),
+            is_refuted: Box::new(is_refuted),
+        }))
     }
 
     pub fn withdraw(&self) {
@@ -295,7 +327,8 @@ impl Caveat {
 
     /// Returns the doubt, unless it was withdrawn.
     pub fn standing(&self) -> Option<&Doubt> {
-        (!(self.0.is_refuted)() && !self.0.is_withdrawn.load(Ordering::Acquire)).then_some(&self.0.doubt)
+        (!(self.0.is_refuted)() && !self.0.is_withdrawn.load(Ordering::Acquire))
+            .then_some(&self.0.doubt)
     }
 }
 

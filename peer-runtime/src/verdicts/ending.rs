@@ -11,7 +11,11 @@ pub(crate) const KILLED: Reason = Reason::Killed(9);
 
 /// The exit reasons that count as success after any stop request. Death by SIGTERM is included, because the request may
 /// have been sent as SIGTERM.
-const GRACEFUL: [Reason; 3] = [Reason::Exited(0), Reason::Killed(15), Reason::Exited(128 + 15)];
+const GRACEFUL: [Reason; 3] = [
+    Reason::Exited(0),
+    Reason::Killed(15),
+    Reason::Exited(128 + 15),
+];
 
 /// How a process exited, and which requests (signal, kill or stop) it had received before it exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,7 +80,9 @@ impl Ending {
             (None, _) | (Some(_), Reason::HostLost(_)) => Cause::Crash,
             // `exit` runs the destructors of C libraries while other threads still use those libraries. So a crash
             // signal after the node has begun to halt may not be the node's fault.
-            (Some(stop), exit) if exit.shows_crash_signal() && !stop.has_halted => Cause::FailedStop,
+            (Some(stop), exit) if exit.shows_crash_signal() && !stop.has_halted => {
+                Cause::FailedStop
+            }
             (Some(_), exit) if GRACEFUL.contains(exit) => Cause::Requested,
             (Some(stop), _) if stop.must_succeed => Cause::FailedStop,
             (Some(stop), exit) if stop.usual.contains(exit) => Cause::Requested,
@@ -95,8 +101,15 @@ impl Ending {
     /// Forgets a stop of the test that never reached the process, if the process has crashed meanwhile. SIGKILL may have
     /// come from the stop itself.
     pub(crate) fn withdraw_stop(&mut self) {
-        let may_be_crash = matches!(self.exit, Reason::Exited(_) | Reason::Killed(_)) && self.exit != KILLED;
-        let Some(stop) = self.requests.stop.take_if(|stop| may_be_crash && stop.why == Reason::Stopped) else { return };
+        let may_be_crash =
+            matches!(self.exit, Reason::Exited(_) | Reason::Killed(_)) && self.exit != KILLED;
+        let Some(stop) = self
+            .requests
+            .stop
+            .take_if(|stop| may_be_crash && stop.why == Reason::Stopped)
+        else {
+            return;
+        };
         if self.cause() != Cause::Crash {
             self.requests.stop = Some(stop);
         }
@@ -113,7 +126,9 @@ impl Ending {
     fn is_by_signal(&self) -> bool {
         self.requests.signals.iter().any(|signal| match self.exit {
             // The process handled a termination signal, and exited by itself.
-            Reason::Exited(0) | Reason::ConnectionClosed => matches!(signal, Signal::Int | Signal::Quit | Signal::Term),
+            Reason::Exited(0) | Reason::ConnectionClosed => {
+                matches!(signal, Signal::Int | Signal::Quit | Signal::Term)
+            }
             _ => deaths_by(*signal).contains(&self.exit),
         })
     }

@@ -38,12 +38,31 @@ impl FaultBand {
 
     /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
-        let BandRecord { text, remark, nodes, clocks, begun, ended } = &*self.0;
-        let text = remark.get().map_or_else(|| text.clone(), |remark| format!("{text} ({remark})"));
+        let BandRecord {
+            text,
+            remark,
+            nodes,
+            clocks,
+            begun,
+            ended,
+        } = &*self.0;
+        let text = remark
+            .get()
+            .map_or_else(|| text.clone(), |remark| format!("{text} ({remark})"));
         let (begun, ended) = (since.max(*begun), ended.get().copied());
-        let took = ended.unwrap_or_else(Instant::now).checked_duration_since(begun)?;
-        let escapes = (!clocks.is_empty()).then(|| clocks.iter().flat_map(|list| list.lock().clone()).collect());
-        Some(BandSpan { text, nodes: nodes.clone(), at: begun - since, took, is_healed: ended.is_some(), escapes })
+        let took = ended
+            .unwrap_or_else(Instant::now)
+            .checked_duration_since(begun)?;
+        let escapes = (!clocks.is_empty())
+            .then(|| clocks.iter().flat_map(|list| list.lock().clone()).collect());
+        Some(BandSpan {
+            text,
+            nodes: nodes.clone(),
+            at: begun - since,
+            took,
+            is_healed: ended.is_some(),
+            escapes,
+        })
     }
 }
 
@@ -57,7 +76,14 @@ impl FaultBand {
     /// Begins a change of the clocks that have these lists.
     pub fn of_clocks(text: impl Into<String>, nodes: Vec<String>, clocks: Vec<EscapeList>) -> Self {
         let (remark, ended) = Default::default();
-        Self(Arc::new(BandRecord { text: text.into(), remark, nodes, clocks, begun: Instant::now(), ended }))
+        Self(Arc::new(BandRecord {
+            text: text.into(),
+            remark,
+            nodes,
+            clocks,
+            begun: Instant::now(),
+            ended,
+        }))
     }
 
     /// Adds the circumstances of the fault, such as the role of its node, unless `remark` is empty.

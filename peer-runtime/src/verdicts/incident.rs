@@ -65,7 +65,11 @@ impl InnerCrash {
             Incident::Inner { crash, .. } => crash.status,
             _ => return None,
         };
-        Some(Self { text: failure.to_string(), location: failure.location(), status })
+        Some(Self {
+            text: failure.to_string(),
+            location: failure.location(),
+            status,
+        })
     }
 }
 
@@ -96,7 +100,14 @@ pub struct PrintedCrash {
 impl PrintedCrash {
     pub(crate) fn new(node: Arc<str>, crashes: Option<Crashes>, report: Report) -> Self {
         let (is_received, is_fatal) = Default::default();
-        Self { node, at: Instant::now(), crashes, report: Mutex::new(Some(report)), is_received, is_fatal }
+        Self {
+            node,
+            at: Instant::now(),
+            crashes,
+            report: Mutex::new(Some(report)),
+            is_received,
+            is_fatal,
+        }
     }
 
     pub fn report(&self) -> Option<Report> {
@@ -104,7 +115,12 @@ impl PrintedCrash {
     }
 
     fn facts(&self, follows: Follows) -> Option<Printed> {
-        let kind = self.report.lock().as_ref().filter(|report| !report.is_follow_up())?.kind;
+        let kind = self
+            .report
+            .lock()
+            .as_ref()
+            .filter(|report| !report.is_follow_up())?
+            .kind;
         Some(Printed {
             kind: Warning::of_report(kind),
             is_received: self.is_received.load(Ordering::Acquire),
@@ -124,13 +140,27 @@ impl Incident {
         let facts = match self {
             Self::Exit(exit) => {
                 return exit.with_facts(Instant::now(), follows.scope_end, |end| {
-                    judge(Facts::End(End { follows_teardown: follows.teardown, ..end }))
+                    judge(Facts::End(End {
+                        follows_teardown: follows.teardown,
+                        ..end
+                    }))
                 });
             }
             Self::Printed(printed) => printed.facts(follows).map(Facts::Printed),
             Self::Child { crashes, .. } => Some(Facts::Child { crashes: *crashes }),
-            Self::Inner { crashes, crash: InnerCrash { status: (signal, status), .. }, .. } => {
-                let (exit, crashes) = (&signal.map_or(Reason::Exited(*status), Reason::Killed), *crashes);
+            Self::Inner {
+                crashes,
+                crash:
+                    InnerCrash {
+                        status: (signal, status),
+                        ..
+                    },
+                ..
+            } => {
+                let (exit, crashes) = (
+                    &signal.map_or(Reason::Exited(*status), Reason::Killed),
+                    *crashes,
+                );
                 return judge(Facts::Inner {
                     crashes,
                     exit,
@@ -145,9 +175,9 @@ impl Incident {
                 follows_broken_barrier: follows.scope_end || follows.broken_wait,
             }),
             Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),
-            Self::Caveat(caveat) => {
-                caveat.standing().map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt))))
-            }
+            Self::Caveat(caveat) => caveat
+                .standing()
+                .map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt)))),
         };
         facts.map_or(Judgement::Asked, judge)
     }
@@ -237,16 +267,24 @@ impl fmt::Display for Judged {
         }
         match &self.decided_by {
             Some(DecidedBy::Strict(test)) => write!(f, "during the strict test `{test}`, ")?,
-            Some(DecidedBy::Excusing(test)) => write!(f, "excused by `{test}` while other tests shared the server: ")?,
+            Some(DecidedBy::Excusing(test)) => write!(
+                f,
+                "excused by `{test}` while other tests shared the server: "
+            )?,
             None => {}
         }
         match &self.incident {
             Incident::Exit(exit) => exit.fmt(f)?,
-            Incident::Printed(printed) => {
-                printed.report().iter().try_for_each(|it| write!(f, "`{}` {it}", printed.node))?
+            Incident::Printed(printed) => printed
+                .report()
+                .iter()
+                .try_for_each(|it| write!(f, "`{}` {it}", printed.node))?,
+            Incident::Child {
+                node, name, reason, ..
+            } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
+            Incident::Inner { node, crash, .. } => {
+                write!(f, "among the peers of `{node}`, {}", crash.text)?
             }
-            Incident::Child { node, name, reason, .. } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
-            Incident::Inner { node, crash, .. } => write!(f, "among the peers of `{node}`, {}", crash.text)?,
             Incident::Leak(leak) => leak.fmt(f)?,
             Incident::Lost(lost) => lost.fmt(f)?,
             Incident::Caveat(caveat) => caveat.doubt().fmt(f)?,
@@ -257,12 +295,18 @@ impl fmt::Display for Judged {
         f.write_str(match self.concern() {
             Some(Concern::UnreadExit) => "; the test neither requested nor read this exit",
             Some(Concern::InFinalStop) => "; this happened after the test had ended",
-            Some(Concern::InTeardown) => "; the test had dropped another server, which may be the reason",
+            Some(Concern::InTeardown) => {
+                "; the test had dropped another server, which may be the reason"
+            }
             Some(Concern::InFirstBoot) => "; the test learned only that the start had failed",
             Some(Concern::Unlinked) => "; it is not linked to a test",
-            Some(Concern::SeenOnlyAsError) => "; the test learned of this exit only through a failed call or wait",
+            Some(Concern::SeenOnlyAsError) => {
+                "; the test learned of this exit only through a failed call or wait"
+            }
             Some(Concern::NotAsRequested) => "; the test tried to end it in another way",
-            Some(Concern::AfterBrokenBarrier) => "; its test had ended while it waited at a barrier",
+            Some(Concern::AfterBrokenBarrier) => {
+                "; its test had ended while it waited at a barrier"
+            }
             Some(Concern::UnusualStop | Concern::Tolerated | Concern::Other(_)) | None => "",
         })
     }

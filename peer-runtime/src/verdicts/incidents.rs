@@ -67,8 +67,19 @@ struct Entry {
 impl Incidents {
     pub fn new(policy: Policy) -> Self {
         let (entries, end, early_receipts, failed_starts) = Default::default();
-        let list = List { entries, limit: 8 * KEPT, policy, end, early_receipts, failed_starts, deferred: None };
-        Self { list: Mutex::new(list), changed: watch::channel(()).0 }
+        let list = List {
+            entries,
+            limit: 8 * KEPT,
+            policy,
+            end,
+            early_receipts,
+            failed_starts,
+            deferred: None,
+        };
+        Self {
+            list: Mutex::new(list),
+            changed: watch::channel(()).0,
+        }
     }
 
     pub fn policy(&self) -> Policy {
@@ -88,7 +99,11 @@ impl Incidents {
     /// Records that the stop at the exit of the executable begins. It happens during no test, so only the owner of the
     /// scope can allow the warnings that it causes.
     pub(crate) fn begin_last_stop(&self) {
-        self.list.lock().end.last_stop.get_or_insert_with(Instant::now);
+        self.list
+            .lock()
+            .end
+            .last_stop
+            .get_or_insert_with(Instant::now);
     }
 
     pub(crate) fn add(&self, incident: Incident) {
@@ -109,13 +124,30 @@ impl Incidents {
         crashes: Option<Crashes>,
         mut all: Vec<InnerCrash>,
     ) {
-        self.list.lock().entries.retain(|entry| match &entry.incident {
-            Incident::Inner { node: of, started: then, crash, .. } if (of, *then) == (node, started) => {
-                all.iter().position(|it| it == crash).map(|at| all.remove(at)).is_some()
-            }
-            _ => true,
+        self.list
+            .lock()
+            .entries
+            .retain(|entry| match &entry.incident {
+                Incident::Inner {
+                    node: of,
+                    started: then,
+                    crash,
+                    ..
+                } if (of, *then) == (node, started) => all
+                    .iter()
+                    .position(|it| it == crash)
+                    .map(|at| all.remove(at))
+                    .is_some(),
+                _ => true,
+            });
+        all.into_iter().for_each(|crash| {
+            self.add(Incident::Inner {
+                node: Arc::clone(node),
+                started,
+                crash,
+                crashes,
+            })
         });
-        all.into_iter().for_each(|crash| self.add(Incident::Inner { node: Arc::clone(node), started, crash, crashes }));
     }
 
     fn insert(&self, incident: Incident, in_check: Option<Concern>) {
@@ -124,7 +156,10 @@ impl Incidents {
             return deferred.push(caveat);
         }
         if let Incident::Printed(printed) = &incident
-            && let Some(at) = list.early_receipts.iter().position(|(node, at)| is_panic_at(printed, node, at))
+            && let Some(at) = list
+                .early_receipts
+                .iter()
+                .position(|(node, at)| is_panic_at(printed, node, at))
         {
             list.early_receipts.remove(at);
             printed.is_received.store(true, Ordering::Release);
@@ -133,7 +168,9 @@ impl Incidents {
             list.shrink();
         }
         let follows_wait = match (&incident, incident.node()) {
-            (Incident::Printed(_) | Incident::Lost(_), Some(node)) => list.end.take_broken_wait(node),
+            (Incident::Printed(_) | Incident::Lost(_), Some(node)) => {
+                list.end.take_broken_wait(node)
+            }
             _ => false,
         };
         list.entries.push(Entry {
@@ -167,39 +204,54 @@ impl Incidents {
     /// Returns the deferred caveats about faults, or else all of them. Some may be withdrawn.
     pub fn fault_caveats(&self) -> Vec<Caveat> {
         let list = self.list.lock();
-        let all = || list.entries.iter().filter_map(|entry| about_fault(&entry.incident)).collect();
+        let all = || {
+            list.entries
+                .iter()
+                .filter_map(|entry| about_fault(&entry.incident))
+                .collect()
+        };
         list.deferred.clone().unwrap_or_else(all)
     }
 
     /// Records that the test has received a panic as an error. The node has printed that panic exactly once.
     pub(crate) fn panic_received(&self, node: &str, location: &str) {
         let mut list = self.list.lock();
-        let is_it =
-            |it: &&Arc<PrintedCrash>| !it.is_received.load(Ordering::Acquire) && is_panic_at(it, node, location);
+        let is_it = |it: &&Arc<PrintedCrash>| {
+            !it.is_received.load(Ordering::Acquire) && is_panic_at(it, node, location)
+        };
         if let Some(printed) = list.printed().rfind(is_it) {
             return printed.is_received.store(true, Ordering::Release);
         }
-        list.early_receipts.push_front((node.to_owned(), location.to_owned()));
+        list.early_receipts
+            .push_front((node.to_owned(), location.to_owned()));
         list.early_receipts.truncate(KEPT);
     }
 
     /// Whether the test has received a panic at `location` that the node has not printed.
     pub fn has_received(&self, node: &str, location: &str) -> bool {
-        self.list.lock().early_receipts.iter().any(|(of, at)| of == node && at == location)
+        self.list
+            .lock()
+            .early_receipts
+            .iter()
+            .any(|(of, at)| of == node && at == location)
     }
 
     /// Records the error of a start or a restart, if its peer failed to boot.
     pub(crate) fn start_failed(&self, error: &Error) {
         if let Some(node) = error.node().filter(|_| error.is_boot_failed()) {
             let mut list = self.list.lock();
-            list.failed_starts.push_front(node.split('@').take(1).collect());
+            list.failed_starts
+                .push_front(node.split('@').take(1).collect());
             list.failed_starts.truncate(KEPT);
         }
     }
 
     /// Records that another start of `node` has begun.
     pub(crate) fn start_began(&self, node: &str) {
-        self.list.lock().failed_starts.retain(|failed| failed != node);
+        self.list
+            .lock()
+            .failed_starts
+            .retain(|failed| failed != node);
     }
 
     /// The names of the peers whose last start has failed.
@@ -208,7 +260,12 @@ impl Incidents {
     }
 
     pub fn has_stopped_before(&self, time: Instant) -> bool {
-        self.list.lock().end.stops.iter().any(|(since, _)| *since < time)
+        self.list
+            .lock()
+            .end
+            .stops
+            .iter()
+            .any(|(since, _)| *since < time)
     }
 
     /// Records that the scope began to stop its peers at `since`, except for the peers `others`.
@@ -230,7 +287,8 @@ impl Incidents {
     pub(crate) fn returned(&self, teardown: Option<ServerDrop>) {
         let end = &mut self.list.lock().end;
         end.returned.get_or_insert_with(Instant::now);
-        end.teardowns.extend(teardown.map(|first| (first, Instant::now())));
+        end.teardowns
+            .extend(teardown.map(|first| (first, Instant::now())));
     }
 
     /// Records that tests may use all peers of the scope from now on, as after the init hook of a group.
@@ -244,7 +302,12 @@ impl Incidents {
 
     /// Records that `node` outlives the scope, so that no teardown excuses its crash.
     pub(crate) fn spare(&self, node: &Arc<str>) {
-        self.list.lock().end.teardowns.iter_mut().for_each(|(first, _)| first.exempt.push(Arc::clone(node)));
+        self.list
+            .lock()
+            .end
+            .teardowns
+            .iter_mut()
+            .for_each(|(first, _)| first.exempt.push(Arc::clone(node)));
     }
 
     /// Records that the end of the scope fails a wait of `node` at a barrier.
@@ -258,9 +321,22 @@ impl Incidents {
     }
 
     /// Adds a user to the incidents since `since`. `user` receives the peer of an incident, and its users so far.
-    pub(crate) fn share(&self, since: Instant, user: impl Fn(Option<&str>, &[Sharer]) -> Option<Sharer>) {
-        for entry in self.list.lock().entries.iter_mut().rev().take_while(|entry| entry.added >= since) {
-            entry.users.extend(user(entry.incident.node(), &entry.users));
+    pub(crate) fn share(
+        &self,
+        since: Instant,
+        user: impl Fn(Option<&str>, &[Sharer]) -> Option<Sharer>,
+    ) {
+        for entry in self
+            .list
+            .lock()
+            .entries
+            .iter_mut()
+            .rev()
+            .take_while(|entry| entry.added >= since)
+        {
+            entry
+                .users
+                .extend(user(entry.incident.node(), &entry.users));
         }
     }
 
@@ -268,7 +344,10 @@ impl Incidents {
     pub fn judged(&self, since: Instant, context: Context, policy: Policy) -> Vec<Judged> {
         let list = self.list.lock();
         let during = &list.entries[list.entries.partition_point(|entry| entry.added < since)..];
-        during.iter().filter_map(|entry| list.judged(entry, context, policy)).collect()
+        during
+            .iter()
+            .filter_map(|entry| list.judged(entry, context, policy))
+            .collect()
     }
 
     /// Returns the incidents that are not silent and that no earlier call has returned, except those for which `waits`
@@ -278,7 +357,12 @@ impl Incidents {
         for at in 0..list.entries.len() {
             let judged = list.open(&list.entries[at], context);
             // A user that is still running may not expect what the earlier users have excused.
-            if judged.as_ref().map_or(!list.awaits_users(&list.entries[at]), |judged| !waits(judged)) {
+            if judged
+                .as_ref()
+                .map_or(!list.awaits_users(&list.entries[at]), |judged| {
+                    !waits(judged)
+                })
+            {
                 list.entries[at].is_settled = true;
                 all.extend(judged);
             }
@@ -289,7 +373,10 @@ impl Incidents {
     /// Returns what [`settle`](Self::settle) would return now.
     pub fn unsettled(&self) -> Vec<Judged> {
         let list = self.list.lock();
-        list.entries.iter().filter_map(|entry| list.open(entry, Context::Test)).collect()
+        list.entries
+            .iter()
+            .filter_map(|entry| list.open(entry, Context::Test))
+            .collect()
     }
 
     /// Whether the scope would fail if it ended now.
@@ -299,9 +386,12 @@ impl Incidents {
 
     /// Returns the exits of linked peers that a failed test should consider, in the order in which they were reported.
     pub fn exits(&self) -> Vec<Arc<UnexpectedExit>> {
-        let is_linked = |exit: &UnexpectedExit| !matches!(exit.peer.bond, Bond::Starting | Bond::Unlinked);
+        let is_linked =
+            |exit: &UnexpectedExit| !matches!(exit.peer.bond, Bond::Starting | Bond::Unlinked);
         let exit = |entry: &Entry| match &entry.incident {
-            Incident::Exit(exit) if is_linked(exit) && !exit.is_result() && entry.in_check.is_none() => {
+            Incident::Exit(exit)
+                if is_linked(exit) && !exit.is_result() && entry.in_check.is_none() =>
+            {
                 Some(Arc::clone(exit))
             }
             _ => None,
@@ -329,19 +419,29 @@ impl Incidents {
 
 impl List {
     fn printed(&self) -> impl DoubleEndedIterator<Item = &Arc<PrintedCrash>> {
-        self.entries.iter().filter_map(|entry| match &entry.incident {
-            Incident::Printed(printed) => Some(printed),
-            _ => None,
-        })
+        self.entries
+            .iter()
+            .filter_map(|entry| match &entry.incident {
+                Incident::Printed(printed) => Some(printed),
+                _ => None,
+            })
     }
 
     fn is_fatal(&self, exit: &UnexpectedExit) -> bool {
-        exit.with_facts(Instant::now(), self.end.explains_exit(&exit.node, exit.at), |end| end.takes_scope_down())
+        exit.with_facts(
+            Instant::now(),
+            self.end.explains_exit(&exit.node, exit.at),
+            |end| end.takes_scope_down(),
+        )
     }
 
     /// Other tests have no say about the private peers of a test.
     fn users<'a>(&self, entry: &'a Entry) -> &'a [Sharer] {
-        if self.end.is_shared(entry.incident.node(), entry.added) { &entry.users } else { &[] }
+        if self.end.is_shared(entry.incident.node(), entry.added) {
+            &entry.users
+        } else {
+            &[]
+        }
     }
 
     fn awaits_users(&self, entry: &Entry) -> bool {
@@ -350,7 +450,9 @@ impl List {
     }
 
     fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
-        let Entry { incident, added, .. } = entry;
+        let Entry {
+            incident, added, ..
+        } = entry;
         let follows = Follows {
             scope_end: self.end.explains(incident, *added),
             teardown: self.end.follows_teardown(incident, *added),
@@ -360,7 +462,10 @@ impl List {
             Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
             None => incident.verdict(follows, context, policy),
         };
-        let owner = self.end.policy(incident.node(), *added, self.policy).and(policy);
+        let owner = self
+            .end
+            .policy(incident.node(), *added, self.policy)
+            .and(policy);
         let (verdict, decided_by) = verdict::of_users(judge, owner, self.users(entry));
         (verdict != Judgement::Asked).then(|| Judged {
             incident: entry.incident.clone(),
@@ -372,16 +477,26 @@ impl List {
     }
 
     fn open(&self, entry: &Entry, context: Context) -> Option<Judged> {
-        let is_reported = entry.is_settled || matches!(&entry.incident, Incident::Exit(exit) if self.is_fatal(exit));
-        if is_reported { None } else { self.judged(entry, context, Policy::default()) }
+        let is_reported = entry.is_settled
+            || matches!(&entry.incident, Incident::Exit(exit) if self.is_fatal(exit));
+        if is_reported {
+            None
+        } else {
+            self.judged(entry, context, Policy::default())
+        }
     }
 
     /// Removes the silent entries that cannot explain a failure, and the middle of each long series of warnings.
     fn shrink(&mut self) {
         let (now, mut counts, mut seen) = (Instant::now(), HashMap::new(), HashMap::new());
-        let kinds: Vec<_> =
-            self.entries.iter().map(|entry| self.open(entry, Context::Test).map(|it| it.kind())).collect();
-        kinds.iter().for_each(|kind| *counts.entry(*kind).or_insert(0) += 1);
+        let kinds: Vec<_> = self
+            .entries
+            .iter()
+            .map(|entry| self.open(entry, Context::Test).map(|it| it.kind()))
+            .collect();
+        kinds
+            .iter()
+            .for_each(|kind| *counts.entry(*kind).or_insert(0) += 1);
         let mut kinds = kinds.into_iter();
         self.entries.retain(|entry| {
             let kind = kinds.next().flatten();
@@ -401,12 +516,23 @@ impl List {
 }
 
 fn about_fault(incident: &Incident) -> Option<Caveat> {
-    let Incident::Caveat(caveat) = incident else { return None };
-    matches!(Warning::of_doubt(caveat.doubt()), Warning::Fault | Warning::Clock).then(|| caveat.clone())
+    let Incident::Caveat(caveat) = incident else {
+        return None;
+    };
+    matches!(
+        Warning::of_doubt(caveat.doubt()),
+        Warning::Fault | Warning::Clock
+    )
+    .then(|| caveat.clone())
 }
 
 /// Compares only the file and the line, because some panic hooks print no column.
 fn is_panic_at(printed: &PrintedCrash, node: &str, location: &str) -> bool {
     let is_same = |own: &String| own.split(':').take(2).eq(location.split(':').take(2));
-    *printed.node == *node && printed.report.lock().as_ref().is_some_and(|it| it.location.as_ref().is_some_and(is_same))
+    *printed.node == *node
+        && printed
+            .report
+            .lock()
+            .as_ref()
+            .is_some_and(|it| it.location.as_ref().is_some_and(is_same))
 }

@@ -18,7 +18,10 @@ type Count = Arc<watch::Sender<usize>>;
 
 impl Default for Leniency {
     fn default() -> Self {
-        Self { exits: Exits::default(), hindrances: Arc::new(watch::channel(0).0) }
+        Self {
+            exits: Exits::default(),
+            hindrances: Arc::new(watch::channel(0).0),
+        }
     }
 }
 
@@ -68,7 +71,10 @@ impl Leniency {
     pub async fn watch<T>(&self, work: impl Future<Output = T>) -> (T, bool) {
         let mut changes = self.hindrances.subscribe();
         let was_hindered = *changes.borrow_and_update() > 0;
-        (work.await, was_hindered || changes.has_changed().unwrap_or_default())
+        (
+            work.await,
+            was_hindered || changes.has_changed().unwrap_or_default(),
+        )
     }
 
     /// Completes when `limit` has passed without a hindrance. The time starts again after each hindrance.
@@ -78,7 +84,11 @@ impl Leniency {
             let mut changes = count.subscribe();
             loop {
                 let is_hindered = *changes.borrow_and_update() > 0;
-                if !is_hindered && io_thread::within(deadline, changes.changed()).await.is_none() {
+                if !is_hindered
+                    && io_thread::within(deadline, changes.changed())
+                        .await
+                        .is_none()
+                {
                     return;
                 }
                 // The wait cannot fail, because `count` is a sender.

@@ -48,7 +48,14 @@ pub enum Receipt {
 impl LostError {
     pub(crate) fn new(kind: LostKind, text: &str) -> Self {
         let receipt = Mutex::new(Receipt::Lost);
-        Self { node: None, text: one_line(text), at: Instant::now(), kind, crashes: None, receipt }
+        Self {
+            node: None,
+            text: one_line(text),
+            at: Instant::now(),
+            kind,
+            crashes: None,
+            receipt,
+        }
     }
 
     pub fn receipt(&self) -> Receipt {
@@ -59,7 +66,11 @@ impl LostError {
 impl fmt::Display for LostError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.node {
-            Some(node) => write!(f, "`{node}` had an error that the test never received: {}", self.text),
+            Some(node) => write!(
+                f,
+                "`{node}` had an error that the test never received: {}",
+                self.text
+            ),
             None => f.write_str(&self.text),
         }
     }
@@ -68,7 +79,11 @@ impl fmt::Display for LostError {
 /// Makes the text of an error fit into a warning or an entry of the timeline.
 pub(crate) fn one_line(text: &str) -> String {
     let start = truncate::start(text, MAX_TEXT);
-    let lines: Vec<&str> = start.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let lines: Vec<&str> = start
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .collect();
     let mut line = sanitize::text(&lines.join("; ")).into_owned();
     if start.len() < text.len() {
         line.push_str("..");

@@ -54,7 +54,12 @@ impl Observations {
 
     /// The observations that the test made up to and including `time`.
     pub(crate) fn until(&self, time: Instant) -> Vec<Observation> {
-        self.0.lock().iter().filter(|(_, at)| *at <= time).map(|(observation, _)| *observation).collect()
+        self.0
+            .lock()
+            .iter()
+            .filter(|(_, at)| *at <= time)
+            .map(|(observation, _)| *observation)
+            .collect()
     }
 }
 
@@ -102,7 +107,8 @@ mod tests {
     /// Whether an error reaches the test's own code, for each of three receivers of the error: the test body, a
     /// history, and a spawned task.
     fn reaches(consumers: &Consumers) -> [bool; 3] {
-        [Poller::Body, Poller::Library, Poller::Unknown].map(|by| block_on(by.runs(async { is_for_test(consumers) })))
+        [Poller::Body, Poller::Library, Poller::Unknown]
+            .map(|by| block_on(by.runs(async { is_for_test(consumers) })))
     }
 
     #[test]

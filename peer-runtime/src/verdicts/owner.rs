@@ -45,7 +45,12 @@ pub enum PeerEvent<'a> {
     VerdictMayChange,
     /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
     /// a result, the receiver of this event records that error in `observations`.
-    Down { node: &'a str, reason: &'a Reason, output: &'a str, observations: &'a Observations },
+    Down {
+        node: &'a str,
+        reason: &'a Reason,
+        output: &'a str,
+        observations: &'a Observations,
+    },
 }
 
 pub trait Owner: PeerEvents + BarrierGate {

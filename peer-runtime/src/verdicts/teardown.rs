@@ -60,9 +60,17 @@ impl Teardown {
     /// Returns the series that is going on at `now`.
     pub(crate) fn series(&self, now: Instant) -> Series {
         let state = self.0.lock();
-        let pause = if state.ending.is_empty() { GAP } else { LONGEST_STOP };
+        let pause = if state.ending.is_empty() {
+            GAP
+        } else {
+            LONGEST_STOP
+        };
         let goes_on = state.last.is_some_and(|last| now < last + pause);
-        if goes_on { state.series.clone() } else { Series::default() }
+        if goes_on {
+            state.series.clone()
+        } else {
+            Series::default()
+        }
     }
 
     /// Records a drop. `ending` is the name of its peer, if that is still running.
@@ -120,7 +128,11 @@ mod tests {
 
     fn after_drop(at: Instant) -> Teardown {
         let teardown = Teardown::default();
-        let server = Some(ServerDrop { node: "leader".into(), at, exempt: Vec::new() });
+        let server = Some(ServerDrop {
+            node: "leader".into(),
+            at,
+            exempt: Vec::new(),
+        });
         teardown.add(Series { server, view: None }, Some("leader"), at);
         teardown
     }
@@ -139,7 +151,12 @@ mod tests {
     #[test]
     fn a_peer_that_never_goes_down_does_not_keep_the_series_open() {
         let start = Instant::now();
-        assert!(after_drop(start).series(start + LONGEST_STOP).server.is_none());
+        assert!(
+            after_drop(start)
+                .series(start + LONGEST_STOP)
+                .server
+                .is_none()
+        );
     }
 
     #[test]

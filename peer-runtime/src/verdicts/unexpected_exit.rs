@@ -26,7 +26,12 @@ pub struct UnexpectedExit {
 
 impl UnexpectedExit {
     /// Passes the facts about this exit to `decide`, with what the test had observed by `time`.
-    pub(crate) fn with_facts<T>(&self, time: Instant, is_late: bool, decide: impl FnOnce(End<'_>) -> T) -> T {
+    pub(crate) fn with_facts<T>(
+        &self,
+        time: Instant,
+        is_late: bool,
+        decide: impl FnOnce(End<'_>) -> T,
+    ) -> T {
         decide(End {
             ending: &self.ending,
             peer: self.peer,
@@ -38,9 +43,17 @@ impl UnexpectedExit {
 
     /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the test knew by then.
     pub(crate) fn plain_verdict(&self, time: Instant) -> Judgement {
-        let peer = Traits { bond: Bond::Linked, crashes: None, ..self.peer };
+        let peer = Traits {
+            bond: Bond::Linked,
+            crashes: None,
+            ..self.peer
+        };
         self.with_facts(time, false, |end| {
-            verdict::judge(Facts::End(End { peer, ..end }), Context::Test, Policy::default())
+            verdict::judge(
+                Facts::End(End { peer, ..end }),
+                Context::Test,
+                Policy::default(),
+            )
         })
     }
 
@@ -51,7 +64,8 @@ impl UnexpectedExit {
 
     /// Whether this is the exit of a tool that has simply finished, or whose output the test reads.
     pub(crate) fn is_result(&self) -> bool {
-        self.peer.is_tool && !self.is_crash() || self.with_facts(Instant::now(), false, |end| end.is_result())
+        self.peer.is_tool && !self.is_crash()
+            || self.with_facts(Instant::now(), false, |end| end.is_result())
     }
 
     /// The source location of the fatal panic or crash.
@@ -74,13 +88,26 @@ impl UnexpectedExit {
 
     /// Whether the peer was killed because its stop took too long.
     pub fn has_hung(&self) -> bool {
-        self.was_stopping() && self.ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some())
+        self.was_stopping()
+            && self
+                .ending
+                .requests
+                .stop
+                .as_ref()
+                .is_some_and(|stop| stop.exceeded.is_some())
     }
 
     /// Describes the exit in one line, without the node name: `went down: exit status 3`.
     pub fn what_happened(&self) -> String {
-        let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };
-        format!("{what}: {}", explained(&self.ending.exit, self.explanation.as_ref()))
+        let what = if self.was_stopping() {
+            "did not stop gracefully"
+        } else {
+            "went down"
+        };
+        format!(
+            "{what}: {}",
+            explained(&self.ending.exit, self.explanation.as_ref())
+        )
     }
 
     /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by then and the test had
@@ -88,9 +115,11 @@ impl UnexpectedExit {
     pub fn may_explain(&self, time: Instant) -> bool {
         let is_unknown = match self.is_crash() {
             true => self.plain_verdict(time) == Judgement::Fails(None),
-            false => {
-                self.observations.until(time).iter().all(|it| matches!(it, Observation::Output | Observation::Attempt))
-            }
+            false => self
+                .observations
+                .until(time)
+                .iter()
+                .all(|it| matches!(it, Observation::Output | Observation::Attempt)),
         };
         self.at <= time && is_unknown
     }

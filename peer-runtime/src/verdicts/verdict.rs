@@ -146,9 +146,11 @@ impl Concern {
         match self {
             Self::UnreadExit => Warning::Exit,
             Self::UnusualStop | Self::InFinalStop | Self::InTeardown => Warning::Stop,
-            Self::InFirstBoot | Self::Unlinked | Self::SeenOnlyAsError | Self::NotAsRequested | Self::Tolerated => {
-                Warning::Crash
-            }
+            Self::InFirstBoot
+            | Self::Unlinked
+            | Self::SeenOnlyAsError
+            | Self::NotAsRequested
+            | Self::Tolerated => Warning::Crash,
             Self::AfterBrokenBarrier => Warning::Panic,
             Self::Other(kind) => kind,
         }
@@ -183,16 +185,31 @@ pub(crate) fn of_users(
     owner: Policy,
     users: &[Sharer],
 ) -> (Judgement, Option<DecidedBy>) {
-    let verdicts: Vec<_> = users.iter().map(|user| (judge(owner.and(user.policy)), user)).collect();
-    let excusing = verdicts.iter().find(|(verdict, _)| *verdict == Judgement::Asked);
-    let failing = verdicts.iter().find(|(verdict, _)| matches!(verdict, Judgement::Fails(_)));
-    let worst = failing.or_else(|| verdicts.iter().find(|(verdict, _)| *verdict != Judgement::Asked));
+    let verdicts: Vec<_> = users
+        .iter()
+        .map(|user| (judge(owner.and(user.policy)), user))
+        .collect();
+    let excusing = verdicts
+        .iter()
+        .find(|(verdict, _)| *verdict == Judgement::Asked);
+    let failing = verdicts
+        .iter()
+        .find(|(verdict, _)| matches!(verdict, Judgement::Fails(_)));
+    let worst = failing.or_else(|| {
+        verdicts
+            .iter()
+            .find(|(verdict, _)| *verdict != Judgement::Asked)
+    });
     match (worst, excusing) {
         (None, None) => (judge(owner), None),
         (None, Some(_)) => (Judgement::Asked, None),
-        (Some((Judgement::Warns(concern) | Judgement::Fails(Some(concern)), _)), Some((_, user))) => {
-            (Judgement::Warns(*concern), Some(DecidedBy::Excusing(Arc::clone(&user.test))))
-        }
+        (
+            Some((Judgement::Warns(concern) | Judgement::Fails(Some(concern)), _)),
+            Some((_, user)),
+        ) => (
+            Judgement::Warns(*concern),
+            Some(DecidedBy::Excusing(Arc::clone(&user.test))),
+        ),
         (Some((verdict @ Judgement::Fails(Some(_)), user)), None) if user.policy.is_strict => {
             (*verdict, Some(DecidedBy::Strict(Arc::clone(&user.test))))
         }
@@ -204,34 +221,57 @@ pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Judge
     let verdict = match facts {
         Facts::End(end) => {
             // A teardown is guessed from symbols and pauses, on which no strict verdict may depend.
-            let end = End { follows_teardown: end.follows_teardown && !policy.is_strict, ..end };
+            let end = End {
+                follows_teardown: end.follows_teardown && !policy.is_strict,
+                ..end
+            };
             of_end(end, context, end.peer.crashes.unwrap_or(policy.crashes))
         }
         // The node may be about to read the crash, so only the end of the test decides.
         Facts::Inner { .. } if context == Context::Nemesis => Judgement::Asked,
-        Facts::Inner { crashes, exit, is_late, follows_teardown } => match crashes.unwrap_or(policy.crashes) {
+        Facts::Inner {
+            crashes,
+            exit,
+            is_late,
+            follows_teardown,
+        } => match crashes.unwrap_or(policy.crashes) {
             Crashes::Fail if is_late && !exit.is_trap() => Judgement::Warns(Concern::InFinalStop),
-            Crashes::Fail if follows_teardown && !policy.is_strict && !exit.shows_crash_signal() => {
+            Crashes::Fail
+                if follows_teardown && !policy.is_strict && !exit.shows_crash_signal() =>
+            {
                 Judgement::Warns(Concern::InTeardown)
             }
             Crashes::Fail => FAILS,
             Crashes::Report => Judgement::Warns(Concern::Tolerated),
             Crashes::Ignore => Judgement::Asked,
         },
-        Facts::Printed(printed) => of_printed(printed, context, printed.crashes.unwrap_or(policy.crashes)),
-        Facts::Child { crashes } if crashes.unwrap_or(policy.crashes) == Crashes::Ignore => Judgement::Asked,
-        Facts::Child { .. } => Judgement::Warns(Concern::Other(Warning::Child)),
-        Facts::Lost { kind, receipt: Receipt::Lost, crashes, follows_broken_barrier: false } => {
-            of_lost(kind, crashes.unwrap_or(policy.crashes))
+        Facts::Printed(printed) => {
+            of_printed(printed, context, printed.crashes.unwrap_or(policy.crashes))
         }
+        Facts::Child { crashes } if crashes.unwrap_or(policy.crashes) == Crashes::Ignore => {
+            Judgement::Asked
+        }
+        Facts::Child { .. } => Judgement::Warns(Concern::Other(Warning::Child)),
+        Facts::Lost {
+            kind,
+            receipt: Receipt::Lost,
+            crashes,
+            follows_broken_barrier: false,
+        } => of_lost(kind, crashes.unwrap_or(policy.crashes)),
         Facts::Lost { .. } => Judgement::Asked,
         Facts::Other(concern) => Judgement::Warns(concern),
     };
-    let Judgement::Warns(concern) = verdict else { return verdict };
+    let Judgement::Warns(concern) = verdict else {
+        return verdict;
+    };
     match concern.kind() {
         Warning::Leak if policy.forbids_leaks => Judgement::Fails(Some(concern)),
-        kind if policy.allows(kind) || context == Context::Unfinished && kind.is_about_pass() => Judgement::Asked,
-        _ if policy.is_strict && concern != Concern::AfterBrokenBarrier => Judgement::Fails(Some(concern)),
+        kind if policy.allows(kind) || context == Context::Unfinished && kind.is_about_pass() => {
+            Judgement::Asked
+        }
+        _ if policy.is_strict && concern != Concern::AfterBrokenBarrier => {
+            Judgement::Fails(Some(concern))
+        }
         _ => verdict,
     }
 }
@@ -245,7 +285,9 @@ fn of_end(end: End<'_>, context: Context, crashes: Crashes) -> Judgement {
         _ if context == Context::Nemesis && cause == Cause::Crash => FAILS,
         _ if end.takes_scope_down() => FAILS,
         // A check may read an exit status and judge it itself, as for a repair tool. Nothing excuses death by a signal.
-        (Some(_), FAILS) if context == Context::Recovery && end.ending.exit.is_own_status() => Judgement::Asked,
+        (Some(_), FAILS) if context == Context::Recovery && end.ending.exit.is_own_status() => {
+            Judgement::Asked
+        }
         (_, FAILS) if context == Context::Recovery => FAILS,
         (Some(Reading::Expected), _) => Judgement::Asked,
         _ if crashes == Crashes::Ignore => Judgement::Asked,
@@ -268,7 +310,9 @@ fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Judgement
         // The test itself has caused this panic, by ending without arriving at the barrier.
         _ if printed.is_rust_panic && printed.follows_broken_barrier => Judgement::Asked,
         _ if context == Context::Recovery && printed.is_rust_panic => FAILS,
-        _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => Judgement::Asked,
+        _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => {
+            Judgement::Asked
+        }
         _ if printed.is_rust_panic && printed.may_follow_broken_barrier => {
             Judgement::Warns(Concern::AfterBrokenBarrier)
         }
@@ -278,7 +322,11 @@ fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Judgement
 
 fn of_lost(kind: LostKind, crashes: Crashes) -> Judgement {
     match kind {
-        LostKind::Panic | LostKind::ListedPanic | LostKind::NodeDown if crashes == Crashes::Ignore => Judgement::Asked,
+        LostKind::Panic | LostKind::ListedPanic | LostKind::NodeDown
+            if crashes == Crashes::Ignore =>
+        {
+            Judgement::Asked
+        }
         LostKind::Panic | LostKind::ListedPanic => Judgement::Warns(Concern::Other(Warning::Panic)),
         LostKind::Error | LostKind::NodeDown => Judgement::Warns(Concern::Other(Warning::Lost)),
     }
@@ -295,13 +343,21 @@ enum Reading {
 impl End<'_> {
     /// The verdict if the test has not read the end, and has set no policy. The first matching rule wins.
     fn if_unread(&self) -> Judgement {
-        let (Ending { exit, is_announced, .. }, Traits { bond, is_tool, .. }) = (self.ending, self.peer);
+        let (
+            Ending {
+                exit, is_announced, ..
+            },
+            Traits { bond, is_tool, .. },
+        ) = (self.ending, self.peer);
         match self.ending.cause() {
             Cause::Requested => Judgement::Asked,
             Cause::Finished if is_tool || self.is_late || self.follows_teardown => Judgement::Asked,
             // The error of the start has told the test. A test may expect that error, but hardly a crash behind it.
             _ if bond == Bond::Starting => {
-                match *is_announced || matches!(exit, Reason::Killed(_)) || exit.shows_crash_signal() {
+                match *is_announced
+                    || matches!(exit, Reason::Killed(_))
+                    || exit.shows_crash_signal()
+                {
                     true => Judgement::Warns(Concern::InFirstBoot),
                     false => Judgement::Asked,
                 }
@@ -309,7 +365,9 @@ impl End<'_> {
             Cause::Finished => Judgement::Warns(Concern::UnreadExit),
             Cause::UnusualStop => Judgement::Warns(Concern::UnusualStop),
             _ if self.may_follow_final_stop() => Judgement::Warns(Concern::InFinalStop),
-            _ if self.follows_teardown && !exit.shows_crash_signal() => Judgement::Warns(Concern::InTeardown),
+            _ if self.follows_teardown && !exit.shows_crash_signal() => {
+                Judgement::Warns(Concern::InTeardown)
+            }
             _ if self.is_result() => Judgement::Warns(Concern::UnreadExit),
             _ if bond == Bond::Unlinked => Judgement::Warns(Concern::Unlinked),
             Cause::Crash | Cause::FailedStop => FAILS,
@@ -317,17 +375,30 @@ impl End<'_> {
     }
 
     fn reading(&self) -> Option<Reading> {
-        let (cause, attempt) = (self.ending.cause(), self.observed.iter().position(|it| *it == Observation::Attempt));
+        let (cause, attempt) = (
+            self.ending.cause(),
+            self.observed
+                .iter()
+                .position(|it| *it == Observation::Attempt),
+        );
         // After a stop, the reason says only that the peer was stopped.
         let shows_exit = matches!(cause, Cause::Crash | Cause::Finished);
-        let mut readings = self.observed.iter().enumerate().filter(|(_, observation)| match observation {
-            Observation::ExitStatus => true,
-            Observation::Reason | Observation::State => shows_exit,
-            Observation::Output | Observation::Error | Observation::Attempt => false,
-        });
+        let mut readings =
+            self.observed
+                .iter()
+                .enumerate()
+                .filter(|(_, observation)| match observation {
+                    Observation::ExitStatus => true,
+                    Observation::Reason | Observation::State => shows_exit,
+                    Observation::Output | Observation::Error | Observation::Attempt => false,
+                });
         // Code that restarts whatever is down also reads the state first, and expects no crash signal.
         let is_expected = |(at, observation): (usize, &Observation)| match attempt {
-            Some(_) if *observation == Observation::State && self.ending.exit.shows_crash_signal() => false,
+            Some(_)
+                if *observation == Observation::State && self.ending.exit.shows_crash_signal() =>
+            {
+                false
+            }
             attempt => attempt.is_none_or(|attempt| at < attempt),
         };
         readings.clone().next()?;
@@ -344,13 +415,22 @@ impl End<'_> {
 
     /// Whether the end may be just a consequence of the stop of other peers.
     fn may_follow_final_stop(&self) -> bool {
-        let is_in_final_stop = self.ending.requests.stop.as_ref().is_some_and(|stop| stop.why == Reason::ScopeEnded);
-        (self.is_late || is_in_final_stop) && !self.ending.exit.is_trap() && !self.ending.is_announced
+        let is_in_final_stop = self
+            .ending
+            .requests
+            .stop
+            .as_ref()
+            .is_some_and(|stop| stop.why == Reason::ScopeEnded);
+        (self.is_late || is_in_final_stop)
+            && !self.ending.exit.is_trap()
+            && !self.ending.is_announced
     }
 
     /// Whether this is the exit status of a tool whose output the test reads.
     pub(crate) fn is_result(&self) -> bool {
-        let Ending { exit, is_announced, .. } = self.ending;
+        let Ending {
+            exit, is_announced, ..
+        } = self.ending;
         self.peer.is_tool && self.has(Observation::Output) && exit.is_own_status() && !is_announced
     }
 

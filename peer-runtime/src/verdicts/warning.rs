@@ -135,10 +135,16 @@ impl Warning {
             Killed { .. } => Self::Stop,
             NotInspected { .. } => Self::Inspection,
             UnclearAnswer { .. } => Self::Answer,
-            UncheckedHistory { .. } | InHistory(_) | SilentClient { .. } | Trickle { .. } | NotRestarted(_) => {
-                Self::History
-            }
-            FaultNotRun(_) | FaultIdle(_) | TriggerNotFired(_) | LaneAlone(_) | OverlapMissed { .. } => Self::Fault,
+            UncheckedHistory { .. }
+            | InHistory(_)
+            | SilentClient { .. }
+            | Trickle { .. }
+            | NotRestarted(_) => Self::History,
+            FaultNotRun(_)
+            | FaultIdle(_)
+            | TriggerNotFired(_)
+            | LaneAlone(_)
+            | OverlapMissed { .. } => Self::Fault,
             RoleNotFound(_) | PowerLossLeftOut(_) | NoTraffic(_) | Overload { .. } => Self::Fault,
             NoSync { .. } | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
@@ -154,7 +160,10 @@ impl Warning {
     #[doc(hidden)]
     pub fn hint(kinds: &[Self]) -> String {
         let names: Vec<_> = kinds.iter().map(|kind| format!("\"{kind}\"")).collect();
-        let calls: Vec<_> = kinds.iter().map(|kind| format!("`peer::allow(peer::Warning::{kind:?})`")).collect();
+        let calls: Vec<_> = kinds
+            .iter()
+            .map(|kind| format!("`peer::allow(peer::Warning::{kind:?})`"))
+            .collect();
         let (names, calls) = (names.join(", "), calls.join(" and "));
         format!(
             "strict mode forbids warnings; to expect this, call {calls}, or write `#[peer_test(allow = [{names}])]`"
@@ -164,7 +173,15 @@ impl Warning {
     /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says nothing.
     #[doc(hidden)]
     pub fn is_about_pass(self) -> bool {
-        matches!(self, Self::Answer | Self::History | Self::Fault | Self::Exploration | Self::Files | Self::Clock)
+        matches!(
+            self,
+            Self::Answer
+                | Self::History
+                | Self::Fault
+                | Self::Exploration
+                | Self::Files
+                | Self::Clock
+        )
     }
 }
 
@@ -199,34 +216,56 @@ enum CrashesOnWire {
 
 impl Default for Policy {
     fn default() -> Self {
-        Self { crashes: Crashes::Fail, is_strict: false, forbids_leaks: false, allowed: 0 }
+        Self {
+            crashes: Crashes::Fail,
+            is_strict: false,
+            forbids_leaks: false,
+            allowed: 0,
+        }
     }
 }
 
 impl Policy {
     pub(crate) fn of_environment() -> Self {
-        Self { is_strict: setting::is_on("PEER_STRICT"), ..Self::default() }
+        Self {
+            is_strict: setting::is_on("PEER_STRICT"),
+            ..Self::default()
+        }
     }
 
     /// Adds these kinds to the allowed warnings.
     pub fn allowing(self, kinds: &[Warning]) -> Self {
-        Self { allowed: kinds.iter().fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32), ..self }
+        Self {
+            allowed: kinds
+                .iter()
+                .fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32),
+            ..self
+        }
     }
 
     /// Whether this kind of warning is expected.
     pub fn allows(self, kind: Warning) -> bool {
-        self.allowed >> kind as u32 & 1 == 1 || kind == Warning::Clock && self.allows(Warning::Fault)
+        self.allowed >> kind as u32 & 1 == 1
+            || kind == Warning::Clock && self.allows(Warning::Fault)
     }
 
     /// The part of a group's policy that the scopes inside it start with.
     pub fn inherited(self) -> Self {
-        Self { is_strict: self.is_strict, allowed: self.allowed, ..Self::default() }
+        Self {
+            is_strict: self.is_strict,
+            allowed: self.allowed,
+            ..Self::default()
+        }
     }
 
     /// Combines two policies. What either one has set applies.
     pub fn and(self, other: Self) -> Self {
         Self {
-            crashes: if other.crashes == Crashes::Fail { self.crashes } else { other.crashes },
+            crashes: if other.crashes == Crashes::Fail {
+                self.crashes
+            } else {
+                other.crashes
+            },
             is_strict: self.is_strict || other.is_strict,
             forbids_leaks: self.forbids_leaks || other.forbids_leaks,
             allowed: self.allowed | other.allowed,

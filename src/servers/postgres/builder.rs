@@ -21,7 +21,12 @@ use crate::servers::versions::{Versions, major};
 const URL: &str = "PEER_POSTGRES_URL";
 
 /// The defaults of the run's server.
-const SHARED: &[&str] = &["fsync=off", "full_page_writes=off", "autovacuum=off", "max_connections=500"];
+const SHARED: &[&str] = &[
+    "fsync=off",
+    "full_page_writes=off",
+    "autovacuum=off",
+    "max_connections=500",
+];
 
 /// Begins to describe a PostgreSQL [database](Postgres::database) or [server](Postgres::start).
 pub fn postgres() -> Postgres {
@@ -104,7 +109,8 @@ impl Postgres {
     /// Settings that move the server's directory, its log or its addresses are refused. `port` works, but two runs then
     /// collide. `unix_socket_directories` can only be `.`, the data directory.
     pub fn setting(mut self, name: &str, value: impl Display) -> Self {
-        self.settings.set(&name.replace('-', "_"), value.to_string());
+        self.settings
+            .set(&name.replace('-', "_"), value.to_string());
         self
     }
 
@@ -122,7 +128,10 @@ impl Postgres {
     ///
     /// Use `arg` and `env_var`, since `args`, `env` and `files` would replace what the server needs. The server must
     /// stay on this machine, and at the address that the test's network gives it.
-    pub fn options(mut self, edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static) -> Self {
+    pub fn options(
+        mut self,
+        edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static,
+    ) -> Self {
         self.edits.0.push(Arc::new(edit));
         self
     }
@@ -142,7 +151,10 @@ impl Postgres {
         }
         let migrations = resolve("migrations", &self.migrations)?;
         let server = if existing_url()?.is_some() {
-            let options = [("setting", !self.settings.all().is_empty()), ("files", !self.files.is_empty())];
+            let options = [
+                ("setting", !self.settings.all().is_empty()),
+                ("files", !self.files.is_empty()),
+            ];
             refuse_for_existing(URL, &options)?;
             let server = existing_server().await?;
             self.versions.check(URL, server.version)?;
@@ -179,9 +191,16 @@ impl Postgres {
     async fn config(&self) -> Result<Config, Error> {
         self.settings.check(objection)?;
         // A link keeps its own name in the data directory.
-        let names = self.files.iter().map(|file| PathBuf::from(file.file_name().unwrap_or_default()));
+        let names = self
+            .files
+            .iter()
+            .map(|file| PathBuf::from(file.file_name().unwrap_or_default()));
         let files = names.zip(resolve("files", &self.files)?).collect();
-        Ok(Config { installation: find_postgres(self.versions).await?, settings: self.settings.clone(), files })
+        Ok(Config {
+            installation: find_postgres(self.versions).await?,
+            settings: self.settings.clone(),
+            files,
+        })
     }
 }
 
@@ -189,7 +208,8 @@ impl Postgres {
 fn resolve(option: &str, paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     let resolve = |path: &PathBuf| {
         let shown = std::path::absolute(path).unwrap_or_default();
-        path.canonicalize().map_err(|error| Error::file(&format!("read the `{option}` at"), &shown, &error))
+        path.canonicalize()
+            .map_err(|error| Error::file(&format!("read the `{option}` at"), &shown, &error))
     };
     paths.iter().map(resolve).collect()
 }
@@ -198,14 +218,22 @@ fn existing_url() -> Result<Option<Url>, Error> {
     Url::of_variable(
         URL,
         &["postgres", "postgresql"],
-        std::env::var("PGPORT").unwrap_or_default().parse().unwrap_or(5432),
+        std::env::var("PGPORT")
+            .unwrap_or_default()
+            .parse()
+            .unwrap_or(5432),
     )
 }
 
 #[crate::shared(timetrap = "10m", crate = "crate")]
 async fn existing_server() -> Result<Psql, Error> {
-    let url = existing_url()?.ok_or_else(|| Error::new(format!("set `{URL}` before the run begins")))?;
-    let mut url = if url.database.is_empty() { url.with_database("postgres") } else { url };
+    let url =
+        existing_url()?.ok_or_else(|| Error::new(format!("set `{URL}` before the run begins")))?;
+    let mut url = if url.database.is_empty() {
+        url.with_database("postgres")
+    } else {
+        url
+    };
     let fill = |part: &mut String, variable: &str| {
         if part.is_empty() {
             *part = std::env::var(variable).unwrap_or_default();
@@ -214,9 +242,18 @@ async fn existing_server() -> Result<Psql, Error> {
     fill(&mut url.host, "PGHOST");
     fill(&mut url.user, "PGUSER");
     fill(&mut url.password, "PGPASSWORD");
-    let mut server = Psql { program: find_psql()?, url, version: 0, is_existing: true };
-    let answer = server.sql("SHOW server_version; SELECT :'HOST'; SELECT :'USER'").await;
-    let answer = answer.map_err(|error| error.below(format!("cannot use the server of `{URL}`, {}", server.url)))?;
+    let mut server = Psql {
+        program: find_psql()?,
+        url,
+        version: 0,
+        is_existing: true,
+    };
+    let answer = server
+        .sql("SHOW server_version; SELECT :'HOST'; SELECT :'USER'")
+        .await;
+    let answer = answer.map_err(|error| {
+        error.below(format!("cannot use the server of `{URL}`, {}", server.url))
+    })?;
     server.version = major(&answer).unwrap_or_default();
     // Other clients may have other defaults than `psql`.
     if let [_, host, user] = Vec::from_iter(answer.lines())[..] {
@@ -243,8 +280,13 @@ async fn template(server: Psql, migrations: Vec<PathBuf>) -> Result<Template, Er
 #[crate::shared(timetrap = "10m", crate = "crate")]
 async fn migrated_data(config: Config, migrations: Vec<PathBuf>) -> Result<Data, Error> {
     let empty = initdb(config.installation.clone()).await?;
-    let (peer, psql) = config.start(&empty, &["fsync=off"], &Edits::default()).await?;
+    let (peer, psql) = config
+        .start(&empty, &["fsync=off"], &Edits::default())
+        .await?;
     migration::apply(&psql, &migrations).await?;
     peer.stop().await?;
-    Ok(Data { path: peer.priv_dir()?.join("data"), ..empty })
+    Ok(Data {
+        path: peer.priv_dir()?.join("data"),
+        ..empty
+    })
 }

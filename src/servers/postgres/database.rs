@@ -40,43 +40,72 @@ pub struct Database {
 impl Database {
     pub(super) async fn create(server: &Psql, template: Option<&str>) -> Result<Self, Error> {
         let name = name::of_test(&crate::test_name());
-        let (url, is_evidence) = (server.url.with_database(&name), Some(Arc::new(AtomicBool::new(true))));
-        let database = Self { server: server.clone(), name, url: url.complete(), hold: Hold::default(), is_evidence };
+        let (url, is_evidence) = (
+            server.url.with_database(&name),
+            Some(Arc::new(AtomicBool::new(true))),
+        );
+        let database = Self {
+            server: server.clone(),
+            name,
+            url: url.complete(),
+            hold: Hold::default(),
+            is_evidence,
+        };
         // This comes first, because the test may end while the server creates the database.
         let last = database.clone();
         crate::at_end(move |has_passed| last.end(has_passed));
         let created = server.sql(&create(server, &database.name, template)).await;
-        created.map_err(|error| error.below(format!("cannot create a database on {}", server.url)))?;
+        created
+            .map_err(|error| error.below(format!("cannot create a database on {}", server.url)))?;
         crate::claim_output(database.name());
         crate::comment(format!("database: {url}"));
         Ok(database)
     }
 
     fn end(self, has_passed: bool) {
-        let Self { server, name, hold, is_evidence, .. } = self;
+        let Self {
+            server,
+            name,
+            hold,
+            is_evidence,
+            ..
+        } = self;
         let is_evidence = is_evidence.is_some_and(|it| it.load(Ordering::Relaxed));
         // A template on the run's server ends with that server.
-        let is_due = if is_evidence { has_passed } else { server.is_existing };
+        let is_due = if is_evidence {
+            has_passed
+        } else {
+            server.is_existing
+        };
         if !is_due {
             return;
         }
         let script = format!("{} DROP DATABASE IF EXISTS {name};", close(&name));
-        let dropped =
-            hold.release().and_then(|()| crate::block_on(psql::run(server.command(), script.into(), DROP_LIMIT)));
+        let dropped = hold
+            .release()
+            .and_then(|()| crate::block_on(psql::run(server.command(), script.into(), DROP_LIMIT)));
         if let (Err(error), true) = (dropped, server.is_existing) {
-            error.below(format!("the database `{name}` stays on {}", server.url)).print();
+            error
+                .below(format!("the database `{name}` stays on {}", server.url))
+                .print();
         }
     }
 
     /// Makes the database end with its scope even after a failure, as a template does.
     pub(super) fn never_keep(&self) -> Result<(), Error> {
         let refusal = "other tests may use this database; call `into_template` in the shared function that creates it";
-        self.is_evidence.as_ref().ok_or_else(|| Error::new(refusal))?.store(false, Ordering::Relaxed);
+        self.is_evidence
+            .as_ref()
+            .ok_or_else(|| Error::new(refusal))?
+            .store(false, Ordering::Relaxed);
         Ok(())
     }
 
     pub(super) fn psql(&self) -> Psql {
-        Psql { url: self.server.url.with_database(&self.name), ..self.server.clone() }
+        Psql {
+            url: self.server.url.with_database(&self.name),
+            ..self.server.clone()
+        }
     }
 
     /// Returns the URL for a client, such as `postgres://postgres:PASSWORD@127.0.0.1:20000/NAME?sslmode=disable`. On an
@@ -148,7 +177,8 @@ impl Database {
     pub async fn into_template(self) -> Result<Template, Error> {
         self.never_keep()?;
         let closed = self.server.sql(&close(&self.name)).await;
-        closed.map_err(|error| error.below(format!("cannot turn `{}` into a template", self.name)))?;
+        closed
+            .map_err(|error| error.below(format!("cannot turn `{}` into a template", self.name)))?;
         Ok(Template(self))
     }
 }
@@ -176,9 +206,15 @@ impl Template {
 
 fn create(server: &Psql, name: &str, template: Option<&str>) -> String {
     // `FILE_COPY` needs two checkpoints, so it is faster only on a server that does not sync.
-    let strategy = if server.version >= 15 && !server.is_existing { "STRATEGY FILE_COPY" } else { "" };
+    let strategy = if server.version >= 15 && !server.is_existing {
+        "STRATEGY FILE_COPY"
+    } else {
+        ""
+    };
     // A connection to `template1` would prevent its copy.
-    let Some(template) = template else { return format!("CREATE DATABASE {name} TEMPLATE template0 {strategy}") };
+    let Some(template) = template else {
+        return format!("CREATE DATABASE {name} TEMPLATE template0 {strategy}");
+    };
     // `TO` would quote a whole list as one element. `set_config` applies its value, so it suits only those lists.
     format!(
         r"CREATE DATABASE {name} TEMPLATE {template} {strategy};

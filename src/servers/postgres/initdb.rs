@@ -31,7 +31,11 @@ log_line_prefix = '%m [%p] %q%u@%d '
 max_wal_size = 1GB";
 
 /// A locale that knows the cases of all letters, and that needs no package.
-const CTYPE: &str = if cfg!(target_os = "macos") { "--lc-ctype=en_US.UTF-8" } else { "--lc-ctype=C.UTF-8" };
+const CTYPE: &str = if cfg!(target_os = "macos") {
+    "--lc-ctype=en_US.UTF-8"
+} else {
+    "--lc-ctype=C.UTF-8"
+};
 
 /// Admits the clients of a test network.
 const NETWORK: &[u8] = b"host all,replication all 198.19.0.0/16 md5\n";
@@ -50,24 +54,55 @@ pub(super) struct Data {
 #[crate::shared(timetrap = "10m", crate = "crate")]
 pub(super) async fn initdb(installation: Installation) -> Result<Data, Error> {
     let (program, password) = (installation.directory.join("initdb"), random() + &random());
-    let options = StartOptions::new().name(crate::random_name("initdb")).own_dir(true);
-    let options = installation.command(options, "/bin/sh".into(), false).args(["-c", SCRIPT]).arg(&program);
-    let options = options.env_var("SETTINGS", SETTINGS).env_var("PASSWORD", password.as_str());
+    let options = StartOptions::new()
+        .name(crate::random_name("initdb"))
+        .own_dir(true);
+    let options = installation
+        .command(options, "/bin/sh".into(), false)
+        .args(["-c", SCRIPT])
+        .arg(&program);
+    let options = options
+        .env_var("SETTINGS", SETTINGS)
+        .env_var("PASSWORD", password.as_str());
     // Small segments are quick to copy, and to sync on a simulated disk.
-    let common = ["--no-sync", "--encoding=UTF8", "--locale=C", CTYPE, "--wal-segsize=1"];
+    let common = [
+        "--no-sync",
+        "--encoding=UTF8",
+        "--locale=C",
+        CTYPE,
+        "--wal-segsize=1",
+    ];
     // The default rounds of SCRAM would be most of the cost of a connection.
-    let login: &[_] =
-        if installation.version < 16 { &["--auth=md5"] } else { &["--auth=password", "--set=scram_iterations=1"] };
-    let peer = crate::start_link(common.iter().chain(login).fold(options, StartOptions::arg)).await?;
+    let login: &[_] = if installation.version < 16 {
+        &["--auth=md5"]
+    } else {
+        &["--auth=password", "--set=scram_iterations=1"]
+    };
+    let peer =
+        crate::start_link(common.iter().chain(login).fold(options, StartOptions::arg)).await?;
     let reason = peer.gone().await;
     if reason != Reason::Exited(0) {
-        let output: String = peer.output().iter().map(|line| format!("\n{}", line.text())).collect();
-        let help = if output.contains("could not look up effective user ID") { NAMELESS_USER } else { "" };
-        return Err(Error::new(format!("`{}` failed: {reason}{output}{help}", program.display())));
+        let output: String = peer
+            .output()
+            .iter()
+            .map(|line| format!("\n{}", line.text()))
+            .collect();
+        let help = if output.contains("could not look up effective user ID") {
+            NAMELESS_USER
+        } else {
+            ""
+        };
+        return Err(Error::new(format!(
+            "`{}` failed: {reason}{output}{help}",
+            program.display()
+        )));
     }
     let path = peer.priv_dir()?.join("data");
     let rules = path.join("pg_hba.conf");
-    let added = std::fs::File::options().append(true).open(&rules).and_then(|mut file| file.write_all(NETWORK));
+    let added = std::fs::File::options()
+        .append(true)
+        .open(&rules)
+        .and_then(|mut file| file.write_all(NETWORK));
     added.map_err(|error| Error::file("write", &rules, &error))?;
     Ok(Data { path, password })
 }

@@ -47,14 +47,21 @@ pub(super) struct Installation {
 
 impl Installation {
     /// Makes `options` run `program` with the user and the environment of the server.
-    pub(super) fn command(&self, options: StartOptions, program: PathBuf, is_in_network: bool) -> StartOptions {
+    pub(super) fn command(
+        &self,
+        options: StartOptions,
+        program: PathBuf,
+        is_in_network: bool,
+    ) -> StartOptions {
         let options = options.env(ignored_variables().map(|name| (name, EnvValue::Remove)));
         let options = options.env_var("LC_ALL", "C").env_var("TZ", "UTC");
         match &self.user {
             // No peer of a network is root.
             _ if is_in_network => options.program(program),
             Some(user) => options.program(program).user(user.as_str()),
-            None if self.unshares => options.program(("unshare", [UNSHARE[0].into(), UNSHARE[1].into(), program])),
+            None if self.unshares => {
+                options.program(("unshare", [UNSHARE[0].into(), UNSHARE[1].into(), program]))
+            }
             None => options.program(program),
         }
     }
@@ -62,44 +69,85 @@ impl Installation {
 
 /// The variables of this process that would configure the programs of PostgreSQL.
 pub(super) fn ignored_variables() -> impl Iterator<Item = OsString> {
-    std::env::vars_os().map(|(name, _)| name).filter(|name| name.as_encoded_bytes().starts_with(b"PG"))
+    std::env::vars_os()
+        .map(|(name, _)| name)
+        .filter(|name| name.as_encoded_bytes().starts_with(b"PG"))
 }
 
 #[crate::shared(crate = "crate")]
 pub(super) async fn find_postgres(versions: Versions) -> Result<Installation, Error> {
     let mut programs = POSTGRES.programs(&["postgres"]);
-    programs.retain(|postgres| ["initdb", "psql"].iter().all(|name| postgres.with_file_name(name).is_file()));
+    programs.retain(|postgres| {
+        ["initdb", "psql"]
+            .iter()
+            .all(|name| postgres.with_file_name(name).is_file())
+    });
     let (postgres, version) = POSTGRES.choose(programs, versions, &how_to_install(versions))?;
     let directory = postgres.with_file_name("");
-    let installation = Installation { directory, version, user: None, unshares: false };
+    let installation = Installation {
+        directory,
+        version,
+        user: None,
+        unshares: false,
+    };
     if !rustix::process::geteuid().is_root() {
         return Ok(installation);
     }
-    let user = if id("-u", "postgres").is_ok() { "postgres" } else { "nobody" };
+    let user = if id("-u", "postgres").is_ok() {
+        "postgres"
+    } else {
+        "nobody"
+    };
     let Err(error) = try_as(user, &postgres) else {
-        return Ok(Installation { user: Some(user.to_owned()), ..installation });
+        return Ok(Installation {
+            user: Some(user.to_owned()),
+            ..installation
+        });
     };
     let mut unshare = tethered("unshare");
     unshare.args(UNSHARE).arg(&postgres);
     if ask(unshare, "--version").is_ok() {
-        return Ok(Installation { unshares: true, ..installation });
+        return Ok(Installation {
+            unshares: true,
+            ..installation
+        });
     }
     let help = how_to_open(&postgres.canonicalize().unwrap_or(postgres));
-    Err(Error::new(format!("PostgreSQL refuses root, and does not work as `{user}`: {error}\nhelp: {help}")))
+    Err(Error::new(format!(
+        "PostgreSQL refuses root, and does not work as `{user}`: {error}\nhelp: {help}"
+    )))
 }
 
 pub(super) fn find_psql() -> Result<PathBuf, Error> {
     let mut programs = POSTGRES.programs(&["psql"]);
     // Debian's wrapper starts Perl each time. The programs behind it are in the list, too.
-    programs.retain(|psql| !psql.canonicalize().is_ok_and(|target| target.ends_with("pg_wrapper")));
-    let help = "run `apt-get install postgresql-client`, `dnf install postgresql` or `brew install libpq`";
-    Ok(Product { name: "`psql`", ..POSTGRES }.choose(programs, Versions::default(), help)?.0)
+    programs.retain(|psql| {
+        !psql
+            .canonicalize()
+            .is_ok_and(|target| target.ends_with("pg_wrapper"))
+    });
+    let help =
+        "run `apt-get install postgresql-client`, `dnf install postgresql` or `brew install libpq`";
+    Ok(Product {
+        name: "`psql`",
+        ..POSTGRES
+    }
+    .choose(programs, Versions::default(), help)?
+    .0)
 }
 
 fn id(flag: &str, user: &str) -> Result<u32, Error> {
     let mut id = tethered("id");
-    id.arg(flag).env("PATH", format!("{}:/usr/bin:/bin", std::env::var("PATH").unwrap_or_default()));
-    ask(id, user)?.parse().map_err(|_| Error::new(format!("`id {flag} {user}` prints no number")))
+    id.arg(flag).env(
+        "PATH",
+        format!(
+            "{}:/usr/bin:/bin",
+            std::env::var("PATH").unwrap_or_default()
+        ),
+    );
+    ask(id, user)?
+        .parse()
+        .map_err(|_| Error::new(format!("`id {flag} {user}` prints no number")))
 }
 
 fn try_as(user: &str, postgres: &Path) -> Result<String, Error> {
@@ -109,8 +157,12 @@ fn try_as(user: &str, postgres: &Path) -> Result<String, Error> {
 }
 
 fn how_to_install(versions: Versions) -> String {
-    let [apt, dnf, brew, conda] =
-        ["-", "", "@", "="].map(|sign| versions.newest().map(|major| format!("{sign}{major}")).unwrap_or_default());
+    let [apt, dnf, brew, conda] = ["-", "", "@", "="].map(|sign| {
+        versions
+            .newest()
+            .map(|major| format!("{sign}{major}"))
+            .unwrap_or_default()
+    });
     format!(
         "run `apt-get install postgresql{apt}`, `dnf install postgresql{dnf}-server postgresql{dnf}-contrib`, \
          `brew install postgresql{brew}` or `conda install -c conda-forge postgresql{conda}`; \
@@ -119,9 +171,17 @@ fn how_to_install(versions: Versions) -> String {
 }
 
 fn how_to_open(program: &Path) -> String {
-    let closed = program.ancestors().filter(|path| path.metadata().is_ok_and(|found| found.mode() & 0o001 == 0));
-    match closed.map(|path| format!(" '{}'", path.display())).collect::<String>().as_str() {
+    let closed = program
+        .ancestors()
+        .filter(|path| path.metadata().is_ok_and(|found| found.mode() & 0o001 == 0));
+    match closed
+        .map(|path| format!(" '{}'", path.display()))
+        .collect::<String>()
+        .as_str()
+    {
         "" => "run the tests as another user".to_owned(),
-        paths => format!("run `chmod o+x{paths}`, or install PostgreSQL in a directory that all users can enter"),
+        paths => format!(
+            "run `chmod o+x{paths}`, or install PostgreSQL in a directory that all users can enter"
+        ),
     }
 }

@@ -12,7 +12,10 @@ pub(super) fn random() -> String {
 
 /// Returns a new name. Of a long path, it keeps the end, which is the name of the function.
 pub(super) fn of_test(path: &str) -> String {
-    let words = Vec::from_iter(path.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()));
+    let words = Vec::from_iter(
+        path.split(|c: char| !c.is_ascii_alphanumeric())
+            .filter(|word| !word.is_empty()),
+    );
     let (test, unique) = (words.join("_").to_ascii_lowercase(), random());
     let room = LONGEST - "peer__".len() - unique.len();
     format!("peer_{}_{unique}", &test[test.len().saturating_sub(room)..])
@@ -24,12 +27,24 @@ mod tests {
 
     #[test]
     fn any_test_gets_a_plain_and_new_name() {
-        for test in ["", "größe::注文", "a\"; DROP DATABASE x; --'\\\n\0", &"Long::é".repeat(99)] {
+        for test in [
+            "",
+            "größe::注文",
+            "a\"; DROP DATABASE x; --'\\\n\0",
+            &"Long::é".repeat(99),
+        ] {
             let name = of_test(test);
             assert!(name.starts_with("peer_") && name.len() <= LONGEST, "{name}");
-            assert!(name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')), "{name}");
+            assert!(
+                name.bytes()
+                    .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')),
+                "{name}"
+            );
             assert_ne!(name, of_test(test));
         }
-        assert!(of_test(&("module::".repeat(20) + "stores_an_order")).contains("module_stores_an_order_"));
+        assert!(
+            of_test(&("module::".repeat(20) + "stores_an_order"))
+                .contains("module_stores_an_order_")
+        );
     }
 }

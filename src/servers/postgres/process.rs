@@ -38,10 +38,17 @@ pub(super) struct Config {
 /// Says why the user cannot have this setting.
 pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
     match (name, value) {
-        ("unix_socket_directories", "" | ".") | ("logging_collector", "off" | "false") | ("lc_messages", "c") => None,
-        ("listen_addresses", _) => Some("the server listens only on loopback, and in the test's network"),
-        ("data_directory" | "unix_socket_directories", _) => Some("the server stays in its own directory"),
-        ("logging_collector" | "log_destination" | "lc_messages", _) | ("log_min_messages", "fatal" | "panic") => {
+        ("unix_socket_directories", "" | ".")
+        | ("logging_collector", "off" | "false")
+        | ("lc_messages", "c") => None,
+        ("listen_addresses", _) => {
+            Some("the server listens only on loopback, and in the test's network")
+        }
+        ("data_directory" | "unix_socket_directories", _) => {
+            Some("the server stays in its own directory")
+        }
+        ("logging_collector" | "log_destination" | "lc_messages", _)
+        | ("log_min_messages", "fatal" | "panic") => {
             Some("the start and the reports read the server's log")
         }
         _ => None,
@@ -50,18 +57,42 @@ pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
 
 impl Config {
     /// The user's settings take precedence over `defaults`.
-    pub(super) async fn start(mut self, data: &Data, defaults: &[&str], edits: &Edits) -> Result<(Peer, Psql)> {
+    pub(super) async fn start(
+        mut self,
+        data: &Data,
+        defaults: &[&str],
+        edits: &Edits,
+    ) -> Result<(Peer, Psql)> {
         let port = self.settings.take_port()?;
         let files = Vec::from_iter([data.path.clone()].into_iter().chain(self.stage_files()?));
         let mut args = vec!["-D".to_owned(), "data".to_owned(), format!("--port={port}")];
-        args.extend(FIXED.iter().chain(defaults).map(|setting| format!("--{setting}")));
-        args.extend(self.settings.all().iter().map(|(name, value)| format!("--{name}={value}")));
-        let Installation { directory, version, .. } = &self.installation;
+        args.extend(
+            FIXED
+                .iter()
+                .chain(defaults)
+                .map(|setting| format!("--{setting}")),
+        );
+        args.extend(
+            self.settings
+                .all()
+                .iter()
+                .map(|(name, value)| format!("--{name}={value}")),
+        );
+        let Installation {
+            directory, version, ..
+        } = &self.installation;
         let options = |ip: Option<Ipv4Addr>| {
             self.installation
-                .command(crate::test_options(), directory.join("postgres"), ip.is_some())
+                .command(
+                    crate::test_options(),
+                    directory.join("postgres"),
+                    ip.is_some(),
+                )
                 .args(&args)
-                .arg(format!("--listen_addresses=127.0.0.1{}", ip.map(|ip| format!(",{ip}")).unwrap_or_default()))
+                .arg(format!(
+                    "--listen_addresses=127.0.0.1{}",
+                    ip.map(|ip| format!(",{ip}")).unwrap_or_default()
+                ))
                 .files(&files)
                 .ready(Ready::Line("database system is ready to accept"))
                 // After SIGTERM, the server would wait for its clients.
@@ -71,7 +102,15 @@ impl Config {
         let mut url = Url::new("postgres", peer.addr(port)).with_database("postgres");
         (url.user, url.password) = ("postgres".to_owned(), data.password.clone());
         url.query.push("sslmode=disable".to_owned());
-        Ok((peer, Psql { program: directory.join("psql"), url, version: *version, is_existing: false }))
+        Ok((
+            peer,
+            Psql {
+                program: directory.join("psql"),
+                url,
+                version: *version,
+                is_existing: false,
+            },
+        ))
     }
 
     /// Copies the additional files into a second directory `data`, which the option `files` lays over the first.
@@ -79,7 +118,9 @@ impl Config {
         if self.files.is_empty() {
             return Ok(None);
         }
-        let staged = crate::priv_dir()?.join(crate::random_name("files")).join("data");
+        let staged = crate::priv_dir()?
+            .join(crate::random_name("files"))
+            .join("data");
         for (name, source) in &self.files {
             let copy = staged.join(name);
             fs::create_dir_all(&staged)

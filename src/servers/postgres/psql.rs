@@ -35,12 +35,25 @@ impl Psql {
         for name in ignored_variables() {
             command.env_remove(name);
         }
-        command.envs([("LC_ALL", "C"), ("PGCLIENTENCODING", "UTF8"), ("PGCONNECT_TIMEOUT", "60")]);
+        command.envs([
+            ("LC_ALL", "C"),
+            ("PGCLIENTENCODING", "UTF8"),
+            ("PGCONNECT_TIMEOUT", "60"),
+        ]);
         if !self.is_existing {
             command.env("PGGSSENCMODE", "disable");
         }
-        command.args(["--no-psqlrc", "--no-password", "--quiet", "--no-align", "--tuples-only", "--file=-"]);
-        command.args(["--set=ON_ERROR_STOP=1", &format!("--dbname={url}")]).env("PGPASSWORD", &url.password);
+        command.args([
+            "--no-psqlrc",
+            "--no-password",
+            "--quiet",
+            "--no-align",
+            "--tuples-only",
+            "--file=-",
+        ]);
+        command
+            .args(["--set=ON_ERROR_STOP=1", &format!("--dbname={url}")])
+            .env("PGPASSWORD", &url.password);
         command
     }
 }
@@ -57,13 +70,23 @@ pub(super) async fn run(command: Command, script: Vec<u8>, limit: Duration) -> R
         return Ok(rows.strip_suffix('\n').unwrap_or(&rows).to_owned());
     }
     let message = message(&String::from_utf8_lossy(&output.stderr));
-    Err(Error::new(if message.is_empty() { format!("`psql` failed: {}", output.status) } else { message }))
+    Err(Error::new(if message.is_empty() {
+        format!("`psql` failed: {}", output.status)
+    } else {
+        message
+    }))
 }
 
 /// Leaves out the notices before an error, and its place in the server's source.
 fn message(stderr: &str) -> String {
-    let start = stderr.find("ERROR:  ").and_then(|error| stderr[..error].rfind('\n')).unwrap_or(0);
+    let start = stderr
+        .find("ERROR:  ")
+        .and_then(|error| stderr[..error].rfind('\n'))
+        .unwrap_or(0);
     let text = stderr[start..].trim();
-    let end = text.rfind('\n').filter(|last| text[*last..].starts_with("\nLOCATION:  ")).unwrap_or(text.len());
+    let end = text
+        .rfind('\n')
+        .filter(|last| text[*last..].starts_with("\nLOCATION:  "))
+        .unwrap_or(text.len());
     text[..end].replace("psql:<stdin>:", "the statement that ends in line ")
 }

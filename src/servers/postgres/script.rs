@@ -1,12 +1,25 @@
 //! Reads the text of a migration.
 
 const UP: &[&str] = &["migrate:up", "+goose up", "+migrate up", "up migration"];
-const DOWN: &[&str] = &["migrate:down", "+goose down", "+migrate down", "create above / drop below"];
-const NO_TRANSACTION: &[&str] =
-    &["no-transaction", "migrate:up transaction:false", "+goose no transaction", "+migrate up notransaction"];
+const DOWN: &[&str] = &[
+    "migrate:down",
+    "+goose down",
+    "+migrate down",
+    "create above / drop below",
+];
+const NO_TRANSACTION: &[&str] = &[
+    "no-transaction",
+    "migrate:up transaction:false",
+    "+goose no transaction",
+    "+migrate up notransaction",
+];
 
 fn comment(line: &str) -> String {
-    line.trim().strip_prefix("--").unwrap_or_default().trim_matches(['-', ' ', '\t', ':']).to_ascii_lowercase()
+    line.trim()
+        .strip_prefix("--")
+        .unwrap_or_default()
+        .trim_matches(['-', ' ', '\t', ':'])
+        .to_ascii_lowercase()
 }
 
 fn is_marker(line: &str, markers: &[&str]) -> bool {
@@ -17,10 +30,16 @@ fn is_marker(line: &str, markers: &[&str]) -> bool {
 /// Removes a byte order mark and the down section. The other lines keep their numbers.
 pub(super) fn up_section(file: &[u8]) -> Vec<u8> {
     let (mut script, mut is_up, mut has_sections) = (Vec::new(), true, false);
-    for line in file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file).split_inclusive(|byte| *byte == b'\n') {
+    for line in file
+        .strip_prefix("\u{feff}".as_bytes())
+        .unwrap_or(file)
+        .split_inclusive(|byte| *byte == b'\n')
+    {
         let text = String::from_utf8_lossy(line);
         // In a file without sections, a longer comment that begins with these words is prose.
-        let is_down = comment(&text).strip_prefix("down migration").is_some_and(|rest| has_sections || rest.is_empty());
+        let is_down = comment(&text)
+            .strip_prefix("down migration")
+            .is_some_and(|rest| has_sections || rest.is_empty());
         if is_down || is_marker(&text, DOWN) {
             is_up = false;
         } else if is_marker(&text, UP) {
@@ -33,25 +52,51 @@ pub(super) fn up_section(file: &[u8]) -> Vec<u8> {
 
 /// Returns whether the script gets a transaction, or why it must not run. It catches accidents, and parses no quotes.
 pub(super) fn check(script: &str, is_existing: bool) -> Result<bool, String> {
-    let code = script.to_ascii_lowercase().replace("*/", ";").replace(';', " ; ");
+    let code = script
+        .to_ascii_lowercase()
+        .replace("*/", ";")
+        .replace(';', " ; ");
     // `statement` has the words of an unfinished `DROP DATABASE` or the like.
     let (mut in_transaction, mut previous, mut statement) = (true, ";", Vec::new());
     for (index, line) in code.lines().enumerate() {
         in_transaction &= !is_marker(line, NO_TRANSACTION);
-        let refused = |why: &str| Err(format!("line {} {why}\nhelp: run `pg_dump` without `--create`", index + 1));
+        let refused = |why: &str| {
+            Err(format!(
+                "line {} {why}\nhelp: run `pg_dump` without `--create`",
+                index + 1
+            ))
+        };
         let mut may_begin = true;
-        for word in line.split("--").next().unwrap_or_default().split_whitespace() {
+        for word in line
+            .split("--")
+            .next()
+            .unwrap_or_default()
+            .split_whitespace()
+        {
             match (&statement[..], word) {
-                (_, r"\c" | r"\connect") => return refused(r"leaves the test's database with `\connect`"),
-                ([], "create" | "drop" | "alter" | "'alter") if may_begin && is_existing => statement.push(word),
+                (_, r"\c" | r"\connect") => {
+                    return refused(r"leaves the test's database with `\connect`");
+                }
+                ([], "create" | "drop" | "alter" | "'alter") if may_begin && is_existing => {
+                    statement.push(word)
+                }
                 ([_], "database") | ([_, _, ..], "if" | "exists") => statement.push(word),
-                ([_, _, ..], name) if !name.trim_start_matches('"').starts_with(['%', ':', '\'', '$']) => {
-                    return refused("creates, drops or alters another database of the existing server");
+                ([_, _, ..], name)
+                    if !name
+                        .trim_start_matches('"')
+                        .starts_with(['%', ':', '\'', '$']) =>
+                {
+                    return refused(
+                        "creates, drops or alters another database of the existing server",
+                    );
                 }
                 _ => statement.clear(),
             }
             in_transaction &= (previous, word) != (";", "commit");
-            (previous, may_begin) = (word, matches!(word, ";" | "begin" | "then" | "else" | "execute"));
+            (previous, may_begin) = (
+                word,
+                matches!(word, ";" | "begin" | "then" | "else" | "execute"),
+            );
         }
     }
     Ok(in_transaction)
@@ -63,17 +108,32 @@ mod tests {
 
     #[test]
     fn down_sections_become_empty_lines() {
-        assert_eq!(up_section("\u{feff}a\r\n-- migrate:down\r\nb".as_bytes()), b"a\r\n\n\n");
-        assert_eq!(up_section(b"-- +goose Down\nb\n-- +goose Up\n\xe9"), b"\n\n-- +goose Up\n\xe9");
+        assert_eq!(
+            up_section("\u{feff}a\r\n-- migrate:down\r\nb".as_bytes()),
+            b"a\r\n\n\n"
+        );
+        assert_eq!(
+            up_section(b"-- +goose Down\nb\n-- +goose Up\n\xe9"),
+            b"\n\n-- +goose Up\n\xe9"
+        );
         assert_eq!(up_section(b"a\n-- Down Migration\nb"), b"a\n\n\n");
-        assert_eq!(up_section(b"a\n---- create above / drop below ----\nb"), b"a\n\n\n");
-        assert_eq!(up_section(b"-- Up Migration\n-- Down Migration of a\nb"), b"-- Up Migration\n\n\n");
+        assert_eq!(
+            up_section(b"a\n---- create above / drop below ----\nb"),
+            b"a\n\n\n"
+        );
+        assert_eq!(
+            up_section(b"-- Up Migration\n-- Down Migration of a\nb"),
+            b"-- Up Migration\n\n\n"
+        );
         assert!(up_section(b"-- Down migration is impossible\nb").ends_with(b"b"));
     }
 
     #[test]
     fn only_a_marker_or_a_commit_prevents_a_transaction() {
-        for script in ["REINDEX TABLE t; -- a; commit", "CREATE TEMP TABLE t () ON\nCOMMIT DROP;"] {
+        for script in [
+            "REINDEX TABLE t; -- a; commit",
+            "CREATE TEMP TABLE t () ON\nCOMMIT DROP;",
+        ] {
             assert_eq!(check(script, true), Ok(true), "{script}");
         }
         for script in ["BEGIN; COMMIT;", "/* a */ COMMIT", "-- no-transaction"] {
@@ -86,12 +146,22 @@ mod tests {
         for script in [r"\c app", r"SELECT 1;\connect app"] {
             assert!(check(script, false).is_err(), "{script}");
         }
-        for script in ["\\restrict a\nDROP DATABASE IF EXISTS dev;", "CREATE\nDATABASE \"a\"", "BEGIN ALTER DATABASE a"]
-        {
-            assert!(check(script, true).is_err() && check(script, false).is_ok(), "{script}");
+        for script in [
+            "\\restrict a\nDROP DATABASE IF EXISTS dev;",
+            "CREATE\nDATABASE \"a\"",
+            "BEGIN ALTER DATABASE a",
+        ] {
+            assert!(
+                check(script, true).is_err() && check(script, false).is_ok(),
+                "{script}"
+            );
         }
-        for script in [r"\copy t", "ALTER DATABASE :DBNAME", "EXECUTE 'ALTER DATABASE ' || a", "'may drop database a'"]
-        {
+        for script in [
+            r"\copy t",
+            "ALTER DATABASE :DBNAME",
+            "EXECUTE 'ALTER DATABASE ' || a",
+            "'may drop database a'",
+        ] {
             assert!(check(script, true).is_ok(), "{script}");
         }
     }

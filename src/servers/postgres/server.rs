@@ -30,7 +30,11 @@ stands_for_peer!(Server);
 
 impl Server {
     pub(super) fn new(peer: Peer, psql: Psql) -> Self {
-        Self { peer, url: psql.url.complete(), psql }
+        Self {
+            peer,
+            url: psql.url.complete(),
+            psql,
+        }
     }
 
     /// Returns the URL of the database `postgres`, with the user and the password. A restart does not change it.

@@ -22,7 +22,11 @@ use crate::{Peer, Ready, StartOptions};
 const REDIS: Product = Product {
     name: "Redis or Valkey",
     bin_variable: "PEER_REDIS_BIN",
-    places: &["/opt/homebrew/opt/redis*/bin", "/usr/local/opt/redis*/bin", "/home/linuxbrew/.linuxbrew/opt/redis*/bin"],
+    places: &[
+        "/opt/homebrew/opt/redis*/bin",
+        "/usr/local/opt/redis*/bin",
+        "/home/linuxbrew/.linuxbrew/opt/redis*/bin",
+    ],
 };
 
 /// Begins to describe a Redis or Valkey [database](Redis::database) or [server](Redis::start).
@@ -78,7 +82,10 @@ impl Redis {
     }
 
     /// Changes the start options of the server, as [`Postgres::options`](crate::servers::Postgres::options) does.
-    pub fn options(mut self, edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static) -> Self {
+    pub fn options(
+        mut self,
+        edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static,
+    ) -> Self {
         self.edits.0.push(Arc::new(edit));
         self
     }
@@ -93,7 +100,10 @@ impl Redis {
             let (peer, url) = self.launch(StartOptions::new(), "").await?;
             return Ok(RedisDatabase::new(url, Hold::default(), Some(peer)));
         };
-        let options = [("setting", !self.settings.all().is_empty()), ("options", !self.edits.0.is_empty())];
+        let options = [
+            ("setting", !self.settings.all().is_empty()),
+            ("options", !self.edits.0.is_empty()),
+        ];
         refuse_for_existing(URL, &options)?;
         let (url, hold) = Lease::for_test(server, self.versions).await?;
         Ok(RedisDatabase::new(url, hold, None))
@@ -107,14 +117,22 @@ impl Redis {
     /// # Errors
     /// Fails if a setting is refused, the program is missing, or the server does not start.
     pub async fn start(self) -> Result<RedisServer, Error> {
-        let (peer, url) = self.launch(crate::test_options(), "appendonly yes\nappendfsync always\n").await?;
+        let (peer, url) = self
+            .launch(
+                crate::test_options(),
+                "appendonly yes\nappendfsync always\n",
+            )
+            .await?;
         Ok(RedisServer::new(peer, url))
     }
 
     async fn launch(mut self, base: StartOptions, defaults: &str) -> Result<(Peer, Url), Error> {
         self.settings.check(objection)?;
         let program = find_redis(self.versions).await?;
-        let (port, password) = (self.settings.take_port()?, self.settings.take("requirepass").unwrap_or_default());
+        let (port, password) = (
+            self.settings.take_port()?,
+            self.settings.take("requirepass").unwrap_or_default(),
+        );
         let mut text = format!("port {port}\nsave \"\"\nprotected-mode no\n{defaults}");
         if !password.is_empty() {
             text += &format!("requirepass \"{}\"\n", password.as_bytes().escape_ascii());
@@ -126,17 +144,28 @@ impl Redis {
         let file = directory.join("redis.conf");
         fs::create_dir(directory)
             .and_then(|()| {
-                File::options().write(true).create_new(true).mode(0o600).open(&file)?.write_all(text.as_bytes())
+                File::options()
+                    .write(true)
+                    .create_new(true)
+                    .mode(0o600)
+                    .open(&file)?
+                    .write_all(text.as_bytes())
             })
             .map_err(|error| Error::file("write", &file, &error))?;
         let files = vec![file];
         let options = |ip: Option<Ipv4Addr>| {
-            let mut options = base.clone().program(&program).files(&files).args(["redis.conf", "--bind", "127.0.0.1"]);
+            let mut options = base.clone().program(&program).files(&files).args([
+                "redis.conf",
+                "--bind",
+                "127.0.0.1",
+            ]);
             if let Some(ip) = ip {
                 options = options.arg(ip.to_string());
             }
             // Redis exits if the locale is not installed.
-            options.env_var("LC_ALL", "C").ready(Ready::Line("Ready to accept connections"))
+            options
+                .env_var("LC_ALL", "C")
+                .ready(Ready::Line("Ready to accept connections"))
         };
         let peer = launch("redis", port, &self.edits, &options).await?;
         let mut url = Url::new("redis", peer.addr(port)).with_database("0");
@@ -160,10 +189,19 @@ fn objection(name: &str, value: &str) -> Option<&'static str> {
 
 #[crate::shared(crate = "crate")]
 async fn find_redis(versions: Versions) -> Result<PathBuf, Error> {
-    let conda = versions.newest().map(|major| format!("={major}")).unwrap_or_default();
+    let conda = versions
+        .newest()
+        .map(|major| format!("={major}"))
+        .unwrap_or_default();
     let help = format!(
         "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \
          `conda install -c conda-forge redis-server{conda}`"
     );
-    Ok(REDIS.choose(REDIS.programs(&["redis-server", "valkey-server"]), versions, &help)?.0)
+    Ok(REDIS
+        .choose(
+            REDIS.programs(&["redis-server", "valkey-server"]),
+            versions,
+            &help,
+        )?
+        .0)
 }

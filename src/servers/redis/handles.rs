@@ -28,7 +28,12 @@ pub struct RedisDatabase {
 
 impl RedisDatabase {
     pub(super) fn new(parts: Url, hold: Hold, peer: Option<Peer>) -> Self {
-        Self { url: parts.complete(), parts, hold, _peer: peer }
+        Self {
+            url: parts.complete(),
+            parts,
+            hold,
+            _peer: peer,
+        }
     }
 
     /// Returns the URL for a client, such as `redis://127.0.0.1:20000/0`.
@@ -56,8 +61,14 @@ impl RedisDatabase {
     /// # Errors
     /// Fails if the server cannot be reached, replies with an error, or is silent for a minute.
     pub async fn command<S: AsRef<str>>(&self, words: impl AsRef<[S]>) -> Result<String, Error> {
-        let (url, words) = (self.parts.clone(), Vec::from_iter(words.as_ref().iter().map(|it| it.as_ref().to_owned())));
-        unblocked(move || Connection::open(&url)?.command(&Vec::from_iter(words.iter().map(String::as_str)))).await
+        let (url, words) = (
+            self.parts.clone(),
+            Vec::from_iter(words.as_ref().iter().map(|it| it.as_ref().to_owned())),
+        );
+        unblocked(move || {
+            Connection::open(&url)?.command(&Vec::from_iter(words.iter().map(String::as_str)))
+        })
+        .await
     }
 }
 
@@ -78,7 +89,10 @@ stands_for_peer!(RedisServer);
 
 impl RedisServer {
     pub(super) fn new(peer: Peer, parts: Url) -> Self {
-        Self { peer, database: RedisDatabase::new(parts, Hold::default(), None) }
+        Self {
+            peer,
+            database: RedisDatabase::new(parts, Hold::default(), None),
+        }
     }
 
     /// Returns the URL of database 0. A restart does not change it.

@@ -26,23 +26,33 @@ impl Lease {
         let look = || {
             let server = server.clone();
             async move {
-                let taken = unblocked(move || Self::take(&server, versions)).await.transpose();
+                let taken = unblocked(move || Self::take(&server, versions))
+                    .await
+                    .transpose();
                 // In a tuple, an error ends the wait.
-                taken.map(|taken| (taken,)).ok_or(format!("all empty databases of `{URL}` are in use"))
+                taken
+                    .map(|taken| (taken,))
+                    .ok_or(format!("all empty databases of `{URL}` are in use"))
             }
         };
         let lease = crate::eventually(Duration::from_secs(600), look).await?.0?;
         let (url, hold) = (lease.url.clone(), Hold::default());
         crate::comment(format!("database: {url}"));
         let (last, headline) = (hold.clone(), format!("the keys of {url} stay"));
-        crate::at_end(move |_| lease.end(last).unwrap_or_else(|error| error.below(headline).print()));
+        crate::at_end(move |_| {
+            lease
+                .end(last)
+                .unwrap_or_else(|error| error.below(headline).print())
+        });
         Ok((url, hold))
     }
 
     /// Returns `None` if a database may become free.
     fn take(server: &Url, versions: Versions) -> Result<Option<Self>> {
         let Ok(own) = format!("0{}", server.database.trim_matches('/')).parse::<u16>() else {
-            return Err(Error::new(format!("cannot use `{URL}`: its database is not a number")));
+            return Err(Error::new(format!(
+                "cannot use `{URL}`: its database is not a number"
+            )));
         };
         let first = server.with_database("0");
         let (mut asker, mut subscriber) = (Connection::open(&first)?, Connection::open(&first)?);
@@ -64,13 +74,21 @@ impl Lease {
             let number = number.to_string();
             let channel = format!("peer:lease:{number}");
             subscriber.command(&["SUBSCRIBE", &channel])?;
-            if asker.command(&["PUBSUB", "NUMSUB", &channel])?.ends_with("\n1") {
-                let has_clients = asker.command(&["CLIENT", "LIST"])?.contains(&format!(" db={number} "));
+            if asker
+                .command(&["PUBSUB", "NUMSUB", &channel])?
+                .ends_with("\n1")
+            {
+                let has_clients = asker
+                    .command(&["CLIENT", "LIST"])?
+                    .contains(&format!(" db={number} "));
                 asker.command(&["SELECT", &number])?;
                 let is_empty = asker.command(&["DBSIZE"])? == "0";
                 asker.command(&["SELECT", "0"])?;
                 if is_empty && !has_clients {
-                    return Ok(Some(Self { url: server.with_database(&number), subscriber }));
+                    return Ok(Some(Self {
+                        url: server.with_database(&number),
+                        subscriber,
+                    }));
                 }
                 may_become_free |= is_empty;
             } else {
@@ -102,5 +120,8 @@ impl Lease {
 
 /// Valkey also reports the version of Redis that it is compatible with.
 fn version(info: &str) -> u32 {
-    ["valkey_version:", "redis_version:"].iter().find_map(|key| major(info.split_once(key)?.1)).unwrap_or_default()
+    ["valkey_version:", "redis_version:"]
+        .iter()
+        .find_map(|key| major(info.split_once(key)?.1))
+        .unwrap_or_default()
 }

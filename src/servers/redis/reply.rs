@@ -28,7 +28,11 @@ pub(super) fn read_reply(input: &mut dyn BufRead) -> io::Result<Reply> {
             _ => return Err(ErrorKind::InvalidData.into()),
         }
     }
-    Ok(if is_error { Err(values.join("\n")) } else { Ok(values.join("\n")) })
+    Ok(if is_error {
+        Err(values.join("\n"))
+    } else {
+        Ok(values.join("\n"))
+    })
 }
 
 #[cfg(test)]
@@ -38,9 +42,15 @@ mod tests {
     #[test]
     fn only_a_whole_reply_counts() {
         let reply = b"*3\r\n:1\r\n*2\r\n$-1\r\n+OK\r\n$3\r\na\r\n\r\n";
-        assert_eq!(read_reply(&mut &reply[..]).unwrap().unwrap(), "1\n\nOK\na\r\n");
+        assert_eq!(
+            read_reply(&mut &reply[..]).unwrap().unwrap(),
+            "1\n\nOK\na\r\n"
+        );
         assert!((0..reply.len()).all(|end| read_reply(&mut &reply[..end]).is_err()));
-        assert_eq!(read_reply(&mut &b"-ERR no\r\n"[..]).unwrap().unwrap_err(), "ERR no");
+        assert_eq!(
+            read_reply(&mut &b"-ERR no\r\n"[..]).unwrap().unwrap_err(),
+            "ERR no"
+        );
         assert!(read_reply(&mut &b"HTTP/1.1 400\r\n"[..]).is_err());
     }
 }

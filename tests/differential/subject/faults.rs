@@ -67,7 +67,14 @@ extern "C" fn hang_deep(signal: c_int) {
 /// Writes to a protected page `count` times.
 pub(crate) fn fault(count: u32) {
     unsafe {
-        let page = libc::mmap(null_mut(), PAGE, libc::PROT_NONE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS, -1, 0);
+        let page = libc::mmap(
+            null_mut(),
+            PAGE,
+            libc::PROT_NONE,
+            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
+            -1,
+            0,
+        );
         let mut landing: libc::ucontext_t = zeroed();
         GUARDED.store(page, Relaxed);
         LANDING.store(&raw mut landing, Relaxed);
@@ -84,7 +91,14 @@ pub(crate) fn fault(count: u32) {
 /// Faults for ever, each time with the same registers, so that all signal frames are equal.
 pub(crate) fn fault_alike() {
     unsafe {
-        let page = libc::mmap(null_mut(), PAGE, libc::PROT_NONE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS, -1, 0);
+        let page = libc::mmap(
+            null_mut(),
+            PAGE,
+            libc::PROT_NONE,
+            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
+            -1,
+            0,
+        );
         GUARDED.store(page, Relaxed);
         loop {
             libc::mprotect(page, PAGE, libc::PROT_NONE);

@@ -1,6 +1,15 @@
 //! The program that the differential suite runs. Its arguments select what it does, and it prints what it has observed.
-#![allow(unsafe_code, clippy::undocumented_unsafe_blocks, reason = "it calls the C library as a server does")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods, reason = "a test program")]
+#![allow(
+    unsafe_code,
+    clippy::undocumented_unsafe_blocks,
+    reason = "it calls the C library as a server does"
+)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::disallowed_methods,
+    reason = "a test program"
+)]
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod faults;

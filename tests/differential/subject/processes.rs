@@ -12,19 +12,34 @@ pub(crate) fn child(how: &str, end: &str) {
     extern "C" fn job(crashes: *mut c_void) -> c_int {
         unsafe {
             if !crashes.is_null() {
-                libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
+                libc::setrlimit(
+                    libc::RLIMIT_CORE,
+                    &libc::rlimit {
+                        rlim_cur: 0,
+                        rlim_max: 0,
+                    },
+                );
                 std::ptr::without_provenance_mut::<u8>(8).write_volatile(1);
             }
             libc::_exit(3)
         }
     }
     let (mut stack, mut status) = (vec![0_u128; 1 << 14], 0);
-    let (top, crashes) =
-        (stack.as_mut_ptr_range().end.cast(), std::ptr::without_provenance_mut(usize::from(end == "crash")));
+    let (top, crashes) = (
+        stack.as_mut_ptr_range().end.cast(),
+        std::ptr::without_provenance_mut(usize::from(end == "crash")),
+    );
     unsafe {
         let pid = match how {
-            "fork" => Some(libc::fork()).filter(|pid| *pid != 0).unwrap_or_else(|| job(crashes)),
-            "vfork" => libc::clone(job, top, libc::CLONE_VM | libc::CLONE_VFORK | libc::SIGCHLD, crashes),
+            "fork" => Some(libc::fork())
+                .filter(|pid| *pid != 0)
+                .unwrap_or_else(|| job(crashes)),
+            "vfork" => libc::clone(
+                job,
+                top,
+                libc::CLONE_VM | libc::CLONE_VFORK | libc::SIGCHLD,
+                crashes,
+            ),
             "clone" => libc::clone(job, top, 0, crashes),
             "clone-vm" => libc::clone(job, top, libc::CLONE_VM, crashes),
             _ => panic!("unknown kind of child {how}"),
@@ -35,7 +50,12 @@ pub(crate) fn child(how: &str, end: &str) {
 }
 
 pub(crate) fn threads(count: u32) {
-    println!("{} threads", (0..count).map(|_| std::thread::spawn(|| 1).join().unwrap()).sum::<u32>());
+    println!(
+        "{} threads",
+        (0..count)
+            .map(|_| std::thread::spawn(|| 1).join().unwrap())
+            .sum::<u32>()
+    );
 }
 
 pub(crate) fn signals(count: u32) {
@@ -50,7 +70,14 @@ pub(crate) fn timer() {
     let set = |tv_usec| {
         let time = libc::timeval { tv_sec: 0, tv_usec };
         unsafe {
-            libc::setitimer(libc::ITIMER_REAL, &libc::itimerval { it_interval: time, it_value: time }, null_mut())
+            libc::setitimer(
+                libc::ITIMER_REAL,
+                &libc::itimerval {
+                    it_interval: time,
+                    it_value: time,
+                },
+                null_mut(),
+            )
         };
     };
     set(1000);

@@ -21,17 +21,27 @@ const SIGNALS: u32 = 450;
 
 /// Makes a call that times out, and prints how it has ended.
 pub(crate) fn wait(call: &str, noise: &str) {
-    let timeout = if noise == "handled" { LONG_TIMEOUT } else { TIMEOUT };
+    let timeout = if noise == "handled" {
+        LONG_TIMEOUT
+    } else {
+        TIMEOUT
+    };
     let mut call_it = prepare(call, timeout);
     let senders = make_noise(noise);
     let start = Instant::now();
     let result = call_it();
-    let outcome =
-        if result < 0 { format!("{:?}", io::Error::last_os_error().raw_os_error()) } else { result.to_string() };
+    let outcome = if result < 0 {
+        format!("{:?}", io::Error::last_os_error().raw_os_error())
+    } else {
+        result.to_string()
+    };
     // The kernel counts the time-out of a socket in ticks of up to 10 ms.
     let is_early = start.elapsed() < timeout - Duration::from_millis(10);
-    let has_outlasted = senders.iter().filter(|sender| !stop(**sender)).count() == senders.len().max(1);
-    println!("{call} with {noise}: {outcome}, early: {is_early}, outlasted the signals: {has_outlasted}");
+    let has_outlasted =
+        senders.iter().filter(|sender| !stop(**sender)).count() == senders.len().max(1);
+    println!(
+        "{call} with {noise}: {outcome}, early: {is_early}, outlasted the signals: {has_outlasted}"
+    );
 }
 
 /// Transfers more than a socket holds in one call, while ignored signals arrive.
@@ -41,16 +51,33 @@ pub(crate) fn transfer(call: &str) {
     let (mut received, senders) = (vec![0; data.len()], make_noise("winch"));
     let count = std::thread::scope(|scope| {
         if call == "recv" {
-            spawn_masked(scope, || data.chunks(1 << 17).try_for_each(|part| (sleep(GAP), far.write_all(part)).1));
-            let count =
-                unsafe { libc::recv(near.as_raw_fd(), received.as_mut_ptr().cast(), data.len(), libc::MSG_WAITALL) };
+            spawn_masked(scope, || {
+                data.chunks(1 << 17)
+                    .try_for_each(|part| (sleep(GAP), far.write_all(part)).1)
+            });
+            let count = unsafe {
+                libc::recv(
+                    near.as_raw_fd(),
+                    received.as_mut_ptr().cast(),
+                    data.len(),
+                    libc::MSG_WAITALL,
+                )
+            };
             drop(near);
             return count;
         }
-        spawn_masked(scope, || received.chunks_mut(1 << 17).try_for_each(|part| (sleep(GAP), far.read_exact(part)).1));
+        spawn_masked(scope, || {
+            received
+                .chunks_mut(1 << 17)
+                .try_for_each(|part| (sleep(GAP), far.read_exact(part)).1)
+        });
         let (fd, bytes) = (near.as_raw_fd(), data.as_ptr().cast());
         let count = unsafe {
-            if call == "send" { libc::send(fd, bytes, data.len(), 0) } else { libc::write(fd, bytes, data.len()) }
+            if call == "send" {
+                libc::send(fd, bytes, data.len(), 0)
+            } else {
+                libc::write(fd, bytes, data.len())
+            }
         };
         drop(near);
         count
@@ -72,7 +99,10 @@ fn spawn_masked<'a>(scope: &'a Scope<'a, '_>, run: impl FnOnce() -> io::Result<(
 }
 
 fn prepare(call: &str, timeout: Duration) -> Box<dyn FnMut() -> isize> {
-    let time = libc::timespec { tv_sec: timeout.as_secs() as _, tv_nsec: timeout.subsec_nanos().into() };
+    let time = libc::timespec {
+        tv_sec: timeout.as_secs() as _,
+        tv_nsec: timeout.subsec_nanos().into(),
+    };
     let millis = timeout.as_millis() as c_int;
     let pair = UnixStream::pair().unwrap();
     let fd = pair.0.as_raw_fd();
@@ -90,28 +120,44 @@ fn prepare(call: &str, timeout: Duration) -> Box<dyn FnMut() -> isize> {
             "accept" => {
                 let listener = TcpListener::bind("127.0.0.1:0").unwrap();
                 set_timeout(listener.as_raw_fd(), libc::SO_RCVTIMEO, timeout);
-                Box::new(move || libc::accept(listener.as_raw_fd(), null_mut(), null_mut()) as isize)
+                Box::new(move || {
+                    libc::accept(listener.as_raw_fd(), null_mut(), null_mut()) as isize
+                })
             }
             "connect" => {
                 // A listener whose queue is full does not answer.
                 let listener = TcpListener::bind("127.0.0.1:0").unwrap();
                 libc::listen(listener.as_raw_fd(), 0);
                 let first = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-                libc::poll(&mut libc::pollfd { fd: listener.as_raw_fd(), events: libc::POLLIN, revents: 0 }, 1, -1);
-                let (mut address, mut size) = (zeroed::<libc::sockaddr>(), size_of::<libc::sockaddr>() as u32);
+                libc::poll(
+                    &mut libc::pollfd {
+                        fd: listener.as_raw_fd(),
+                        events: libc::POLLIN,
+                        revents: 0,
+                    },
+                    1,
+                    -1,
+                );
+                let (mut address, mut size) = (
+                    zeroed::<libc::sockaddr>(),
+                    size_of::<libc::sockaddr>() as u32,
+                );
                 libc::getsockname(listener.as_raw_fd(), &raw mut address, &raw mut size);
                 std::mem::forget((listener, first));
                 let fd = libc::socket(libc::AF_INET, libc::SOCK_STREAM, 0);
                 set_timeout(fd, libc::SO_SNDTIMEO, timeout);
                 Box::new(move || libc::connect(fd, &raw const address, size) as isize)
             }
-            "epoll_wait" => {
-                Box::new(move || libc::epoll_wait(libc::epoll_create1(0), &mut zeroed(), 1, millis) as isize)
-            }
-            "epoll_pwait" => Box::new(move || {
-                libc::epoll_pwait(libc::epoll_create1(0), &mut zeroed(), 1, millis, &zeroed()) as isize
+            "epoll_wait" => Box::new(move || {
+                libc::epoll_wait(libc::epoll_create1(0), &mut zeroed(), 1, millis) as isize
             }),
-            "sigtimedwait" => Box::new(move || libc::sigtimedwait(&zeroed(), null_mut(), &raw const time) as isize),
+            "epoll_pwait" => Box::new(move || {
+                libc::epoll_pwait(libc::epoll_create1(0), &mut zeroed(), 1, millis, &zeroed())
+                    as isize
+            }),
+            "sigtimedwait" => Box::new(move || {
+                libc::sigtimedwait(&zeroed(), null_mut(), &raw const time) as isize
+            }),
             "poll" => Box::new(move || libc::poll(null_mut(), 0, millis) as isize),
             "nanosleep" => Box::new(move || libc::nanosleep(&raw const time, null_mut()) as isize),
             _ => panic!("unknown call {call}"),
@@ -120,8 +166,19 @@ fn prepare(call: &str, timeout: Duration) -> Box<dyn FnMut() -> isize> {
 }
 
 fn set_timeout(fd: c_int, option: c_int, timeout: Duration) {
-    let time = libc::timeval { tv_sec: timeout.as_secs() as _, tv_usec: timeout.subsec_micros().into() };
-    unsafe { libc::setsockopt(fd, libc::SOL_SOCKET, option, (&raw const time).cast(), size_of_val(&time) as u32) };
+    let time = libc::timeval {
+        tv_sec: timeout.as_secs() as _,
+        tv_usec: timeout.subsec_micros().into(),
+    };
+    unsafe {
+        libc::setsockopt(
+            fd,
+            libc::SOL_SOCKET,
+            option,
+            (&raw const time).cast(),
+            size_of_val(&time) as u32,
+        )
+    };
 }
 
 /// Starts the processes that cause signals.
@@ -138,7 +195,9 @@ fn make_noise(noise: &str) -> Vec<c_int> {
     };
     unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) };
     match noise {
-        "children" => (1..=20).map(|number| fork(move || sleep(GAP * number * number))).collect(),
+        "children" => (1..=20)
+            .map(|number| fork(move || sleep(GAP * number * number)))
+            .collect(),
         "hup" => send(&[libc::SIGHUP]),
         "winch" => send(&[libc::SIGWINCH]),
         "others" => send(&[libc::SIGURG, libc::SIGPIPE, libc::SIGCONT, libc::SIGCHLD]),

@@ -11,7 +11,9 @@ const TICKTIME: Duration = Duration::from_secs(4);
 
 async fn cluster() -> peer::Result<(Node, Peer)> {
     let node = erlang::node().start().await?;
-    let beam = peer::start_link(erlang(Connection::StandardIo).erlang(Erlang::new().cluster(&node))).await?;
+    let beam =
+        peer::start_link(erlang(Connection::StandardIo).erlang(Erlang::new().cluster(&node)))
+            .await?;
     assert_eq!(node.nodes(), [Atom::new(beam.node())]);
     Ok((node, beam))
 }
@@ -20,10 +22,23 @@ async fn cluster() -> peer::Result<(Node, Peer)> {
 async fn ticktimes_may_differ_and_silence_is_reported() -> peer::Result {
     let node = erlang::node().ticktime(TICKTIME).start().await?;
     let start = |settings: Erlang, seconds| {
-        peer::start_link(erlang(Connection::Distribution).erlang(settings.flags(["-kernel", "net_ticktime", seconds])))
+        peer::start_link(erlang(Connection::Distribution).erlang(settings.flags([
+            "-kernel",
+            "net_ticktime",
+            seconds,
+        ])))
     };
-    let (slow, quick) = (start(Erlang::new().cluster(&node), "600").await?, start(Erlang::new(), "4").await?);
-    assert!(node.monitor_node(&slow.node()).next(TICKTIME * 3 / 2).await.unwrap_err().is_timeout());
+    let (slow, quick) = (
+        start(Erlang::new().cluster(&node), "600").await?,
+        start(Erlang::new(), "4").await?,
+    );
+    assert!(
+        node.monitor_node(&slow.node())
+            .next(TICKTIME * 3 / 2)
+            .await
+            .unwrap_err()
+            .is_timeout()
+    );
     slow.pause().await?;
     quick.pause().await?;
     assert_eq!(gone(&slow).await, Reason::Silent);
@@ -44,7 +59,10 @@ async fn a_late_reply_does_not_reach_the_caller() -> peer::Result {
         Server ! {Answer, process_info(self(), messages), alias()},
         receive Last -> Server ! Last end end)";
     let client: Pid = beam.eval(client).await?;
-    let calls: [(Caller, u32); 2] = [server.receive_call(DEADLINE).await?, server.receive_call(DEADLINE).await?];
+    let calls: [(Caller, u32); 2] = [
+        server.receive_call(DEADLINE).await?,
+        server.receive_call(DEADLINE).await?,
+    ];
     for (caller, number) in calls {
         assert_eq!(*caller.pid(), client);
         server.reply(&caller, &(10 * number)).await?;
@@ -64,14 +82,21 @@ async fn both_sides_agree_when_a_link_crosses_an_unlink() -> peer::Result {
     let mut processes = Vec::new();
     for _ in 0..2000 {
         let mut process = node.process();
-        node.send(&other, &(Atom::new("link"), process.pid())).await?;
+        node.send(&other, &(Atom::new("link"), process.pid()))
+            .await?;
         process.link(&other).await?;
         process.unlink(&other);
         process.receive::<Atom>(DEADLINE).await?;
         processes.push(process);
     }
-    let (_, links): (Atom, Vec<Pid>) =
-        node.call(&beam.node(), "erlang", "process_info", &(&other, Atom::new("links"))).await?;
+    let (_, links): (Atom, Vec<Pid>) = node
+        .call(
+            &beam.node(),
+            "erlang",
+            "process_info",
+            &(&other, Atom::new("links")),
+        )
+        .await?;
     for process in &processes {
         process.monitor(&other).await?;
     }
@@ -92,14 +117,21 @@ async fn wait() {
 #[peer_test]
 async fn an_exit_signal_ends_a_spawned_function() -> peer::Result {
     let (_node, beam) = cluster().await?;
-    for function in ["node(), timer, sleep, [infinity]", "hd(nodes(hidden)), signals, wait, []"] {
+    for function in [
+        "node(), timer, sleep, [infinity]",
+        "hd(nodes(hidden)), signals, wait, []",
+    ] {
         let code = format!(
             "[begin {{P, R}} = spawn_monitor({function}), End(P), receive {{'DOWN', R, _, _, Why}} -> Why end end || End <- [
                 fun(P) -> exit(P, normal), exit(P, shutdown) end,
                 fun(P) -> exit(P, kill) end,
                 fun(P) -> spawn(fun() -> link(P), exit(linked) end) end]]"
         );
-        assert_eq!(beam.eval::<Vec<String>>(code).await?, ["shutdown", "killed", "linked"], "{function}");
+        assert_eq!(
+            beam.eval::<Vec<String>>(code).await?,
+            ["shutdown", "killed", "linked"],
+            "{function}"
+        );
     }
     Ok(())
 }
@@ -109,9 +141,22 @@ async fn a_cluster_call_has_an_io_server() -> peer::Result {
     let (node, beam) = cluster().await?;
     let options: Term = node.call(&beam.node(), "io", "getopts", &()).await?;
     assert_eq!(options.to_string(), "[{binary,false},{encoding,unicode}]");
-    assert_eq!(node.call::<Term>(&beam.node(), "io", "columns", &()).await?.to_string(), "{error,enotsup}");
-    let print = (Atom::new("put_chars"), Atom::new("unicode"), Charlist::new(""));
-    assert_eq!(node.call::<Atom>(&beam.node(), "io", "requests", &([print],)).await?, "ok");
+    assert_eq!(
+        node.call::<Term>(&beam.node(), "io", "columns", &())
+            .await?
+            .to_string(),
+        "{error,enotsup}"
+    );
+    let print = (
+        Atom::new("put_chars"),
+        Atom::new("unicode"),
+        Charlist::new(""),
+    );
+    assert_eq!(
+        node.call::<Atom>(&beam.node(), "io", "requests", &([print],))
+            .await?,
+        "ok"
+    );
     Ok(())
 }
 
@@ -135,7 +180,8 @@ async fn a_node_with_a_dynamic_name_gets_one() -> peer::Result {
         "-eval",
         &code,
     ]);
-    erl.env("ERL_EPMD_PORT", node.epmd_port().to_string()).current_dir(peer::priv_dir()?);
+    erl.env("ERL_EPMD_PORT", node.epmd_port().to_string())
+        .current_dir(peer::priv_dir()?);
     run(&mut erl).passed().says(&["dynamic-", "@localhost"]);
     Ok(())
 }

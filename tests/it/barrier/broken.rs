@@ -6,8 +6,14 @@ use super::*;
 #[track_caller]
 fn is_down(reported: &Reported, node: &Peer, reason: &Reason) {
     assert!(reported.is_barrier && !reported.is_timeout, "{reported:?}");
-    assert_eq!((reported.reason.as_ref(), reported.node.as_deref()), (Some(reason), Some(node.node().as_str())));
-    says(&reported.text, &["`loaded`", &node.node(), &reason.to_string()]);
+    assert_eq!(
+        (reported.reason.as_ref(), reported.node.as_deref()),
+        (Some(reason), Some(node.node().as_str()))
+    );
+    says(
+        &reported.text,
+        &["`loaded`", &node.node(), &reason.to_string()],
+    );
 }
 
 #[peer_test]
@@ -15,8 +21,15 @@ async fn a_node_that_goes_down_breaks_it_for_all() -> peer::Result {
     for connection in CONNECTIONS {
         for end in ["exits", "is killed", "is stopped", "is restarted"] {
             let options = || StartOptions::new().connection(connection);
-            let nodes = [ct_peer!(options()).await?, ct_peer!(options()).await?, ct_peer!(options()).await?];
-            let calls = [waits_at(&nodes[0], "loaded").await?, waits_at(&nodes[1], "loaded").await?];
+            let nodes = [
+                ct_peer!(options()).await?,
+                ct_peer!(options()).await?,
+                ct_peer!(options()).await?,
+            ];
+            let calls = [
+                waits_at(&nodes[0], "loaded").await?,
+                waits_at(&nodes[1], "loaded").await?,
+            ];
             let last = &nodes[2];
             let reason = match end {
                 "exits" => {
@@ -40,7 +53,13 @@ async fn a_node_that_goes_down_breaks_it_for_all() -> peer::Result {
                 let reported = call.await??.unwrap_err();
                 is_down(&reported, last, &reason);
                 if end == "exits" {
-                    says(&reported.text, &["the node went down: ", "last output of the node:\n    | last words"]);
+                    says(
+                        &reported.text,
+                        &[
+                            "the node went down: ",
+                            "last output of the node:\n    | last words",
+                        ],
+                    );
                 }
             }
             for node in nodes {
@@ -100,7 +119,9 @@ async fn arrive_and_leave(name: String) {
 #[peer_test(nodes = 2)]
 async fn dropping_a_barrier_withdraws_the_participant(nodes: Nodes) -> peer::Result {
     let call = waits_at(&nodes[0], "loaded").await?;
-    nodes[1].call(arrive_and_leave, ("loaded".to_owned(),)).await?;
+    nodes[1]
+        .call(arrive_and_leave, ("loaded".to_owned(),))
+        .await?;
     {
         let mut own = pin!(peer::barrier("loaded"));
         arrive(&mut own).await;
@@ -110,8 +131,12 @@ async fn dropping_a_barrier_withdraws_the_participant(nodes: Nodes) -> peer::Res
     own.as_mut().await?;
     assert_eq!((call.await??, other.await??), (Ok(()), Ok(())));
     // A barrier forgets its options when its last participant withdraws, so the next ones may choose others.
-    nodes[1].call(arrive_and_leave, ("loaded".to_owned(),)).await?;
-    let calls = nodes.iter().map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::Nodes))));
+    nodes[1]
+        .call(arrive_and_leave, ("loaded".to_owned(),))
+        .await?;
+    let calls = nodes
+        .iter()
+        .map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::Nodes))));
     for call in calls.collect::<Vec<_>>() {
         assert_eq!(call.await??, Ok(()));
     }

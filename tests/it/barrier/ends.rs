@@ -12,7 +12,9 @@ async fn wait_and_say() {
     let (said, heard) = std::sync::mpsc::channel::<()>();
     // Delays the end of the node until the error is printed. Then `said` is dropped, and this receives an error.
     peer::node::on_stop(move || assert!(heard.recv_timeout(DEADLINE).is_err()));
-    peer::node::origin().unwrap().send("arrived", peer::node::name());
+    peer::node::origin()
+        .unwrap()
+        .send("arrived", peer::node::name());
     println!("{}", barrier.await.unwrap_err());
     drop(said);
 }
@@ -34,11 +36,22 @@ async fn driven_fails_while_a_node_waits(nodes: Nodes) -> peer::Result {
 #[test]
 fn the_end_of_the_test_ends_all_waits() {
     let folder = Folder::new();
-    let ran = run(&mut dumps::dumping(driven!("driven_fails_while_a_node_waits"), &folder)).failed();
-    ran.says(&["the scope of barrier::ends::driven_fails_while_a_node_waits has ended: the test failed"]);
+    let ran = run(&mut dumps::dumping(
+        driven!("driven_fails_while_a_node_waits"),
+        &folder,
+    ))
+    .failed();
+    ran.says(&[
+        "the scope of barrier::ends::driven_fails_while_a_node_waits has ended: the test failed",
+    ]);
     // Both nodes were still waiting when the test ended.
     let [(_, summary)] = dumps::bundles(&folder);
-    let of_nodes = |field| format!("{} {}", summary["nodes"][0][field], summary["nodes"][1][field]);
+    let of_nodes = |field| {
+        format!(
+            "{} {}",
+            summary["nodes"][0][field], summary["nodes"][1][field]
+        )
+    };
     says(of_nodes("barriers"), &["other", "loaded"]);
     says(of_nodes("calls"), &["it::barrier::meet_aloud"]);
 }
@@ -73,5 +86,8 @@ fn a_broken_link_is_reported_before_the_barrier() {
     let summary = failed_summary(&mut driven!("driven_is_taken_down_at_a_barrier"));
     says(&summary["cause"], &[&Reason::Exited(3).to_string()]);
     // The error of the barrier would have the location of its `?`.
-    assert!(summary["verdict"] == "failed" && summary["location"].is_null(), "{summary}");
+    assert!(
+        summary["verdict"] == "failed" && summary["location"].is_null(),
+        "{summary}"
+    );
 }

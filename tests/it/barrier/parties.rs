@@ -6,7 +6,10 @@ use super::*;
 async fn it_is_passed_by_the_given_number_of_parties(nodes: Nodes) -> peer::Result {
     let (two, three) = (Who::Parties(2), Who::Parties(3));
     // Two nodes of four, and not the test.
-    let pair = [waits(&nodes[3], "pair", two, DEADLINE).await?, beside(nodes[1].call(meet, ("pair".to_owned(), two)))];
+    let pair = [
+        waits(&nodes[3], "pair", two, DEADLINE).await?,
+        beside(nodes[1].call(meet, ("pair".to_owned(), two))),
+    ];
     for call in pair {
         assert_eq!(call.await??, Ok(()));
     }
@@ -27,7 +30,10 @@ async fn it_is_passed_by_the_given_number_of_parties(nodes: Nodes) -> peer::Resu
 #[peer_test(nodes = 3)]
 async fn nodes_wait_for_one_another_without_the_test(nodes: Nodes) -> peer::Result {
     for who in [Who::Nodes, Who::Parties(nodes.len())] {
-        let calls: Vec<_> = nodes.iter().map(|node| beside(node.call(meet, ("loaded".to_owned(), who)))).collect();
+        let calls: Vec<_> = nodes
+            .iter()
+            .map(|node| beside(node.call(meet, ("loaded".to_owned(), who))))
+            .collect();
         for call in calls {
             assert_eq!(call.await??, Ok(()));
         }
@@ -42,7 +48,10 @@ async fn a_disagreement_lists_what_each_participant_said(nodes: Nodes) -> peer::
     let error = peer::barrier("loaded").await.unwrap_err();
     let reported = first.await??.unwrap_err();
     assert_eq!(reported.text, error.to_string());
-    assert!(error.is_barrier() && !error.is_timeout() && error.down_reason().is_none(), "{error}");
+    assert!(
+        error.is_barrier() && !error.is_timeout() && error.down_reason().is_none(),
+        "{error}"
+    );
     assert_eq!(
         reported.text,
         format!(
@@ -50,20 +59,33 @@ async fn a_disagreement_lists_what_each_participant_said(nodes: Nodes) -> peer::
         )
     );
     // The name is free again.
-    let both = nodes.iter().map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::Nodes))));
+    let both = nodes
+        .iter()
+        .map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::Nodes))));
     for call in both.collect::<Vec<_>>() {
         assert_eq!(call.await??, Ok(()));
     }
     let first = waits(&nodes[1], "loaded", Who::Nodes, DEADLINE).await?;
-    let reported = nodes[0].call(meet, ("loaded".to_owned(), Who::Parties(3))).await?.unwrap_err();
-    says(&reported.text, &[&format!("`{right}` says all nodes\n"), &format!("`{left}` says `.parties(3)`")]);
+    let reported = nodes[0]
+        .call(meet, ("loaded".to_owned(), Who::Parties(3)))
+        .await?
+        .unwrap_err();
+    says(
+        &reported.text,
+        &[
+            &format!("`{right}` says all nodes\n"),
+            &format!("`{left}` says `.parties(3)`"),
+        ],
+    );
     assert_eq!(first.await??.unwrap_err(), reported);
     Ok(())
 }
 
 /// With a number of parties, the barrier cannot know which nodes would have arrived.
 #[peer_test(nodes = 3)]
-async fn with_parties_only_a_participant_that_arrived_breaks_the_barrier(nodes: Nodes) -> peer::Result {
+async fn with_parties_only_a_participant_that_arrived_breaks_the_barrier(
+    nodes: Nodes,
+) -> peer::Result {
     let two = Who::Parties(2);
     let first = waits(&nodes[0], "loaded", two, DEADLINE).await?;
     nodes[1].kill().await?;
@@ -73,6 +95,9 @@ async fn with_parties_only_a_participant_that_arrived_breaks_the_barrier(nodes: 
     let first = waits(&nodes[0], "loaded", Who::Parties(3), DEADLINE).await?;
     nodes[2].kill().await?;
     let reported = first.await??.unwrap_err();
-    assert_eq!((reported.reason, reported.node), (Some(Reason::Killed(9)), Some(nodes[2].node())));
+    assert_eq!(
+        (reported.reason, reported.node),
+        (Some(Reason::Killed(9)), Some(nodes[2].node()))
+    );
     Ok(())
 }

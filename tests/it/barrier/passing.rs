@@ -5,7 +5,10 @@ use super::*;
 #[peer_test]
 async fn all_nodes_and_the_test_wait_for_one_another() -> peer::Result {
     for connection in CONNECTIONS {
-        let nodes = [ct_peer!({ connection: connection }).await?, ct_peer!({ connection: connection }).await?];
+        let nodes = [
+            ct_peer!({ connection: connection }).await?,
+            ct_peer!({ connection: connection }).await?,
+        ];
         let first = waits_at(&nodes[0], "loaded").await?;
         let mut own = pin!(peer::barrier("loaded"));
         arrive(&mut own).await;
@@ -35,7 +38,10 @@ async fn rounds(count: u32) -> Result<u32, Reported> {
 #[peer_test(nodes = 2)]
 async fn it_is_used_again_a_thousand_times(nodes: Nodes) -> peer::Result {
     const ROUNDS: u32 = 1_000;
-    let calls: Vec<_> = nodes.iter().map(|node| beside(node.call(rounds, (ROUNDS,)))).collect();
+    let calls: Vec<_> = nodes
+        .iter()
+        .map(|node| beside(node.call(rounds, (ROUNDS,))))
+        .collect();
     let round = mailbox::<u32>("round");
     for at in 0..ROUNDS {
         for _ in &nodes {
@@ -52,7 +58,10 @@ async fn it_is_used_again_a_thousand_times(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 50, timetrap = "5m")]
 async fn fifty_nodes_pass(nodes: Nodes) -> peer::Result {
     for _ in 0..10 {
-        let calls: Vec<_> = nodes.iter().map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::All)))).collect();
+        let calls: Vec<_> = nodes
+            .iter()
+            .map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::All))))
+            .collect();
         peer::barrier("loaded").await?;
         for call in calls {
             assert_eq!(call.await??, Ok(()));
@@ -76,7 +85,10 @@ async fn a_barrier_waits_for_nodes_that_start_later(nodes: Nodes) -> peer::Resul
 
 #[peer_test(nodes = 2)]
 async fn barriers_of_other_names_do_not_meet(nodes: Nodes) -> peer::Result {
-    let (left, right) = (waits_at(&nodes[0], "left").await?, waits_at(&nodes[1], "right").await?);
+    let (left, right) = (
+        waits_at(&nodes[0], "left").await?,
+        waits_at(&nodes[1], "right").await?,
+    );
     let other_left = waits_at(&nodes[1], "left").await?;
     peer::barrier("left").await?;
     assert_eq!((left.await??, other_left.await??), (Ok(()), Ok(())));
@@ -89,7 +101,8 @@ async fn barriers_of_other_names_do_not_meet(nodes: Nodes) -> peer::Result {
 
 #[peer_test(nodes = 2)]
 async fn functions_that_are_not_async_block(nodes: Nodes) -> peer::Result {
-    let blocking = |node: &Peer, timeout| beside(node.call(meet_blocking, ("loaded".to_owned(), timeout)));
+    let blocking =
+        |node: &Peer, timeout| beside(node.call(meet_blocking, ("loaded".to_owned(), timeout)));
     let calls: Vec<_> = nodes.iter().map(|node| blocking(node, DEADLINE)).collect();
     peer::barrier("loaded").await?;
     for call in calls {
@@ -123,7 +136,10 @@ async fn programs_and_nodes_that_are_down_are_not_waited_for(nodes: Nodes) -> pe
 
 #[peer_test(nodes = 2)]
 async fn a_node_that_goes_down_later_harms_nothing(nodes: Nodes) -> peer::Result {
-    let calls: Vec<_> = nodes.iter().map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::All)))).collect();
+    let calls: Vec<_> = nodes
+        .iter()
+        .map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::All))))
+        .collect();
     peer::barrier("loaded").await?;
     for call in calls {
         assert_eq!(call.await??, Ok(()));
@@ -149,7 +165,10 @@ async fn with_a_peer_of_its_own() -> Met {
 
 #[peer_test(nodes = 2)]
 async fn a_node_that_is_an_origin_has_barriers_of_its_own(nodes: Nodes) -> peer::Result {
-    let calls: Vec<_> = nodes.iter().map(|node| beside(node.call(with_a_peer_of_its_own, ()))).collect();
+    let calls: Vec<_> = nodes
+        .iter()
+        .map(|node| beside(node.call(with_a_peer_of_its_own, ())))
+        .collect();
     peer::barrier("outer").await?;
     for call in calls {
         assert_eq!(call.await??, Ok(()));

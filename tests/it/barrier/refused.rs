@@ -5,7 +5,10 @@ use super::*;
 #[peer_test(nodes = 1)]
 async fn a_participant_counts_once(nodes: Nodes) -> peer::Result {
     let call = waits_at(&nodes[0], "loaded").await?;
-    let reported = nodes[0].call(meet, ("loaded".to_owned(), Who::All)).await?.unwrap_err();
+    let reported = nodes[0]
+        .call(meet, ("loaded".to_owned(), Who::All))
+        .await?
+        .unwrap_err();
     assert!(reported.is_barrier && !reported.is_timeout, "{reported:?}");
     says(
         &reported.text,
@@ -24,7 +27,13 @@ async fn a_participant_counts_once(nodes: Nodes) -> peer::Result {
 async fn a_barrier_without_participants_is_refused() -> peer::Result {
     let error = peer::barrier("loaded").await.unwrap_err();
     assert!(error.is_barrier(), "{error}");
-    says(error, &["no other participant exists: this scope has no running node", "`Peer::barrier`"]);
+    says(
+        error,
+        &[
+            "no other participant exists: this scope has no running node",
+            "`Peer::barrier`",
+        ],
+    );
     let node = ct_peer!().await?;
     node.stop().await?;
     let error = peer::barrier("loaded").await.unwrap_err();
@@ -34,10 +43,19 @@ async fn a_barrier_without_participants_is_refused() -> peer::Result {
 
 #[peer_test(nodes = 1)]
 async fn a_test_takes_no_part_among_nodes(nodes: Nodes) -> peer::Result {
-    for barrier in [peer::barrier("loaded").among_nodes(), nodes[0].barrier("loaded").among_nodes()] {
+    for barrier in [
+        peer::barrier("loaded").among_nodes(),
+        nodes[0].barrier("loaded").among_nodes(),
+    ] {
         let error = barrier.await.unwrap_err();
         assert!(error.is_barrier(), "{error}");
-        says(error, &["the origin takes no part in a barrier among nodes", "`.parties(n)`"]);
+        says(
+            error,
+            &[
+                "the origin takes no part in a barrier among nodes",
+                "`.parties(n)`",
+            ],
+        );
     }
     Ok(())
 }
@@ -45,8 +63,14 @@ async fn a_test_takes_no_part_among_nodes(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 1)]
 async fn names_and_numbers_are_checked(_nodes: Nodes) -> peer::Result {
     for (barrier, what) in [
-        (peer::barrier(""), "barrier `` failed: a barrier needs a name"),
-        (peer::barrier(&"\u{20ac}".repeat(86)), "the name of a barrier must not exceed 256 bytes"),
+        (
+            peer::barrier(""),
+            "barrier `` failed: a barrier needs a name",
+        ),
+        (
+            peer::barrier(&"\u{20ac}".repeat(86)),
+            "the name of a barrier must not exceed 256 bytes",
+        ),
         (
             peer::barrier("loaded").parties(0),
             "barrier `loaded` failed: `.parties(0)`: no participant would ever arrive",
@@ -57,7 +81,11 @@ async fn names_and_numbers_are_checked(_nodes: Nodes) -> peer::Result {
         says(error, &[what]);
     }
     peer::barrier(&"x".repeat(256)).parties(1).await?;
-    let error = peer::barrier("loaded").parties(usize::MAX).timeout(SHORT).await.unwrap_err();
+    let error = peer::barrier("loaded")
+        .parties(usize::MAX)
+        .timeout(SHORT)
+        .await
+        .unwrap_err();
     assert!(error.is_timeout(), "{error}");
     says(error, &["4294967294 of 4294967295 parties"]);
     Ok(())
@@ -77,6 +105,9 @@ async fn a_thread_can_enter_the_scope_of_a_barrier() {
 async fn it_is_polled_once(_nodes: Nodes) -> peer::Result {
     let mut barrier = pin!(peer::barrier("loaded").parties(1));
     barrier.as_mut().await?;
-    says(barrier.as_mut().await.unwrap_err(), &["it was polled after completion"]);
+    says(
+        barrier.as_mut().await.unwrap_err(),
+        &["it was polled after completion"],
+    );
     Ok(())
 }

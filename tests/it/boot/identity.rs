@@ -10,7 +10,11 @@ use support::*;
 
 #[remote]
 fn names() -> (bool, String, Option<String>) {
-    (peer::node::is_node(), peer::node::name(), peer::node::origin().map(|origin| origin.name()))
+    (
+        peer::node::is_node(),
+        peer::node::name(),
+        peer::node::origin().map(|origin| origin.name()),
+    )
 }
 
 #[peer_test]
@@ -19,7 +23,10 @@ async fn a_node_knows_its_name_and_its_origin() -> peer::Result {
     assert!(peer::node::origin().is_none());
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection }).await?;
-        assert_eq!(peer.call(names, ()).await?, (true, peer.node(), Some(peer::node::name())));
+        assert_eq!(
+            peer.call(names, ()).await?,
+            (true, peer.node(), Some(peer::node::name()))
+        );
         assert_ne!(peer.node(), peer::node::name());
         peer.stop().await?;
     }
@@ -49,7 +56,12 @@ fn all_args() -> Vec<OsString> {
 
 #[remote]
 fn count_of_args() -> (usize, Option<String>) {
-    (std::env::args_os().len(), std::env::args_os().last().map(|arg| arg.display().to_string()))
+    (
+        std::env::args_os().len(),
+        std::env::args_os()
+            .last()
+            .map(|arg| arg.display().to_string()),
+    )
 }
 
 #[peer_test]
@@ -78,7 +90,10 @@ async fn arguments_arrive_exactly() -> peer::Result {
         let all = peer.call(all_args, ()).await?;
         assert_eq!(all[0], std::env::current_exe()?);
         assert_eq!(all[1..], args);
-        assert_eq!(peer.call(count_of_args, ()).await?, (args.len() + 1, Some(String::new())));
+        assert_eq!(
+            peer.call(count_of_args, ()).await?,
+            (args.len() + 1, Some(String::new()))
+        );
         peer.stop().await?;
     }
     Ok(())
@@ -144,7 +159,11 @@ async fn environment_is_set_and_removed() -> peer::Result {
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection, env: env.clone() }).await?;
         for (name, value) in &env {
-            assert_eq!(peer.call(variable, ((*name).to_owned(),)).await?, *value, "{name}");
+            assert_eq!(
+                peer.call(variable, ((*name).to_owned(),)).await?,
+                *value,
+                "{name}"
+            );
         }
         peer.stop().await?;
     }
@@ -154,7 +173,10 @@ async fn environment_is_set_and_removed() -> peer::Result {
 #[remote]
 fn thread_names() -> (String, Option<String>) {
     let process = std::fs::read_to_string("/proc/self/comm").unwrap();
-    (process.trim_end().to_owned(), std::thread::current().name().map(str::to_owned))
+    (
+        process.trim_end().to_owned(),
+        std::thread::current().name().map(str::to_owned),
+    )
 }
 
 #[remote]
@@ -169,7 +191,10 @@ async fn threads_have_names() -> peer::Result {
     // The kernel keeps 15 bytes of the name.
     assert_eq!(process, peer.name()[..peer.name().len().min(15)]);
     assert_eq!(thread.as_deref(), Some("peer-call"));
-    assert_eq!(peer.call(async_thread_name, ()).await?.as_deref(), Some("peer-node"));
+    assert_eq!(
+        peer.call(async_thread_name, ()).await?.as_deref(),
+        Some("peer-node")
+    );
     peer.stop().await?;
     Ok(())
 }
@@ -187,7 +212,11 @@ async fn a_node_halts_with_its_status() -> peer::Result {
         for status in [0, 1, 3, 255] {
             let peer = ct_peer!({ connection: connection }).await?;
             let error = peer.call(halt, (status,)).await.unwrap_err();
-            assert_eq!(error.down_reason(), Some(&Reason::Exited(status)), "{error}");
+            assert_eq!(
+                error.down_reason(),
+                Some(&Reason::Exited(status)),
+                "{error}"
+            );
             assert_eq!(gone(&peer).await, Reason::Exited(status));
             assert_eq!(last_words(&peer).await, format!("halting with {status}"));
         }
@@ -222,7 +251,10 @@ async fn stop_hooks_run_last_one_first() -> peer::Result {
         }
         let words = last_words(&peer).await;
         assert!(words.contains("a hook that panics"), "{words}");
-        assert_eq!(peer.exit_status().and_then(|status| status.code()), Some(101));
+        assert_eq!(
+            peer.exit_status().and_then(|status| status.code()),
+            Some(101)
+        );
     }
     Ok(())
 }
@@ -233,7 +265,12 @@ async fn two_hundred_blocked_calls_block_no_other() -> peer::Result {
         let peer = ct_peer!({ connection: connection }).await?;
         let arrived = mailbox::<u32>("arrived");
         let blocked: Vec<_> = (0..200)
-            .map(|_| tokio::spawn(peer.call(wait_at_gate, (Some(arrived.address()),)).timeout(peer::UNLIMITED)))
+            .map(|_| {
+                tokio::spawn(
+                    peer.call(wait_at_gate, (Some(arrived.address()),))
+                        .timeout(peer::UNLIMITED),
+                )
+            })
             .collect();
         for _ in &blocked {
             arrived.recv().await?;
@@ -250,7 +287,10 @@ async fn two_hundred_blocked_calls_block_no_other() -> peer::Result {
 }
 
 #[remote]
-#[allow(clippy::too_many_arguments, reason = "`#[remote]` supports up to twelve")]
+#[allow(
+    clippy::too_many_arguments,
+    reason = "`#[remote]` supports up to twelve"
+)]
 fn twelve(
     a: u8,
     b: i64,
@@ -271,10 +311,27 @@ fn twelve(
 #[peer_test]
 async fn a_function_has_up_to_twelve_arguments() -> peer::Result {
     let peer = ct_peer!().await?;
-    let args = (1, -2, "c".to_owned(), Some(4), vec![5, 5], (6, 6), true, '8', 9.5, Err("j".to_owned()), [11, 11], ());
+    let args = (
+        1,
+        -2,
+        "c".to_owned(),
+        Some(4),
+        vec![5, 5],
+        (6, 6),
+        true,
+        '8',
+        9.5,
+        Err("j".to_owned()),
+        [11, 11],
+        (),
+    );
     let expected = "1 -2 c Some(4) [5, 5] (6, 6) true 8 9.5 Err(\"j\") [11, 11] ()";
     assert_eq!(peer.call(twelve, args.clone()).await?, expected);
-    assert_eq!(peer.apply::<String, _>(module_path!(), "twelve", args).await?, expected);
+    assert_eq!(
+        peer.apply::<String, _>(module_path!(), "twelve", args)
+            .await?,
+        expected
+    );
     peer.stop().await?;
     Ok(())
 }
@@ -287,9 +344,18 @@ async fn helper() -> Peer {
 #[peer_test(nodes = 1)]
 async fn nodes_have_the_name_of_their_test_and_are_numbered_from_one(nodes: Nodes) -> peer::Result {
     let mine = "it-boot-identity-nodes_have_the_name_of_their_test";
-    for (number, peer) in [(1, &nodes[0]), (2, &helper().await), (3, &ct_peer!().await?)] {
+    for (number, peer) in [
+        (1, &nodes[0]),
+        (2, &helper().await),
+        (3, &ct_peer!().await?),
+    ] {
         assert!(peer.name().starts_with(mine), "{}", peer.name());
-        assert!(peer.name().ends_with(&format!("-{number}-{}", std::process::id())), "{}", peer.name());
+        assert!(
+            peer.name()
+                .ends_with(&format!("-{number}-{}", std::process::id())),
+            "{}",
+            peer.name()
+        );
     }
     Ok(())
 }

@@ -19,31 +19,97 @@ fn bad_options() -> Vec<(StartOptions, [&'static str; 3])> {
     let ms = Duration::from_millis;
     vec![
         (options().name(""), ["option `name", "\"\"", "empty"]),
-        (options().name("a@b"), ["option `name", "\"a@b\"", "option `host`"]),
-        (options().name("a b"), ["option `name", "\"a b\"", "white space"]),
-        (options().name("a\nb"), ["option `name", "\"a\\nb\"", "white space"]),
-        (options().name("a\u{7}b"), ["option `name", "\"a\\u{7}b\"", "control character"]),
-        (options().name("x".repeat(256)), ["option `name", "xxx", "longer than 255 bytes"]),
-        (options().name("ä".repeat(128)), ["option `name", "äää", "longer than 255 bytes"]),
+        (
+            options().name("a@b"),
+            ["option `name", "\"a@b\"", "option `host`"],
+        ),
+        (
+            options().name("a b"),
+            ["option `name", "\"a b\"", "white space"],
+        ),
+        (
+            options().name("a\nb"),
+            ["option `name", "\"a\\nb\"", "white space"],
+        ),
+        (
+            options().name("a\u{7}b"),
+            ["option `name", "\"a\\u{7}b\"", "control character"],
+        ),
+        (
+            options().name("x".repeat(256)),
+            ["option `name", "xxx", "longer than 255 bytes"],
+        ),
+        (
+            options().name("ä".repeat(128)),
+            ["option `name", "äää", "longer than 255 bytes"],
+        ),
         (options().host(""), ["option `host", "\"\"", "empty"]),
-        (options().host("a b"), ["option `host", "\"a b\"", "white space"]),
+        (
+            options().host("a b"),
+            ["option `host", "\"a b\"", "white space"],
+        ),
         (options().host("a@b"), ["option `host", "\"a@b\"", "`@`"]),
-        (options().host("db1").longnames(true), ["option `host", "\"db1\"", "needs a domain"]),
-        (options().host("db1.test").longnames(false), ["option `host", "\"db1.test\"", "no domain"]),
+        (
+            options().host("db1").longnames(true),
+            ["option `host", "\"db1\"", "needs a domain"],
+        ),
+        (
+            options().host("db1.test").longnames(false),
+            ["option `host", "\"db1.test\"", "no domain"],
+        ),
         (options().exec(""), ["option `exec", "\"\"", "empty"]),
-        (options().exec(path(b"a\0b")), ["option `exec", "a\\0b", "NUL byte"]),
-        (options().exec(("sh", ["a\0b"])), ["option `exec", "a\\0b", "NUL byte"]),
-        (options().args(["ok", "a\0b"]), ["option `args", "\"a\\0b\"", "NUL byte"]),
-        (options().env([("", "x")]), ["option `env", "\"\"", "must not be empty"]),
-        (options().env([("A=B", "x")]), ["option `env", "\"A=B\"", "contain `=`"]),
-        (options().env([("A\0B", "x")]), ["option `env", "\"A\\0B\"", "NUL byte"]),
-        (options().env([("A", "x\0y")]), ["option `env", "\"A\"", "value contains a NUL byte"]),
-        (options().shutdown(Shutdown::HaltWithin(ms(999))), ["option `shutdown", "HaltWithin(999ms)", "at least 1s"]),
-        (options().shutdown(Shutdown::Graceful(ms(0))), ["option `shutdown", "Graceful(0ns)", "peer::UNLIMITED"]),
-        (options().detached(false), ["option `detached", "false", "Connection::Tcp(0)"]),
-        (options().frame_limit(0), ["option `frame_limit", "0", "4096"]),
-        (options().frame_limit(4095), ["option `frame_limit", "4095", "4096"]),
-        (options().frame_limit(usize::MAX), ["option `frame_limit", "18446744073709551615", "4294967295"]),
+        (
+            options().exec(path(b"a\0b")),
+            ["option `exec", "a\\0b", "NUL byte"],
+        ),
+        (
+            options().exec(("sh", ["a\0b"])),
+            ["option `exec", "a\\0b", "NUL byte"],
+        ),
+        (
+            options().args(["ok", "a\0b"]),
+            ["option `args", "\"a\\0b\"", "NUL byte"],
+        ),
+        (
+            options().env([("", "x")]),
+            ["option `env", "\"\"", "must not be empty"],
+        ),
+        (
+            options().env([("A=B", "x")]),
+            ["option `env", "\"A=B\"", "contain `=`"],
+        ),
+        (
+            options().env([("A\0B", "x")]),
+            ["option `env", "\"A\\0B\"", "NUL byte"],
+        ),
+        (
+            options().env([("A", "x\0y")]),
+            ["option `env", "\"A\"", "value contains a NUL byte"],
+        ),
+        (
+            options().shutdown(Shutdown::HaltWithin(ms(999))),
+            ["option `shutdown", "HaltWithin(999ms)", "at least 1s"],
+        ),
+        (
+            options().shutdown(Shutdown::Graceful(ms(0))),
+            ["option `shutdown", "Graceful(0ns)", "peer::UNLIMITED"],
+        ),
+        (
+            options().detached(false),
+            ["option `detached", "false", "Connection::Tcp(0)"],
+        ),
+        (
+            options().frame_limit(0),
+            ["option `frame_limit", "0", "4096"],
+        ),
+        (
+            options().frame_limit(4095),
+            ["option `frame_limit", "4095", "4096"],
+        ),
+        (
+            options().frame_limit(usize::MAX),
+            ["option `frame_limit", "18446744073709551615", "4294967295"],
+        ),
     ]
 }
 
@@ -51,11 +117,18 @@ fn bad_options() -> Vec<(StartOptions, [&'static str; 3])> {
 async fn options_out_of_range_are_refused_before_anything_is_spawned(nodes: Nodes) {
     for (options, said) in bad_options() {
         let text = options.to_string();
-        for start in [peer::start(options.clone()), peer::start_link(options.clone()), ct_peer!(options)] {
+        for start in [
+            peer::start(options.clone()),
+            peer::start_link(options.clone()),
+            ct_peer!(options),
+        ] {
             let error = refused(start).await;
             // `ct_peer!` names an unnamed peer, which must not hide the bad option.
             assert!(error.is_bad_option(), "{text}: {error}");
-            assert!(!error.is_boot_failed() && error.node().is_none(), "{text}: {error}");
+            assert!(
+                !error.is_boot_failed() && error.node().is_none(),
+                "{text}: {error}"
+            );
             says(&error, &said);
         }
     }
@@ -94,7 +167,10 @@ async fn a_name_in_use_is_refused_at_once() -> peer::Result {
     let first = ct_peer!({ name: name.clone() }).await?;
     let error = refused(ct_peer!({ name: name.clone() })).await;
     assert!(error.is_name_in_use() && !error.is_bad_option());
-    says(&error, &["option `name", &name, "stop it first", "ct_peer_name!"]);
+    says(
+        &error,
+        &["option `name", &name, "stop it first", "ct_peer_name!"],
+    );
     goes_on(&first).await;
     first.stop().await?;
     ct_peer!({ name: name }).await?.stop().await?;
@@ -116,7 +192,13 @@ async fn a_name_in_use_in_another_process_is_refused_too(nodes: Nodes) -> peer::
     nodes[0].call(start_named, (name.clone(),)).await?.unwrap();
     let error = refused(ct_peer!({ name: name.clone() })).await;
     assert!(error.is_name_in_use(), "{error}");
-    says(nodes[1].call(start_named, (name.clone(),)).await?.unwrap_err(), &["option `name", &name]);
+    says(
+        nodes[1]
+            .call(start_named, (name.clone(),))
+            .await?
+            .unwrap_err(),
+        &["option `name", &name],
+    );
     // The name is free when its holder has ended.
     nodes[0].stop().await?;
     nodes[1].call(start_named, (name,)).await?.unwrap();
@@ -125,7 +207,10 @@ async fn a_name_in_use_in_another_process_is_refused_too(nodes: Nodes) -> peer::
 
 #[peer_test(nodes = 1)]
 async fn input_that_was_not_asked_for_is_refused(nodes: Nodes) {
-    for error in [nodes[0].input("x").unwrap_err(), nodes[0].end_input().unwrap_err()] {
+    for error in [
+        nodes[0].input("x").unwrap_err(),
+        nodes[0].end_input().unwrap_err(),
+    ] {
         assert!(error.is_bad_option());
         says(&error, &[&nodes[0].node(), "input", "Input::Fed"]);
     }

@@ -19,10 +19,16 @@ fn target() -> (Folder, PathBuf) {
 #[peer_test]
 async fn a_missing_executable_has_a_build_hint() {
     let (_folder, program) = target();
-    for options in [StartOptions::new().exec(&program), StartOptions::new().program(&program)] {
+    for options in [
+        StartOptions::new().exec(&program),
+        StartOptions::new().program(&program),
+    ] {
         let error = peer::start_link(options).await.unwrap_err();
         assert!(error.is_boot_failed());
-        says(&error, &["No such file", "`cargo build --workspace --bin mydb`"]);
+        says(
+            &error,
+            &["No such file", "`cargo build --workspace --bin mydb`"],
+        );
     }
 }
 
@@ -30,9 +36,16 @@ async fn a_missing_executable_has_a_build_hint() {
 async fn an_outdated_executable_is_reported_when_it_fails() -> peer::Result {
     let (folder, program) = target();
     let source = folder.path("my admin.rs");
-    let rule = format!("{}: /no/such/file {}\n", program.display(), source.display().to_string().replace(' ', "\\ "));
+    let rule = format!(
+        "{}: /no/such/file {}\n",
+        program.display(),
+        source.display().to_string().replace(' ', "\\ ")
+    );
     fs::write(folder.path("debug/mydb.d"), rule).unwrap();
-    let outdated = [&*format!("`{}`", source.display()), "`cargo build --workspace --bin mydb`"];
+    let outdated = [
+        &*format!("`{}`", source.display()),
+        "`cargo build --workspace --bin mydb`",
+    ];
 
     symlink("/bin/sh", &program).unwrap();
     let fails = || ct_peer!({ exec: (program.to_str().unwrap(), ["-c", "exit 3"]) });
@@ -43,7 +56,11 @@ async fn an_outdated_executable_is_reported_when_it_fails() -> peer::Result {
     // A node without the called function.
     fs::remove_file(&program).unwrap();
     symlink(std::env::current_exe().unwrap(), &program).unwrap();
-    let error = ct_peer!({ exec: &program }).await?.apply::<u64, _>("mydb::admin", "rows", ()).await.unwrap_err();
+    let error = ct_peer!({ exec: &program })
+        .await?
+        .apply::<u64, _>("mydb::admin", "rows", ())
+        .await
+        .unwrap_err();
     assert!(error.is_undef());
     says(&error, &outdated);
     Ok(())

@@ -18,9 +18,17 @@ async fn an_executable_that_is_missing(nodes: Nodes) {
         let error = refused(ct_peer!({ name: name.clone(), exec: program })).await;
         assert!(error.is_boot_failed() && error.down_reason().is_none());
         assert!(error.node().unwrap().starts_with(&name));
-        says(&error, &[&name, program, "No such file", "`exec`", "CARGO_BIN_EXE"]);
+        says(
+            &error,
+            &[&name, program, "No such file", "`exec`", "CARGO_BIN_EXE"],
+        );
         // The failed start has released the name.
-        ct_peer!({ name: name }).await.unwrap().stop().await.unwrap();
+        ct_peer!({ name: name })
+            .await
+            .unwrap()
+            .stop()
+            .await
+            .unwrap();
     }
     goes_on(&nodes[0]).await;
 }
@@ -33,7 +41,10 @@ async fn a_file_that_is_not_executable(nodes: Nodes) {
     for (program, hint) in [(program, "chmod +x"), (folder.path(""), "is a directory")] {
         let error = refused(ct_peer!({ exec: &program })).await;
         assert!(error.is_boot_failed());
-        says(&error, &[&program.display().to_string(), "Permission denied", hint]);
+        says(
+            &error,
+            &[&program.display().to_string(), "Permission denied", hint],
+        );
     }
     goes_on(&nodes[0]).await;
 }
@@ -45,7 +56,14 @@ async fn a_file_that_is_not_a_program() {
     write_program(&program, "\x01\x02\x03 no program");
     let error = refused(ct_peer!({ exec: &program })).await;
     assert!(error.is_boot_failed());
-    says(&error, &[&program.display().to_string(), "xec format error", "add a `#!` line"]);
+    says(
+        &error,
+        &[
+            &program.display().to_string(),
+            "xec format error",
+            "add a `#!` line",
+        ],
+    );
     assert!(!error.to_string().contains("ulimit"), "{error}");
 }
 
@@ -59,9 +77,22 @@ async fn an_executable_that_exits_at_once(nodes: Nodes) {
             assert_eq!(error.down_reason(), Some(&Reason::Exited(*number)));
             let status = Reason::Exited(*number).to_string();
             let name = error.node().unwrap();
-            says(&error, &[name, &status, "command line: sh -c 'echo my last words", "| my last words", "| on stdout"]);
+            says(
+                &error,
+                &[
+                    name,
+                    &status,
+                    "command line: sh -c 'echo my last words",
+                    "| my last words",
+                    "| on stdout",
+                ],
+            );
             // With another status the program itself has failed, and the hint would mislead.
-            assert_eq!(error.to_string().contains("peer_node::enter()"), *number == 0, "{error}");
+            assert_eq!(
+                error.to_string().contains("peer_node::enter()"),
+                *number == 0,
+                "{error}"
+            );
         }
     }
     goes_on(&nodes[0]).await;
@@ -75,7 +106,15 @@ async fn an_executable_that_is_killed_while_booting(nodes: Nodes) {
             let error = refused(peer::start_link(shell(&script).connection(connection))).await;
             assert!(error.is_boot_failed());
             assert_eq!(error.down_reason(), Some(&Reason::Killed(signal)));
-            says(&error, &[&Reason::Killed(signal).to_string(), name, "| alive", "sh -c"]);
+            says(
+                &error,
+                &[
+                    &Reason::Killed(signal).to_string(),
+                    name,
+                    "| alive",
+                    "sh -c",
+                ],
+            );
         }
     }
     goes_on(&nodes[0]).await;
@@ -88,7 +127,10 @@ async fn a_kill_while_booting_sends_a_notice() -> peer::Result {
     assert_eq!(peer.state(), PeerState::Booting);
     signal("KILL", peer.os_pid().unwrap());
     let notice = notices.recv().await?;
-    assert_eq!((notice.tag.as_str(), notice.name.as_str()), ("here", peer.name()));
+    assert_eq!(
+        (notice.tag.as_str(), notice.name.as_str()),
+        ("here", peer.name())
+    );
     let error = notice.outcome.unwrap_err();
     assert!(error.is_boot_failed());
     assert_eq!(error.down_reason(), Some(&Reason::Killed(9)));
@@ -100,13 +142,32 @@ async fn a_kill_while_booting_sends_a_notice() -> peer::Result {
 /// What the process prints, and what the error contains.
 const GARBAGE: [(&str, &[&str]); 7] = [
     // Random bytes instead of a frame: the length exceeds all limits.
-    (r"\377\301\002\003\004\005", &["broke the protocol", "limit of 67108864"]),
-    (r"Hello, world\n", &["broke the protocol", "a frame of 1214606444 bytes", "Hello, world"]),
+    (
+        r"\377\301\002\003\004\005",
+        &["broke the protocol", "limit of 67108864"],
+    ),
+    (
+        r"Hello, world\n",
+        &[
+            "broke the protocol",
+            "a frame of 1214606444 bytes",
+            "Hello, world",
+        ],
+    ),
     // An empty frame, and a frame that contains no message.
-    (r"\000\000\000\000", &["broke the protocol", "first message is", "0 bytes"]),
-    (r"\000\000\000\002\377\377", &["broke the protocol", "first message is", "2 bytes"]),
+    (
+        r"\000\000\000\000",
+        &["broke the protocol", "first message is", "0 bytes"],
+    ),
+    (
+        r"\000\000\000\002\377\377",
+        &["broke the protocol", "first message is", "2 bytes"],
+    ),
     // A valid message that is not a hello.
-    (r"\000\000\000\003\001\001x", &["broke the protocol", "not a hello", "Started"]),
+    (
+        r"\000\000\000\003\001\001x",
+        &["broke the protocol", "not a hello", "Started"],
+    ),
     // A hello with a wrong token, and one of another version.
     (
         r"\000\000\000\047\000\00111111111111111111111111111111111\000\001\001x\000",
@@ -123,10 +184,15 @@ async fn an_executable_that_prints_garbage_where_frames_belong(nodes: Nodes) {
     for (garbage, said) in GARBAGE {
         // With and without a pause, so that the garbage arrives after the magic bytes or together with them.
         for pause in ["", "sleep 0.01; "] {
-            let script = format!("printf '{MAGIC}'; {pause}printf '{garbage}'; echo last words >&2; exec sleep 1000");
+            let script = format!(
+                "printf '{MAGIC}'; {pause}printf '{garbage}'; echo last words >&2; exec sleep 1000"
+            );
             let error = refused(peer::start_link(shell(&script))).await;
             assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
-            assert!(matches!(error.down_reason(), Some(Reason::Protocol(_))), "{error}");
+            assert!(
+                matches!(error.down_reason(), Some(Reason::Protocol(_))),
+                "{error}"
+            );
             says(&error, said);
             says(&error, &["sh -c"]);
         }
@@ -137,16 +203,24 @@ async fn an_executable_that_prints_garbage_where_frames_belong(nodes: Nodes) {
 #[peer_test]
 async fn garbage_and_its_magic_in_one_write() {
     // Nothing follows that would wake the origin again.
-    let error =
-        refused(peer::start_link(shell(&format!("printf '{MAGIC}\\377\\377\\377\\377'; exec sleep 1000")))).await;
-    assert!(matches!(error.down_reason(), Some(Reason::Protocol(_))), "{error}");
+    let error = refused(peer::start_link(shell(&format!(
+        "printf '{MAGIC}\\377\\377\\377\\377'; exec sleep 1000"
+    ))))
+    .await;
+    assert!(
+        matches!(error.down_reason(), Some(Reason::Protocol(_))),
+        "{error}"
+    );
     says(&error, &["4294967295"]);
 }
 
 #[peer_test(nodes = 1)]
 async fn a_frame_that_is_cut_off(nodes: Nodes) {
     for frame in [r"\000\000", r"\000\000\000\100\000\001cut off", ""] {
-        let error = refused(peer::start_link(shell(&format!("printf '{MAGIC}{frame}'; exit 7")))).await;
+        let error = refused(peer::start_link(shell(&format!(
+            "printf '{MAGIC}{frame}'; exit 7"
+        ))))
+        .await;
         assert!(error.is_boot_failed());
         assert_eq!(error.down_reason(), Some(&Reason::Exited(7)), "{error}");
         says(&error, &[&Reason::Exited(7).to_string()]);
@@ -156,7 +230,10 @@ async fn a_frame_that_is_cut_off(nodes: Nodes) {
 
 #[peer_test(nodes = 1)]
 async fn text_before_the_protocol_belongs_to_the_console(nodes: Nodes) {
-    let error = refused(peer::start_link(shell("printf 'banner \\000\\377peer-'; echo; exit 3"))).await;
+    let error = refused(peer::start_link(shell(
+        "printf 'banner \\000\\377peer-'; echo; exit 3",
+    )))
+    .await;
     assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
     says(&error, &["| banner \\0\u{fffd}peer-"]);
     goes_on(&nodes[0]).await;
@@ -170,12 +247,21 @@ fn is_there(pid: &str) -> bool {
 #[peer_test(nodes = 1)]
 async fn an_executable_that_never_speaks_the_protocol(nodes: Nodes) {
     for connection in CONNECTIONS {
-        let silent =
-            shell("echo \"pid=$$\" >&2; exec sleep 1000").connection(connection).wait_boot(WaitBoot::For(SHORT));
+        let silent = shell("echo \"pid=$$\" >&2; exec sleep 1000")
+            .connection(connection)
+            .wait_boot(WaitBoot::For(SHORT));
         let error = refused(peer::start_link(silent)).await;
         assert!(error.is_boot_failed() && error.is_timeout());
         assert_eq!(error.down_reason(), Some(&Reason::BootTimeout));
-        says(&error, &[error.node().unwrap(), "300ms", "sh -c", "`peer_node::enter()`"]);
+        says(
+            &error,
+            &[
+                error.node().unwrap(),
+                "300ms",
+                "sh -c",
+                "`peer_node::enter()`",
+            ],
+        );
         let text = error.to_string();
         // On a slow machine the time-out expires before the shell prints its pid.
         if let Some((_, pid)) = text.split_once("| pid=") {
@@ -188,11 +274,25 @@ async fn an_executable_that_never_speaks_the_protocol(nodes: Nodes) {
 #[peer_test]
 async fn an_executable_without_this_crate_is_refused_within_a_second() {
     for connection in CONNECTIONS {
-        let options = StartOptions::new().exec("sleep").post_process_args(|_| vec!["1000".into()]);
-        let error = refused(peer::start_link(options.connection(connection).wait_boot(WaitBoot::For(DEADLINE)))).await;
+        let options = StartOptions::new()
+            .exec("sleep")
+            .post_process_args(|_| vec!["1000".into()]);
+        let error = refused(peer::start_link(
+            options
+                .connection(connection)
+                .wait_boot(WaitBoot::For(DEADLINE)),
+        ))
+        .await;
         assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
         assert_eq!(error.down_reason(), Some(&Reason::NoNode));
-        says(&error, &["does not use the crate `peer-node`", "sleep 1000", "with `program`"]);
+        says(
+            &error,
+            &[
+                "does not use the crate `peer-node`",
+                "sleep 1000",
+                "with `program`",
+            ],
+        );
     }
 }
 
@@ -201,9 +301,13 @@ async fn a_node_that_times_out_is_killed_with_its_children() -> peer::Result {
     let folder = Folder::new();
     let fifo = folder.fifo("held");
     let script = format!("sleep 1000 > {} & exec sleep 1000", fifo.display());
-    let start = tokio::spawn(peer::start_link(shell(&script).wait_boot(WaitBoot::For(Duration::from_secs(1)))));
+    let start = tokio::spawn(peer::start_link(
+        shell(&script).wait_boot(WaitBoot::For(Duration::from_secs(1))),
+    ));
     // The fifo opens when the child runs, and reads to its end when the child has ended.
-    let held = tokio::task::spawn_blocking(move || within("the end of a child", move || std::fs::read(fifo)));
+    let held = tokio::task::spawn_blocking(move || {
+        within("the end of a child", move || std::fs::read(fifo))
+    });
     assert!(start.await?.unwrap_err().is_timeout());
     assert_eq!(held.await??, b"");
     Ok(())
@@ -237,7 +341,10 @@ async fn driven_shortage() -> peer::Result {
         assert!(peers.len() < 100, "there is no shortage");
     };
     assert!(error.is_boot_failed(), "{error}");
-    says(&error, &[error.node().unwrap(), "Too many open files", "ulimit"]);
+    says(
+        &error,
+        &[error.node().unwrap(), "Too many open files", "ulimit"],
+    );
     for peer in &peers {
         goes_on(peer).await;
     }
@@ -259,8 +366,14 @@ fn refused_or_started(started: Result<Peer, peer::Error>) -> Result<Peer, peer::
 async fn a_shortage_of_descriptors_is_reported_and_temporary() {
     let exe = std::env::current_exe().unwrap();
     let mut few = support::command("sh");
-    few.args(["-c", "ulimit -n 60 && exec \"$@\"", "sh"]).arg(exe);
-    few.args(["--ignored", "--exact", "boot::refused::driven_shortage", "--test-threads=1"]);
+    few.args(["-c", "ulimit -n 60 && exec \"$@\"", "sh"])
+        .arg(exe);
+    few.args([
+        "--ignored",
+        "--exact",
+        "boot::refused::driven_shortage",
+        "--test-threads=1",
+    ]);
     support::run(&mut few).passed().says(&["1 passed"]);
 }
 
@@ -282,22 +395,34 @@ async fn a_start_that_is_dropped_leaves_no_process() {
     let fifo = folder.fifo("held");
     let script = format!("exec sleep 1000 > {}", fifo.display());
     let start = tokio::spawn(peer::start_link(shell(&script)));
-    let opened = tokio::task::spawn_blocking(move || within("the shell", move || std::fs::File::open(fifo))).await;
+    let opened =
+        tokio::task::spawn_blocking(move || within("the shell", move || std::fs::File::open(fifo)))
+            .await;
     let mut pipe = opened.unwrap().unwrap();
     #[expect(clippy::disallowed_methods, reason = "this is no destructor")]
     start.abort();
-    let end = tokio::task::spawn_blocking(move || within("its end", move || std::io::Read::read(&mut pipe, &mut [0])));
+    let end = tokio::task::spawn_blocking(move || {
+        within("its end", move || std::io::Read::read(&mut pipe, &mut [0]))
+    });
     assert_eq!(end.await.unwrap().unwrap(), 0);
 }
 
 #[peer_test(nodes = 1)]
-async fn garbage_on_an_open_connection_kills_the_node_and_is_reported(nodes: Nodes) -> peer::Result {
+async fn garbage_on_an_open_connection_kills_the_node_and_is_reported(
+    nodes: Nodes,
+) -> peer::Result {
     for end in [Side::Origin, Side::Node] {
         let lifeline = Lifeline::new();
         let peer = ct_peer!().await?;
         peer.call(report_to, (lifeline.port(),)).await?;
         let held = lifeline.held();
-        assert!(peer.call(write_garbage_to, (end,)).timeout(DEADLINE).await.unwrap_err().is_noconnection());
+        assert!(
+            peer.call(write_garbage_to, (end,))
+                .timeout(DEADLINE)
+                .await
+                .unwrap_err()
+                .is_noconnection()
+        );
         match (end, peer.gone().await) {
             (Side::Origin, Reason::Protocol(what)) => says(what, &["limit of 67108864"]),
             // A node that gets garbage from its origin kills itself and its process group.
@@ -323,9 +448,16 @@ enum Side {
 fn write_garbage_to(end: Side) {
     let stdio = [0, 1, 2].map(|fd| std::fs::read_link(format!("/proc/self/fd/{fd}")).unwrap());
     for entry in std::fs::read_dir("/proc/self/fd").unwrap().flatten() {
-        let Ok(target) = std::fs::read_link(entry.path()) else { continue };
-        let info = std::fs::read_to_string(format!("/proc/self/fdinfo/{}", entry.file_name().display()));
-        let Some(flags) = info.iter().flat_map(|info| info.lines()).find(|line| line.starts_with("flags:")) else {
+        let Ok(target) = std::fs::read_link(entry.path()) else {
+            continue;
+        };
+        let info =
+            std::fs::read_to_string(format!("/proc/self/fdinfo/{}", entry.file_name().display()));
+        let Some(flags) = info
+            .iter()
+            .flat_map(|info| info.lines())
+            .find(|line| line.starts_with("flags:"))
+        else {
             continue;
         };
         let is_wanted = flags.ends_with('1') == matches!(end, Side::Origin);

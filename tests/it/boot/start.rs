@@ -41,23 +41,37 @@ async fn options_are_checked(connection: Connection) -> peer::Result {
         ("env", fresh().env([("", "value")])),
         ("env", fresh().env([("A=B", "value")])),
         ("env", fresh().env([("A", "a\0b")])),
-        ("shutdown", fresh().shutdown(Shutdown::HaltWithin(Duration::from_millis(999)))),
-        ("shutdown", fresh().shutdown(Shutdown::Graceful(Duration::ZERO))),
+        (
+            "shutdown",
+            fresh().shutdown(Shutdown::HaltWithin(Duration::from_millis(999))),
+        ),
+        (
+            "shutdown",
+            fresh().shutdown(Shutdown::Graceful(Duration::ZERO)),
+        ),
         ("frame_limit", fresh().frame_limit(10)),
     ];
     for (option, options) in bad {
         let shown = options.to_string();
         for start in [peer::start(options.clone()), peer::start_link(options)] {
             let error = start.await.expect_err(&shown);
-            assert!(error.is_bad_option() && !error.is_boot_failed(), "{shown}: {error}");
-            assert!(error.to_string().contains(&format!("option `{option}: ")), "{shown}: {error}");
+            assert!(
+                error.is_bad_option() && !error.is_boot_failed(),
+                "{shown}: {error}"
+            );
+            assert!(
+                error.to_string().contains(&format!("option `{option}: ")),
+                "{shown}: {error}"
+            );
         }
     }
     Ok(())
 }
 
 async fn a_missing_executable_is_reported_at_once(connection: Connection) -> peer::Result {
-    let error = ct_peer!({ connection: connection, exec: "/no/such/executable" }).await.unwrap_err();
+    let error = ct_peer!({ connection: connection, exec: "/no/such/executable" })
+        .await
+        .unwrap_err();
     assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
     assert!(error.to_string().contains("/no/such/executable"), "{error}");
     Ok(())
@@ -67,26 +81,41 @@ async fn a_missing_executable_is_reported_at_once(connection: Connection) -> pee
 async fn a_taken_port_is_reported_at_once() -> peer::Result {
     let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let port = taken.local_addr()?.port();
-    let error = ct_peer!({ connection: Connection::Tcp(port) }).await.unwrap_err();
-    assert!(error.to_string().contains(&port.to_string()) && !error.is_timeout(), "{error}");
+    let error = ct_peer!({ connection: Connection::Tcp(port) })
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains(&port.to_string()) && !error.is_timeout(),
+        "{error}"
+    );
     Ok(())
 }
 
 async fn a_failed_boot_reports_the_exit_status(connection: Connection) -> peer::Result {
     let script = "echo out before; echo no configuration found >&2; exit 1";
-    let error = ct_peer!({ connection: connection, exec: ("sh", ["-c", script]), args: ["--shard", "3"] }).await;
+    let error =
+        ct_peer!({ connection: connection, exec: ("sh", ["-c", script]), args: ["--shard", "3"] })
+            .await;
     let error = error.unwrap_err();
     assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
     assert_eq!(error.down_reason(), Some(&Reason::Exited(1)), "{error}");
     let text = error.to_string();
-    for part in [&Reason::Exited(1).to_string(), "no configuration found", "out before", "sh -c", "--shard 3"] {
+    for part in [
+        &Reason::Exited(1).to_string(),
+        "no configuration found",
+        "out before",
+        "sh -c",
+        "--shard 3",
+    ] {
         assert!(text.contains(part), "no {part:?} in: {text}");
     }
     Ok(())
 }
 
 async fn a_boot_killed_by_a_signal_reports_the_signal(connection: Connection) -> peer::Result {
-    let error = ct_peer!({ connection: connection, exec: ("sh", ["-c", "kill -SEGV $$"]) }).await.unwrap_err();
+    let error = ct_peer!({ connection: connection, exec: ("sh", ["-c", "kill -SEGV $$"]) })
+        .await
+        .unwrap_err();
     assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
     assert_eq!(error.down_reason(), Some(&Reason::Killed(11)), "{error}");
     Ok(())
@@ -96,13 +125,21 @@ async fn states_follow_the_boot(connection: Connection) -> peer::Result {
     let fifo = Fifo::new();
     let mut boots = peer::BootNotices::new();
     let exec = through_shell(": < \"$0\"; exec \"$@\"", &fifo.0);
-    let peer = ct_peer!({ connection: connection, exec: exec, wait_boot: boots.tagged("it") }).await?;
+    let peer =
+        ct_peer!({ connection: connection, exec: exec, wait_boot: boots.tagged("it") }).await?;
     assert_eq!(peer.state(), PeerState::Booting);
-    let error = peer.call(sum, (vec![],)).timeout(peer::UNLIMITED).await.unwrap_err();
+    let error = peer
+        .call(sum, (vec![],))
+        .timeout(peer::UNLIMITED)
+        .await
+        .unwrap_err();
     assert!(error.is_noconnection() && !error.is_noproc(), "{error}");
     fifo.open().await;
     let notice = boots.recv().await?;
-    assert_eq!((notice.tag.as_str(), notice.name.as_str()), ("it", peer.name()));
+    assert_eq!(
+        (notice.tag.as_str(), notice.name.as_str()),
+        ("it", peer.name())
+    );
     assert_eq!(notice.outcome?, peer.node());
     assert_eq!(peer.state(), PeerState::Running);
     assert_eq!(peer.call(sum, (vec![1],)).await?, 1);
@@ -114,9 +151,13 @@ async fn states_follow_the_boot(connection: Connection) -> peer::Result {
 async fn a_failed_boot_is_notified(connection: Connection) -> peer::Result {
     let mut boots = peer::BootNotices::new();
     let exec = ("sh", ["-c", "exit 7"]);
-    let peer = ct_peer!({ connection: connection, exec: exec, wait_boot: boots.tagged("bad") }).await?;
+    let peer =
+        ct_peer!({ connection: connection, exec: exec, wait_boot: boots.tagged("bad") }).await?;
     let notice = boots.recv().await?;
-    assert_eq!((notice.tag.as_str(), notice.name.as_str()), ("bad", peer.name()));
+    assert_eq!(
+        (notice.tag.as_str(), notice.name.as_str()),
+        ("bad", peer.name())
+    );
     let error = notice.outcome.unwrap_err();
     assert!(error.is_boot_failed(), "{error}");
     assert_eq!(error.down_reason(), Some(&Reason::Exited(7)), "{error}");
@@ -128,7 +169,10 @@ async fn four_nodes_boot_side_by_side(connection: Connection) -> peer::Result {
     let mut boots = peer::BootNotices::new();
     let mut peers = Vec::new();
     for number in 0..4 {
-        peers.push(ct_peer!({ connection: connection, wait_boot: boots.tagged(format!("node {number}")) }).await?);
+        peers.push(
+            ct_peer!({ connection: connection, wait_boot: boots.tagged(format!("node {number}")) })
+                .await?,
+        );
     }
     let mut tags = Vec::new();
     for _ in &peers {
@@ -149,10 +193,15 @@ async fn a_name_in_use_is_refused_at_once(connection: Connection) -> peer::Resul
     let name = ct_peer_name!();
     let first = ct_peer!({ connection: connection, name: name.clone() }).await?;
     for host in [None, Some("localhost")] {
-        let options = StartOptions::new().connection(connection).name(name.clone());
+        let options = StartOptions::new()
+            .connection(connection)
+            .name(name.clone());
         let options = host.map_or(options.clone(), |host| options.host(host));
         let error = peer::start_link(options).await.unwrap_err();
-        assert!(error.is_name_in_use() && error.to_string().contains(&name), "{error}");
+        assert!(
+            error.is_name_in_use() && error.to_string().contains(&name),
+            "{error}"
+        );
     }
     assert_eq!(first.call(sum, (vec![1],)).await?, 1);
     first.stop().await?;
@@ -169,7 +218,10 @@ async fn host_is_a_label(connection: Connection) -> peer::Result {
     assert_eq!(real.node(), format!("{}@{host}", real.name()));
     assert_eq!(local.node(), format!("{}@localhost", local.name()));
     for peer in [real, local] {
-        assert_eq!(peer.call(crate::scope::crash::own_name, ()).await?, peer.node());
+        assert_eq!(
+            peer.call(crate::scope::crash::own_name, ()).await?,
+            peer.node()
+        );
         peer.stop().await?;
     }
     Ok(())
@@ -188,7 +240,10 @@ async fn arguments_are_post_processed(connection: Connection) -> peer::Result {
         },
     })
     .await?;
-    assert_eq!(peer.call(crate::scope::crash::own_args, ()).await?, ["plain", "it's $HOME", ""]);
+    assert_eq!(
+        peer.call(crate::scope::crash::own_args, ()).await?,
+        ["plain", "it's $HOME", ""]
+    );
     assert_eq!(peer.command_line().len(), 3, "{:?}", peer.command_line());
     peer.stop().await?;
     Ok(())
@@ -196,7 +251,9 @@ async fn arguments_are_post_processed(connection: Connection) -> peer::Result {
 
 /// The pid that the shell printed, from the output in an error.
 fn shells_pid(error: &str) -> u32 {
-    let (_, pid) = error.split_once("| pid ").unwrap_or_else(|| panic!("no pid in: {error}"));
+    let (_, pid) = error
+        .split_once("| pid ")
+        .unwrap_or_else(|| panic!("no pid in: {error}"));
     pid.lines().next().unwrap().parse().unwrap()
 }
 
@@ -204,8 +261,13 @@ async fn a_slow_starter_leaves_nothing_behind(connection: Connection) -> peer::R
     let fifo = Fifo::new();
     let exec = through_shell("echo pid $$ >&2; cat < \"$0\"; exec \"$@\"", &fifo.0);
     let (name, limit) = (ct_peer_name!(), Duration::from_secs(1));
-    let options = StartOptions::new().name(name.clone()).connection(connection).wait_boot(WaitBoot::For(limit));
-    let error = peer::start_link(options.clone().exec(exec)).await.unwrap_err();
+    let options = StartOptions::new()
+        .name(name.clone())
+        .connection(connection)
+        .wait_boot(WaitBoot::For(limit));
+    let error = peer::start_link(options.clone().exec(exec))
+        .await
+        .unwrap_err();
     assert!(error.is_boot_failed() && error.is_timeout(), "{error}");
     assert!(is_gone(shells_pid(&error.to_string())), "{error}");
     // The name is free, and the first process does not take it later.
@@ -217,7 +279,11 @@ async fn a_slow_starter_leaves_nothing_behind(connection: Connection) -> peer::R
 
 async fn stopped_while_booting(connection: Connection) -> peer::Result {
     let name = ct_peer_name!();
-    let fresh = || StartOptions::new().name(name.clone()).connection(connection);
+    let fresh = || {
+        StartOptions::new()
+            .name(name.clone())
+            .connection(connection)
+    };
     let exec = ("sh", ["-c", "echo pid $$ >&2; exec tail -f /dev/null"]);
     let peer = peer::start_link(fresh().exec(exec).wait_boot(WaitBoot::No)).await?;
     printed(&peer, "pid ").await;
@@ -235,7 +301,11 @@ async fn stopped_while_booting(connection: Connection) -> peer::Result {
 async fn a_dropped_start_leaves_nothing_behind(connection: Connection) -> peer::Result {
     let fifo = Fifo::new();
     let name = ct_peer_name!();
-    let fresh = || StartOptions::new().name(name.clone()).connection(connection);
+    let fresh = || {
+        StartOptions::new()
+            .name(name.clone())
+            .connection(connection)
+    };
     let exec = through_shell("exec 3> \"$0\"; exec tail -f /dev/null", &fifo.0);
     let start = tokio::spawn(peer::start_link(fresh().exec(exec)));
     // The process runs once it has opened the fifo.
@@ -269,7 +339,10 @@ async fn a_prefix_may_stay(connection: Connection) -> peer::Result {
         assert_eq!(peer.os_pid().unwrap(), pid);
         if kill {
             signal("KILL", pid);
-            assert!(matches!(gone(&peer).await, Reason::Exited(7) | Reason::ConnectionClosed));
+            assert!(matches!(
+                gone(&peer).await,
+                Reason::Exited(7) | Reason::ConnectionClosed
+            ));
         } else {
             peer.stop().await?;
         }
@@ -281,10 +354,15 @@ async fn a_prefix_may_stay(connection: Connection) -> peer::Result {
 async fn boot_steps_are_reported(connection: Connection) -> peer::Result {
     let origin = ct_peer!({ connection: connection, env: [("PEER_BOOT_DEBUG", "1")] }).await?;
     let tcp = connection != Connection::StandardIo;
-    let (pid, _) = origin.call(crate::scope::crash::start_one, (tcp, false)).await?;
+    let (pid, _) = origin
+        .call(crate::scope::crash::start_one, (tcp, false))
+        .await?;
     let words = last_words(&origin).await;
     // The origin reports the spawn, the hello and the start, and the node reports its own steps.
-    assert!(words.contains(&format!(" {pid}")) && words.matches("boot +").count() > 3, "{words}");
+    assert!(
+        words.contains(&format!(" {pid}")) && words.matches("boot +").count() > 3,
+        "{words}"
+    );
     origin.stop().await?;
     Ok(())
 }
@@ -293,9 +371,16 @@ async fn boot_steps_are_reported(connection: Connection) -> peer::Result {
 async fn strangers_do_not_delay_the_boot() -> peer::Result {
     let fifo = Fifo::new();
     let mut boots = peer::BootNotices::new();
-    let (port, exec) = (peer::free_port()?, through_shell(": < \"$0\"; exec \"$@\"", &fifo.0));
-    let peer = ct_peer!({ connection: Connection::Tcp(port), exec: exec, wait_boot: boots.tagged("it") }).await?;
-    let _silent: Vec<_> = (0..10).map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap()).collect();
+    let (port, exec) = (
+        peer::free_port()?,
+        through_shell(": < \"$0\"; exec \"$@\"", &fifo.0),
+    );
+    let peer =
+        ct_peer!({ connection: Connection::Tcp(port), exec: exec, wait_boot: boots.tagged("it") })
+            .await?;
+    let _silent: Vec<_> = (0..10)
+        .map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap())
+        .collect();
     let mut wrong = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
     wrong.write_all(b"GET / HTTP/1.1\r\n\r\n")?;
     fifo.open().await;
@@ -312,7 +397,8 @@ async fn a_port_is_free_again() -> peer::Result {
         let peer = ct_peer!({ connection: Connection::Tcp(port) }).await?;
         // The origin closes the port when its peer has connected. A process that is being spawned holds a copy of the
         // port until it executes.
-        let connect = || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).map_err(|error| error.kind());
+        let connect =
+            || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).map_err(|error| error.kind());
         let refused = async || matches!(connect(), Err(std::io::ErrorKind::ConnectionRefused));
         until("the port to be closed", refused).await;
         assert_eq!(peer.call(sum, (vec![4],)).await?, 4);

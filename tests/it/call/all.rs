@@ -30,7 +30,9 @@ fn name() -> String {
 
 #[remote]
 async fn fail_with_message() -> peer::Result {
-    Err(mailbox::<String>("error").recv_within(peer::UNLIMITED).await?)?
+    Err(mailbox::<String>("error")
+        .recv_within(peer::UNLIMITED)
+        .await?)?
 }
 
 #[remote]
@@ -39,7 +41,9 @@ fn always_panic() {
 }
 
 #[peer_test(nodes = 3, strict)]
-async fn the_error_begins_with_the_first_failure_and_lists_the_others(nodes: Nodes) -> peer::Result {
+async fn the_error_begins_with_the_first_failure_and_lists_the_others(
+    nodes: Nodes,
+) -> peer::Result {
     // The future is not polled between the failures.
     let calls = sent(nodes.call_all(fail_with_message, ()).timeout(DEADLINE));
     nodes[2].kill().await?;
@@ -49,15 +53,29 @@ async fn the_error_begins_with_the_first_failure_and_lists_the_others(nodes: Nod
     let error = calls.await.unwrap_err();
     assert!(error.is_noconnection());
     assert_eq!(error.node(), Some(&*nodes[2].node()));
-    says(error, &[&nodes[0].node(), "no quorum", &nodes[1].node(), "disk full"]);
+    says(
+        error,
+        &[&nodes[0].node(), "no quorum", &nodes[1].node(), "disk full"],
+    );
     Ok(())
 }
 
 #[peer_test(nodes = 2, strict)]
 async fn the_calls_take_a_time_limit(nodes: Nodes) {
     let limit = Duration::from_millis(7);
-    says(nodes.call_all(fail_with_message, ()).timeout(limit).await.unwrap_err(), &["7ms"]);
-    for result in nodes.try_call_all(fail_with_message, ()).timeout(limit).await {
+    says(
+        nodes
+            .call_all(fail_with_message, ())
+            .timeout(limit)
+            .await
+            .unwrap_err(),
+        &["7ms"],
+    );
+    for result in nodes
+        .try_call_all(fail_with_message, ())
+        .timeout(limit)
+        .await
+    {
         says(result.unwrap_err(), &["7ms"]);
     }
 }
@@ -71,11 +89,21 @@ async fn the_same_panic_in_every_node_is_received(nodes: Nodes) {
 async fn any_selection_can_be_called(nodes: Nodes) -> peer::Result {
     nodes[2].kill().await?;
     let names = [nodes[0].node(), nodes[1].node()];
-    let survivors = || nodes.iter().filter(|node| node.state() == PeerState::Running);
+    let survivors = || {
+        nodes
+            .iter()
+            .filter(|node| node.state() == PeerState::Running)
+    };
 
     assert_eq!(nodes[..2].call_all(name, ()).await?, names);
-    assert_eq!(survivors().collect::<Nodes>().call_all(name, ()).await?, names);
-    assert_eq!(survivors().collect::<Vec<_>>().call_all(name, ()).await?, names);
+    assert_eq!(
+        survivors().collect::<Nodes>().call_all(name, ()).await?,
+        names
+    );
+    assert_eq!(
+        survivors().collect::<Vec<_>>().call_all(name, ()).await?,
+        names
+    );
     let results = nodes[1..].try_call_all(name, ()).await;
     assert!(matches!(&results[..], [Ok(_), Err(error)] if error.is_noconnection()));
     Ok(())
@@ -94,32 +122,59 @@ async fn agree_waits_for_one_positive_answer(nodes: Nodes) -> peer::Result {
     assert!(nodes.agree(DEADLINE, has_risen, ()).await?);
 
     nodes[0].call(set_level, (0,)).await?;
-    assert_eq!(tokio::spawn(async move { nodes.agree(DEADLINE, rising_level, ()).await }).await??, 5);
+    assert_eq!(
+        tokio::spawn(async move { nodes.agree(DEADLINE, rising_level, ()).await }).await??,
+        5
+    );
     Ok(())
 }
 
 #[peer_test(nodes = 2, strict)]
 async fn a_disagreement_shows_each_answer(nodes: Nodes) {
-    let error = nodes.agree(Duration::from_secs(2), name, ()).await.unwrap_err();
+    let error = nodes
+        .agree(Duration::from_secs(2), name, ())
+        .await
+        .unwrap_err();
     assert!(error.is_timeout());
     says(error, &[file!(), &nodes[0].node(), &nodes[1].node()]);
-    assert!(nodes[..0].agree(DEADLINE, name, ()).await.unwrap_err().is_badarg());
+    assert!(
+        nodes[..0]
+            .agree(DEADLINE, name, ())
+            .await
+            .unwrap_err()
+            .is_badarg()
+    );
 }
 
 #[peer_test(nodes = 2, strict)]
 async fn a_panic_ends_the_wait_for_agreement(nodes: Nodes) {
-    assert!(nodes.agree(DEADLINE, always_panic, ()).await.unwrap_err().is_panic());
+    assert!(
+        nodes
+            .agree(DEADLINE, always_panic, ())
+            .await
+            .unwrap_err()
+            .is_panic()
+    );
 }
 
 #[remote]
 async fn answer_with_message() -> Result<(), String> {
-    fail_with_message().await.map_err(|failure| failure.to_string())
+    fail_with_message()
+        .await
+        .map_err(|failure| failure.to_string())
 }
 
 #[peer_test(nodes = 2, strict)]
 async fn an_err_among_the_answers_comes_before_a_time_out(nodes: Nodes) {
     nodes[1].send("error", "disk full");
-    let error = nodes.call_all(answer_with_message, ()).timeout(Duration::from_secs(2)).await.unwrap_err();
+    let error = nodes
+        .call_all(answer_with_message, ())
+        .timeout(Duration::from_secs(2))
+        .await
+        .unwrap_err();
     assert!(error.is_returned());
-    says(error.to_string().lines().next().unwrap(), &[&nodes[1].node(), "disk full"]);
+    says(
+        error.to_string().lines().next().unwrap(),
+        &[&nodes[1].node(), "disk full"],
+    );
 }

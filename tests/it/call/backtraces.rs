@@ -30,7 +30,9 @@ fn explode_beside() {
 
 /// On a busy machine a backtrace takes long, and delays the end of its node.
 fn patient(connection: Connection) -> StartOptions {
-    StartOptions::new().connection(connection).shutdown(Shutdown::HaltWithin(DEADLINE))
+    StartOptions::new()
+        .connection(connection)
+        .shutdown(Shutdown::HaltWithin(DEADLINE))
 }
 
 fn traced(connection: Connection) -> StartOptions {
@@ -52,7 +54,8 @@ impl Gated {
         let executable = gate.0.clone();
         gate.0.as_mut_os_string().push(".dwp");
         fs::rename(&executable, &gate.0)?;
-        fs::hard_link(original, &executable).unwrap_or_else(|_| copy_program(original, &executable));
+        fs::hard_link(original, &executable)
+            .unwrap_or_else(|_| copy_program(original, &executable));
         Ok(Self { executable, gate })
     }
 
@@ -71,9 +74,15 @@ impl Drop for Gated {
 }
 
 async fn a_panic_is_answered_before_its_backtrace_is_read(connection: Connection) -> peer::Result {
-    is_answered_first(connection, &std::env::current_exe()?, |peer| peer.call(explode, ())).await?;
+    is_answered_first(connection, &std::env::current_exe()?, |peer| {
+        peer.call(explode, ())
+    })
+    .await?;
     // A server with its own `main`.
-    is_answered_first::<String>(connection, &server(), |peer| peer.apply("server", "row", ("none",))).await
+    is_answered_first::<String>(connection, &server(), |peer| {
+        peer.apply("server", "row", ("none",))
+    })
+    .await
 }
 
 async fn is_answered_first<R: DeserializeOwned>(
@@ -93,11 +102,16 @@ async fn a_panic_is_printed_before_its_backtrace(connection: Connection) -> peer
     let peer = peer::start_link(traced(connection).exec(gated.executable.clone())).await?;
     peer.call(explode_beside, ()).await?;
     printed(&peer, "no quorum").await;
-    says(last_words(&peer).await, &["panicked at tests/it/call/backtraces.rs:"]);
+    says(
+        last_words(&peer).await,
+        &["panicked at tests/it/call/backtraces.rs:"],
+    );
     gated.is_still_resolving(&peer).await
 }
 
-async fn a_printed_backtrace_is_whole_when_its_node_has_stopped(connection: Connection) -> peer::Result {
+async fn a_printed_backtrace_is_whole_when_its_node_has_stopped(
+    connection: Connection,
+) -> peer::Result {
     let peer = peer::start_link(traced(connection)).await?;
     peer.call(explode_beside, ()).await?;
     printed(&peer, "no quorum").await;
@@ -120,7 +134,12 @@ async fn a_backtrace_outlives_its_node(connection: Connection) -> peer::Result {
 /// Sets a permanent panic hook, as `color_eyre::install` does.
 #[remote]
 fn install_a_hook() {
-    set_hook(Box::new(|info| println!("a hook of its own: {}", info.payload().downcast_ref::<&str>().unwrap())));
+    set_hook(Box::new(|info| {
+        println!(
+            "a hook of its own: {}",
+            info.payload().downcast_ref::<&str>().unwrap()
+        )
+    }));
 }
 
 #[remote]
@@ -133,12 +152,18 @@ async fn a_hook_of_the_program_keeps_place_and_backtrace(connection: Connection)
     let is_whole = async || {
         let error = peer.call(explode, ()).await.unwrap_err();
         let panic = error.panic().unwrap();
-        assert!(panic.location().contains("backtraces.rs:") && panic.backtrace().contains("explode"), "{error}");
+        assert!(
+            panic.location().contains("backtraces.rs:") && panic.backtrace().contains("explode"),
+            "{error}"
+        );
     };
     peer.call(install_a_hook, ()).await?;
     is_whole().await;
     printed(&peer, "a hook of its own: no quorum").await;
-    assert!(!last_words(&peer).await.contains("panicked at"), "only the hook of the program prints");
+    assert!(
+        !last_words(&peer).await.contains("panicked at"),
+        "only the hook of the program prints"
+    );
     peer.call(restore_the_default_hook, ()).await?;
     is_whole().await;
     printed(&peer, "panicked at").await;

@@ -37,8 +37,13 @@ fn spawn(answer: peer::Address<String>) {
 /// Sends the next message of `inbox` back to a mailbox of the origin.
 #[remote]
 async fn echo_one(inbox: String, to: String) -> Result<(), String> {
-    let word = mailbox::<String>(&inbox).recv().await.map_err(|error| error.to_string())?;
-    peer::node::origin().unwrap().send(to.as_str(), format!("{word} from {}", peer::node::name()));
+    let word = mailbox::<String>(&inbox)
+        .recv()
+        .await
+        .map_err(|error| error.to_string())?;
+    peer::node::origin()
+        .unwrap()
+        .send(to.as_str(), format!("{word} from {}", peer::node::name()));
     Ok(())
 }
 
@@ -49,7 +54,11 @@ async fn basic(connection: Connection) -> peer::Result {
     let error = peer.call(throw, ("ball".to_owned(),)).await.unwrap_err();
     let panic = error.panic().expect("a panic");
     assert_eq!(panic.message(), "thrown: ball");
-    assert!(panic.location().contains("calls.rs:"), "{}", panic.location());
+    assert!(
+        panic.location().contains("calls.rs:"),
+        "{}",
+        panic.location()
+    );
     assert!(panic.backtrace().contains("throw"), "{}", panic.backtrace());
     assert_eq!(error.node(), Some(peer.node().as_str()));
 
@@ -58,7 +67,9 @@ async fn basic(connection: Connection) -> peer::Result {
     assert_eq!(answers.recv().await?, format!("spawned on {}", peer.node()));
 
     peer.send("inbox", "hello".to_owned());
-    peer.call(echo_one, ("inbox".to_owned(), "answers".to_owned())).await?.unwrap();
+    peer.call(echo_one, ("inbox".to_owned(), "answers".to_owned()))
+        .await?
+        .unwrap();
     assert_eq!(answers.recv().await?, format!("hello from {}", peer.node()));
 
     let pid = peer.os_pid().unwrap();
@@ -124,7 +135,10 @@ async fn a_message_of_the_wrong_type_is_dropped_alone(connection: Connection) ->
     let texts = mailbox::<String>("texts");
     peer.call(send_up, ("texts".to_owned(), 9)).await?;
     let error = texts.recv().await.unwrap_err();
-    assert!(error.is_codec() && error.to_string().contains("u32"), "{error}");
+    assert!(
+        error.is_codec() && error.to_string().contains("u32"),
+        "{error}"
+    );
     peer.call(spawn, (texts.address(),)).await?;
     assert!(texts.recv().await?.starts_with("spawned"));
     peer.stop().await?;
@@ -136,7 +150,12 @@ async fn calls_in_flight_fail_with_the_node(connection: Connection) -> peer::Res
         let peer = ct_peer!({ connection: connection, peer_down: peer_down }).await?;
         let arrived = mailbox::<u32>("arrived");
         let calls: Vec<_> = (0..20)
-            .map(|_| tokio::spawn(peer.call(wait_at_gate, (Some(arrived.address()),)).timeout(peer::UNLIMITED)))
+            .map(|_| {
+                tokio::spawn(
+                    peer.call(wait_at_gate, (Some(arrived.address()),))
+                        .timeout(peer::UNLIMITED),
+                )
+            })
             .collect();
         for _ in &calls {
             arrived.recv().await?;
@@ -157,7 +176,11 @@ async fn calls_to_a_peer_that_is_down_fail_at_once(connection: Connection) -> pe
         let peer = ct_peer!({ connection: connection, peer_down: peer_down }).await?;
         peer.cast(kill_yourself, ());
         assert_eq!(gone(&peer).await, Reason::Killed(9));
-        let error = peer.call(sum, (vec![],)).timeout(peer::UNLIMITED).await.unwrap_err();
+        let error = peer
+            .call(sum, (vec![],))
+            .timeout(peer::UNLIMITED)
+            .await
+            .unwrap_err();
         assert!(error.is_noconnection(), "{error}");
         assert_eq!(error.is_noproc(), peer_down == PeerDown::Stop, "{error}");
         assert_eq!(error.down_reason(), Some(&Reason::Killed(9)), "{error}");
@@ -182,7 +205,11 @@ async fn peer_down_continue(connection: Connection) -> peer::Result {
 
 async fn a_late_reply_is_ignored(connection: Connection) -> peer::Result {
     let peer = ct_peer!({ connection: connection }).await?;
-    let error = peer.call(wait_at_gate, (None,)).timeout(Duration::from_millis(50)).await.unwrap_err();
+    let error = peer
+        .call(wait_at_gate, (None,))
+        .timeout(Duration::from_millis(50))
+        .await
+        .unwrap_err();
     assert!(error.is_timeout(), "{error}");
     let arrived = mailbox::<u32>("arrived");
     peer.cast(wait_at_gate, (Some(arrived.address()),));
@@ -235,15 +262,31 @@ fn panics_while_panicking() {
 async fn panics_in_drop_are_reported(connection: Connection) -> peer::Result {
     let peer = ct_peer!({ connection: connection }).await?;
     let errors = [
-        ("dropped a local", peer.call(drops_a_local, ()).await.unwrap_err()),
-        ("dropped its result", peer.call(drops_its_result, ()).await.err().unwrap()),
-        ("dropped after waiting", peer.call(drops_after_waiting, ()).await.unwrap_err()),
-        ("dropped its result later", peer.call(drops_its_result_later, ()).await.err().unwrap()),
+        (
+            "dropped a local",
+            peer.call(drops_a_local, ()).await.unwrap_err(),
+        ),
+        (
+            "dropped its result",
+            peer.call(drops_its_result, ()).await.err().unwrap(),
+        ),
+        (
+            "dropped after waiting",
+            peer.call(drops_after_waiting, ()).await.unwrap_err(),
+        ),
+        (
+            "dropped its result later",
+            peer.call(drops_its_result_later, ()).await.err().unwrap(),
+        ),
     ];
     for (message, error) in errors {
         let panic = error.panic().unwrap_or_else(|| panic!("no panic: {error}"));
         assert_eq!(panic.message(), message);
-        assert!(panic.location().contains("calls.rs:"), "{}", panic.location());
+        assert!(
+            panic.location().contains("calls.rs:"),
+            "{}",
+            panic.location()
+        );
     }
     assert_eq!(peer.call(sum, (vec![5],)).await?, 5);
     peer.stop().await?;
@@ -254,7 +297,10 @@ async fn a_panic_while_panicking_ends_the_node(connection: Connection) -> peer::
     let peer = ct_peer!({ connection: connection }).await?;
     let error = peer.call(panics_while_panicking, ()).await.unwrap_err();
     assert_eq!(error.down_reason(), Some(&Reason::Killed(6)), "{error}");
-    assert!(error.to_string().contains("\n    | "), "the output is missing: {error}");
+    assert!(
+        error.to_string().contains("\n    | "),
+        "the output is missing: {error}"
+    );
     assert_eq!(gone(&peer).await, Reason::Killed(6));
     Ok(())
 }
@@ -271,7 +317,10 @@ async fn a_killed_task_is_reported(connection: Connection) -> peer::Result {
     let peer = ct_peer!({ connection: connection }).await?;
     let error = peer.call(kills_its_task, ()).await.unwrap_err();
     let panic = error.panic().unwrap_or_else(|| panic!("no panic: {error}"));
-    assert!(panic.message().contains("a task that nobody aborts"), "{error}");
+    assert!(
+        panic.message().contains("a task that nobody aborts"),
+        "{error}"
+    );
     assert!(panic.message().contains("Cancelled"), "{error}");
     assert_eq!(peer.call(sum, (vec![6],)).await?, 6);
     peer.stop().await?;
@@ -284,11 +333,26 @@ async fn a_call_is_sent_when_it_is_polled(connection: Connection) -> peer::Resul
     // This call is encoded now, and dropped before it is sent.
     drop(peer.call(wait_at_gate, (Some(arrived.address()),)));
     let later = peer.call(sum, (vec![1, 2],)).timeout(DEADLINE);
-    assert!(arrived.recv_within(Duration::from_millis(100)).await.unwrap_err().is_timeout());
+    assert!(
+        arrived
+            .recv_within(Duration::from_millis(100))
+            .await
+            .unwrap_err()
+            .is_timeout()
+    );
     // On another thread, in another runtime.
-    let thread =
-        std::thread::spawn(move || tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(later));
-    assert_eq!(tokio::task::spawn_blocking(|| thread.join()).await?.unwrap()?, 3);
+    let thread = std::thread::spawn(move || {
+        tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap()
+            .block_on(later)
+    });
+    assert_eq!(
+        tokio::task::spawn_blocking(|| thread.join())
+            .await?
+            .unwrap()?,
+        3
+    );
     peer.stop().await?;
     Ok(())
 }

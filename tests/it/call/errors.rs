@@ -56,26 +56,53 @@ async fn a_call_fails_with_the_error_that_the_function_returned(nodes: Nodes) ->
         (node.call(read, missing()).await, "read"),
         (node.call(read_later, missing()).await, "read_later"),
         (node.apply(HERE, "read", missing()).await, "read"),
-        (node.apply(HERE, "read_later", missing()).await, "read_later"),
+        (
+            node.apply(HERE, "read_later", missing()).await,
+            "read_later",
+        ),
     ];
     for (result, name) in errors {
         let error = result.unwrap_err();
-        assert!(error.is_returned() && !error.is_panic() && !error.is_codec(), "{error}");
+        assert!(
+            error.is_returned() && !error.is_panic() && !error.is_codec(),
+            "{error}"
+        );
         let called = format!("call to `{HERE}::{name}` on node `{}` failed", node.node());
         says(
             &error,
-            &[&called, "the store has no configuration", "caused by: No such file", "at tests/it/call/errors.rs:"],
+            &[
+                &called,
+                "the store has no configuration",
+                "caused by: No such file",
+                "at tests/it/call/errors.rs:",
+            ],
         );
     }
     let text: String = node.call(read, ("/proc/self/comm".to_owned(),)).await?;
-    assert_eq!(node.apply::<String, _>(HERE, "read_later", ("/proc/self/comm",)).await?, text);
+    assert_eq!(
+        node.apply::<String, _>(HERE, "read_later", ("/proc/self/comm",))
+            .await?,
+        text
+    );
     Ok(())
 }
 
 #[peer_test(nodes = 1)]
 async fn an_error_that_passes_two_nodes_names_both(nodes: Nodes) {
-    let error = nodes[0].call(ask_another, ()).timeout(DEADLINE).await.unwrap_err();
-    says(&error, &["errors::ask_another", &nodes[0].node(), "errors::read` on node", "No such file"]);
+    let error = nodes[0]
+        .call(ask_another, ())
+        .timeout(DEADLINE)
+        .await
+        .unwrap_err();
+    says(
+        &error,
+        &[
+            "errors::ask_another",
+            &nodes[0].node(),
+            "errors::read` on node",
+            "No such file",
+        ],
+    );
 }
 
 #[peer_test]

@@ -6,7 +6,11 @@ use support::*;
 #[remote]
 fn overflow(depth: u64) -> u64 {
     let frame = std::hint::black_box([depth; 64]);
-    if depth == u64::MAX { 0 } else { overflow(depth + 1) + std::hint::black_box(frame)[63] }
+    if depth == u64::MAX {
+        0
+    } else {
+        overflow(depth + 1) + std::hint::black_box(frame)[63]
+    }
 }
 
 #[remote]
@@ -37,10 +41,16 @@ async fn a_stack_overflow_is_reported() -> peer::Result {
 #[remote]
 fn write_to_a_closed_pipe() -> String {
     use std::io::Write;
-    let mut child = std::process::Command::new("true").stdin(std::process::Stdio::piped()).spawn().unwrap();
+    let mut child = std::process::Command::new("true")
+        .stdin(std::process::Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut pipe = child.stdin.take().unwrap();
     child.wait().unwrap();
-    format!("{:?}", pipe.write_all(b"nobody reads this").unwrap_err().kind())
+    format!(
+        "{:?}",
+        pipe.write_all(b"nobody reads this").unwrap_err().kind()
+    )
 }
 
 #[peer_test]
@@ -74,13 +84,23 @@ fn explode(number: u32) -> u32 {
 #[peer_test]
 async fn a_panic_in_an_awaited_task_is_reported() -> peer::Result {
     let peer = ct_peer!().await?;
-    let calls: Vec<_> = (0..20).map(|number| tokio::spawn(peer.call(fails_in_a_task, (number,)))).collect();
+    let calls: Vec<_> = (0..20)
+        .map(|number| tokio::spawn(peer.call(fails_in_a_task, (number,))))
+        .collect();
     for (number, call) in calls.into_iter().enumerate() {
         let error = call.await?.unwrap_err();
         let panic = error.panic().unwrap_or_else(|| panic!("no panic: {error}"));
         assert_eq!(panic.message(), format!("task {number} exploded"));
-        assert!(panic.location().contains("panics.rs:"), "{}", panic.location());
-        assert!(panic.backtrace().contains("explode"), "{}", panic.backtrace());
+        assert!(
+            panic.location().contains("panics.rs:"),
+            "{}",
+            panic.location()
+        );
+        assert!(
+            panic.backtrace().contains("explode"),
+            "{}",
+            panic.backtrace()
+        );
     }
     peer.stop().await?;
     Ok(())
@@ -89,7 +109,9 @@ async fn a_panic_in_an_awaited_task_is_reported() -> peer::Result {
 #[remote]
 fn fails_in_a_thread() -> u32 {
     let thread = std::thread::spawn(|| explode(99));
-    thread.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))
+    thread
+        .join()
+        .unwrap_or_else(|payload| std::panic::resume_unwind(payload))
 }
 
 #[remote]
@@ -108,7 +130,10 @@ async fn panics_of_other_threads_and_kinds_are_reported() -> peer::Result {
     let error = peer.call(fails_in_a_thread, ()).await.unwrap_err();
     let panic = error.panic().unwrap();
     assert_eq!(panic.message(), "task 99 exploded");
-    assert!(panic.location().contains("panics.rs:") && panic.backtrace().contains("explode"), "{error}");
+    assert!(
+        panic.location().contains("panics.rs:") && panic.backtrace().contains("explode"),
+        "{error}"
+    );
 
     let error = peer.call(fails_with_a_number, ()).await.unwrap_err();
     let panic = error.panic().unwrap();
@@ -142,7 +167,10 @@ async fn a_panic_in_drop_is_reported() -> peer::Result {
     let error = peer.call(drops_a_bomb, ()).await.unwrap_err();
     let panic = error.panic().unwrap_or_else(|| panic!("no panic: {error}"));
     assert_eq!(panic.message(), "a bomb was dropped");
-    assert!(panic.location().contains("panics.rs:") && panic.backtrace().contains("drops_a_bomb"), "{error}");
+    assert!(
+        panic.location().contains("panics.rs:") && panic.backtrace().contains("drops_a_bomb"),
+        "{error}"
+    );
     assert_eq!(peer.call(sum, (vec![1],)).await?, 1);
     peer.stop().await?;
     Ok(())
@@ -162,13 +190,32 @@ async fn results_arrive_as_they_are() -> peer::Result {
     let peer = ct_peer!().await?;
     assert_eq!(peer.call(divide, (6, 3)).await?, Ok(2));
     assert_eq!(peer.call(divide, (1, 0)).await?, Err("by zero".to_owned()));
-    assert_eq!(peer.apply::<Result<u32, String>, _>(module_path!(), "divide", (6, 3)).await?, Ok(2));
-    let error = peer.apply::<u32, _>(module_path!(), "divide", ("six", 3)).await.unwrap_err();
-    assert!(error.is_badarg() && error.to_string().contains("divide(a: u32, b: u32)"), "{error}");
-    let error = peer.apply::<u32, _>("elsewhere", "divide", (6, 3)).await.unwrap_err();
-    assert!(error.is_undef() && error.to_string().contains("panics::divide"), "{error}");
+    assert_eq!(
+        peer.apply::<Result<u32, String>, _>(module_path!(), "divide", (6, 3))
+            .await?,
+        Ok(2)
+    );
+    let error = peer
+        .apply::<u32, _>(module_path!(), "divide", ("six", 3))
+        .await
+        .unwrap_err();
+    assert!(
+        error.is_badarg() && error.to_string().contains("divide(a: u32, b: u32)"),
+        "{error}"
+    );
+    let error = peer
+        .apply::<u32, _>("elsewhere", "divide", (6, 3))
+        .await
+        .unwrap_err();
+    assert!(
+        error.is_undef() && error.to_string().contains("panics::divide"),
+        "{error}"
+    );
     let error = peer.call(not_remote, ()).await.unwrap_err();
-    assert!(error.is_undef() && error.to_string().contains("#[remote]"), "{error}");
+    assert!(
+        error.is_undef() && error.to_string().contains("#[remote]"),
+        "{error}"
+    );
     peer.stop().await?;
     Ok(())
 }
@@ -188,9 +235,15 @@ async fn messages_too_large_are_reported_both_ways() -> peer::Result {
     for connection in [Connection::StandardIo, Connection::Tcp(0)] {
         let peer = ct_peer!({ connection: connection, frame_limit: 4096 }).await?;
         let error = peer.call(grow, (5000,)).await.unwrap_err();
-        assert!(error.is_too_large() && error.to_string().contains("frame_limit"), "{error}");
+        assert!(
+            error.is_too_large() && error.to_string().contains("frame_limit"),
+            "{error}"
+        );
         let error = peer.call(shrink, (vec![0; 5000],)).await.unwrap_err();
-        assert!(error.is_too_large() && error.to_string().contains("frame_limit"), "{error}");
+        assert!(
+            error.is_too_large() && error.to_string().contains("frame_limit"),
+            "{error}"
+        );
         assert_eq!(peer.call(grow, (3000,)).await?.len(), 3000);
         assert_eq!(peer.call(shrink, (vec![0; 3000],)).await?, 3000);
         peer.stop().await?;

@@ -29,7 +29,10 @@ fn not_remote(a: u64) -> u64 {
 }
 
 fn is_not_connected(error: &peer::Error, peer: &Peer, said: &[&str]) {
-    assert!(error.is_noconnection() && !error.is_timeout() && !error.is_boot_failed(), "{error}");
+    assert!(
+        error.is_noconnection() && !error.is_timeout() && !error.is_boot_failed(),
+        "{error}"
+    );
     assert_eq!(error.node(), Some(peer.node().as_str()));
     says(error, &[&peer.node(), "sum"]);
     says(error, said);
@@ -38,8 +41,16 @@ fn is_not_connected(error: &peer::Error, peer: &Peer, said: &[&str]) {
 #[peer_test(nodes = 1)]
 async fn a_call_to_a_booting_node_fails_at_once(nodes: Nodes) -> peer::Result {
     let peer = ct_peer!(shell("exec sleep 1000").wait_boot(WaitBoot::No)).await?;
-    let called = peer.call(sum, (1, 2)).timeout(peer::UNLIMITED).await.unwrap_err();
-    let applied = peer.apply::<u64, _>(HERE, "sum", (1, 2)).timeout(peer::UNLIMITED).await.unwrap_err();
+    let called = peer
+        .call(sum, (1, 2))
+        .timeout(peer::UNLIMITED)
+        .await
+        .unwrap_err();
+    let applied = peer
+        .apply::<u64, _>(HERE, "sum", (1, 2))
+        .timeout(peer::UNLIMITED)
+        .await
+        .unwrap_err();
     for error in [called, applied] {
         is_not_connected(&error, &peer, &["still booting"]);
         assert!(!error.is_noproc() && error.down_reason().is_none());
@@ -68,7 +79,11 @@ async fn a_call_to_a_stopping_node_fails_at_once(nodes: Nodes) -> peer::Result {
     let in_flight = tokio::spawn(peer.call(forever, ()).timeout(peer::UNLIMITED));
     let stopping = tokio::spawn(peer.stop());
     mailbox::<()>("stopping").recv().await?;
-    let error = peer.call(sum, (1, 2)).timeout(peer::UNLIMITED).await.unwrap_err();
+    let error = peer
+        .call(sum, (1, 2))
+        .timeout(peer::UNLIMITED)
+        .await
+        .unwrap_err();
     is_not_connected(&error, &peer, &["stopping"]);
     assert_eq!(peer.state(), PeerState::Running);
     signal("KILL", peer.os_pid().unwrap());
@@ -107,8 +122,12 @@ async fn every_call_in_flight_fails_at_once_when_the_node_goes_down(nodes: Nodes
         let peer = ct_peer!({ connection: connection, peer_down: PeerDown::Continue }).await?;
         let lifeline = Lifeline::new();
         peer.call(hold_here, (lifeline.port(),)).await?;
-        let calls: Vec<_> = (0..20).map(|_| sent(peer.call(forever, ()).timeout(peer::UNLIMITED))).collect();
-        let blocked: Vec<_> = (0..4).map(|_| sent(peer.call(forever_blocked, ()).timeout(peer::UNLIMITED))).collect();
+        let calls: Vec<_> = (0..20)
+            .map(|_| sent(peer.call(forever, ()).timeout(peer::UNLIMITED)))
+            .collect();
+        let blocked: Vec<_> = (0..4)
+            .map(|_| sent(peer.call(forever_blocked, ()).timeout(peer::UNLIMITED)))
+            .collect();
         assert_eq!(peer.call(sum, (1, 2)).await?, 3);
         signal("KILL", lifeline.held().pid);
         for call in calls.into_iter().chain(blocked) {
@@ -142,7 +161,11 @@ async fn a_call_to_a_node_that_has_crashed_does_not_time_out() -> peer::Result {
         let pid = peer.os_pid().unwrap();
         peer.cast(abort, ());
         ended(pid).await;
-        let error = peer.call(sum, (1, 2)).timeout(Duration::ZERO).await.unwrap_err();
+        let error = peer
+            .call(sum, (1, 2))
+            .timeout(Duration::ZERO)
+            .await
+            .unwrap_err();
         assert_eq!(error.down_reason(), Some(&Reason::Killed(6)), "{error}");
     }
     Ok(())
@@ -156,10 +179,24 @@ fn hold_here(port: u16) {
 #[peer_test(nodes = 1)]
 async fn a_reply_that_does_not_decode(nodes: Nodes) -> peer::Result {
     let (node, slow) = (&nodes[0], tokio::spawn(nodes[0].call(sum, (4, 5))));
-    let error = node.apply::<String, _>(HERE, "sum", (1, 2)).await.unwrap_err();
+    let error = node
+        .apply::<String, _>(HERE, "sum", (1, 2))
+        .await
+        .unwrap_err();
     assert!(error.is_codec() && !error.is_badarg());
-    says(&error, &[&node.node(), &format!("{HERE}::sum"), "cannot decode the reply", "String"]);
-    let error = node.apply::<(u64, u64), _>(HERE, "sum", (1, 2)).await.unwrap_err();
+    says(
+        &error,
+        &[
+            &node.node(),
+            &format!("{HERE}::sum"),
+            "cannot decode the reply",
+            "String",
+        ],
+    );
+    let error = node
+        .apply::<(u64, u64), _>(HERE, "sum", (1, 2))
+        .await
+        .unwrap_err();
     assert!(error.is_codec(), "{error}");
     assert_eq!(node.apply::<u64, _>(HERE, "sum", (1, 2)).await?, 3);
     assert_eq!(slow.await??, 9);
@@ -170,16 +207,33 @@ async fn a_reply_that_does_not_decode(nodes: Nodes) -> peer::Result {
 async fn arguments_that_do_not_decode_name_both_signatures(nodes: Nodes) -> peer::Result {
     let node = &nodes[0];
     let errors = [
-        (node.apply::<u64, _>(HERE, "sum", ("one", 2)).await, "sum(&str, i32) -> u64"),
+        (
+            node.apply::<u64, _>(HERE, "sum", ("one", 2)).await,
+            "sum(&str, i32) -> u64",
+        ),
         (node.apply(HERE, "sum", (1,)).await, "sum(i32,) -> u64"),
-        (node.apply(HERE, "sum", (1, 2, 3)).await, "sum(i32, i32, i32) -> u64"),
+        (
+            node.apply(HERE, "sum", (1, 2, 3)).await,
+            "sum(i32, i32, i32) -> u64",
+        ),
         (node.apply(HERE, "sum", ()).await, "sum() -> u64"),
-        (node.apply(HERE, "sum", (-1, 2)).await, "sum(i32, i32) -> u64"),
+        (
+            node.apply(HERE, "sum", (-1, 2)).await,
+            "sum(i32, i32) -> u64",
+        ),
     ];
     for (result, called) in errors {
         let error = result.unwrap_err();
         assert!(error.is_badarg() && !error.is_codec(), "{error}");
-        says(&error, &[&node.node(), &format!("{HERE}::sum"), called, "fn sum(a: u64, b: u64) -> u64"]);
+        says(
+            &error,
+            &[
+                &node.node(),
+                &format!("{HERE}::sum"),
+                called,
+                "fn sum(a: u64, b: u64) -> u64",
+            ],
+        );
     }
     goes_on(node).await;
     Ok(())
@@ -188,11 +242,25 @@ async fn arguments_that_do_not_decode_name_both_signatures(nodes: Nodes) -> peer
 #[peer_test(nodes = 1)]
 async fn a_missing_function_is_undef(nodes: Nodes) -> peer::Result {
     let node = &nodes[0];
-    let error = node.apply::<u64, _>("mydb::admin", "rows", ()).await.unwrap_err();
+    let error = node
+        .apply::<u64, _>("mydb::admin", "rows", ())
+        .await
+        .unwrap_err();
     assert!(error.is_undef() && !error.is_badarg());
-    says(&error, &[&node.node(), "mydb::admin::rows", "#[remote]", "`use mydb as _;`"]);
+    says(
+        &error,
+        &[
+            &node.node(),
+            "mydb::admin::rows",
+            "#[remote]",
+            "`use mydb as _;`",
+        ],
+    );
     // The function exists, but in another module.
-    let error = node.apply::<u64, _>("calls", "sum", (1, 2)).await.unwrap_err();
+    let error = node
+        .apply::<u64, _>("calls", "sum", (1, 2))
+        .await
+        .unwrap_err();
     assert!(error.is_undef());
     says(&error, &["`calls::sum`", &format!("`{HERE}::sum`")]);
     goes_on(node).await;
@@ -200,7 +268,9 @@ async fn a_missing_function_is_undef(nodes: Nodes) -> peer::Result {
 }
 
 #[peer_test(nodes = 1)]
-async fn a_function_without_the_attribute_is_undef_before_anything_is_sent(nodes: Nodes) -> peer::Result {
+async fn a_function_without_the_attribute_is_undef_before_anything_is_sent(
+    nodes: Nodes,
+) -> peer::Result {
     let closure = |a: u64| a;
     let stopped = ct_peer!().await?;
     stopped.stop().await?;
@@ -212,7 +282,10 @@ async fn a_function_without_the_attribute_is_undef_before_anything_is_sent(nodes
     ];
     for error in errors {
         assert!(error.is_undef() && !error.is_noconnection(), "{error}");
-        says(&error, &["call::refused::", "put `#[remote]` on the function"]);
+        says(
+            &error,
+            &["call::refused::", "put `#[remote]` on the function"],
+        );
     }
     assert_eq!(not_remote(1), 1);
     goes_on(&nodes[0]).await;
@@ -252,7 +325,12 @@ fn is_ambiguous(error: &peer::Error) {
 #[peer_test(nodes = 1)]
 async fn two_functions_with_one_key(nodes: Nodes) {
     is_ambiguous(&nodes[0].call_twin().await.unwrap_err());
-    is_ambiguous(&nodes[0].apply::<u32, _>(HERE, "twin", ()).await.unwrap_err());
+    is_ambiguous(
+        &nodes[0]
+            .apply::<u32, _>(HERE, "twin", ())
+            .await
+            .unwrap_err(),
+    );
     goes_on(&nodes[0]).await;
 }
 
@@ -285,13 +363,20 @@ async fn answers_and_arguments_beyond_the_limit() -> peer::Result {
             node.call(blob, (70_000,)).await.unwrap_err(),
             node.call(blob_later, (70_000,)).await.unwrap_err(),
             node.call(blob, (10 << 20,)).await.unwrap_err(),
-            node.apply::<Vec<u8>, _>(HERE, "blob", (70_000,)).await.unwrap_err(),
+            node.apply::<Vec<u8>, _>(HERE, "blob", (70_000,))
+                .await
+                .unwrap_err(),
             node.call(length, (vec![0; 70_000],)).await.unwrap_err(),
-            node.apply::<usize, _>(HERE, "length", (vec![0_u8; 70_000],)).await.unwrap_err(),
+            node.apply::<usize, _>(HERE, "length", (vec![0_u8; 70_000],))
+                .await
+                .unwrap_err(),
         ];
         for error in errors {
             assert!(error.is_too_large() && !error.is_codec(), "{error}");
-            says(&error, &[&node.node(), "the limit is 65536", "`frame_limit`"]);
+            says(
+                &error,
+                &[&node.node(), "the limit is 65536", "`frame_limit`"],
+            );
         }
         let error = node.call(panic_with, (70_000,)).await.unwrap_err();
         assert!(error.is_too_large() || error.is_panic(), "{error}");
@@ -328,7 +413,10 @@ async fn values_that_cannot_be_encoded(nodes: Nodes) {
     let error = node.call(take, (Unwritable,)).await.unwrap_err();
     assert!(error.is_codec());
     says(&error, &["refused::take", "cannot encode the arguments"]);
-    let error = node.apply::<(), _>(HERE, "take", (Unwritable,)).await.unwrap_err();
+    let error = node
+        .apply::<(), _>(HERE, "take", (Unwritable,))
+        .await
+        .unwrap_err();
     assert!(error.is_codec());
     says(&error, &["no way to write this"]);
     let error = node.call(unwritable, ()).await.err().unwrap();
@@ -339,8 +427,20 @@ async fn values_that_cannot_be_encoded(nodes: Nodes) {
 
 #[peer_test(nodes = 1)]
 async fn a_call_that_times_out_does_not_disturb_others(nodes: Nodes) {
-    let error = nodes[0].call(forever_blocked, ()).timeout(SHORT).await.unwrap_err();
+    let error = nodes[0]
+        .call(forever_blocked, ())
+        .timeout(SHORT)
+        .await
+        .unwrap_err();
     assert!(error.is_timeout() && !error.is_noconnection());
-    says(&error, &[&nodes[0].node(), "forever_blocked", "300ms", "`.timeout(..)`"]);
+    says(
+        &error,
+        &[
+            &nodes[0].node(),
+            "forever_blocked",
+            "300ms",
+            "`.timeout(..)`",
+        ],
+    );
     goes_on(&nodes[0]).await;
 }

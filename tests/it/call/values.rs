@@ -38,7 +38,9 @@ fn send_back(arrived: Case, to: peer::Address<Case>) {
 
 #[remote]
 async fn forward() -> peer::Result {
-    peer::node::origin().unwrap().send("cases", mailbox::<Case>("cases").recv().await?);
+    peer::node::origin()
+        .unwrap()
+        .send("cases", mailbox::<Case>("cases").recv().await?);
     Ok(())
 }
 
@@ -97,7 +99,11 @@ mod shared_fixture {
 
 #[remote]
 fn status() -> Status {
-    Status { leader: None, term: 1, members: vec![0, 1, 2] }
+    Status {
+        leader: None,
+        term: 1,
+        members: vec![0, 1, 2],
+    }
 }
 
 #[peer_test(nodes = 1)]
@@ -114,7 +120,11 @@ impl TryFrom<u32> for Even {
     type Error = String;
 
     fn try_from(number: u32) -> Result<Self, String> {
-        if number.is_multiple_of(2) { Ok(Self(number)) } else { Err(format!("{number} is odd")) }
+        if number.is_multiple_of(2) {
+            Ok(Self(number))
+        } else {
+            Err(format!("{number} is odd"))
+        }
     }
 }
 
@@ -125,9 +135,21 @@ fn halve(number: Even) -> Even {
 
 #[peer_test(nodes = 1)]
 async fn a_refusal_has_the_message_of_the_type(nodes: Nodes) {
-    says(nodes[0].call(halve, (Even(7),)).await.unwrap_err(), &["7 is odd"]);
-    says(nodes[0].call(halve, (Even(6),)).await.unwrap_err(), &["3 is odd"]);
-    says(nodes[0].apply::<Even, _>(HERE, "halve", (6,)).await.unwrap_err(), &["3 is odd"]);
+    says(
+        nodes[0].call(halve, (Even(7),)).await.unwrap_err(),
+        &["7 is odd"],
+    );
+    says(
+        nodes[0].call(halve, (Even(6),)).await.unwrap_err(),
+        &["3 is odd"],
+    );
+    says(
+        nodes[0]
+            .apply::<Even, _>(HERE, "halve", (6,))
+            .await
+            .unwrap_err(),
+        &["3 is odd"],
+    );
 
     let inbox = mailbox::<Even>("even");
     inbox.address().send(Even(5));
@@ -141,7 +163,8 @@ async fn echo_json(value: Value) -> Value {
 
 #[peer_test(nodes = 1)]
 async fn a_value_may_be_nested_up_to_the_limit(nodes: Nodes) -> peer::Result {
-    let nested = |levels| (0..levels).fold(Value::Null, |inner, _| Value::from_iter([("in", inner)]));
+    let nested =
+        |levels| (0..levels).fold(Value::Null, |inner, _| Value::from_iter([("in", inner)]));
     // The tuple of arguments is a level, too.
     assert!(nodes[0].call(echo_json, (nested(511),)).await? == nested(511));
 

@@ -34,7 +34,8 @@ async fn driven_a_node_that_gives_no_sign_of_life_is_given_up() -> peer::Result 
 #[ignore = "run by `a_loopback_link_needs_no_heartbeats`"]
 async fn driven_a_loopback_link_needs_no_signs_of_life() -> peer::Result {
     let node = ct_peer!({ connection: Connection::Tcp(0) }).await?;
-    let clock = ct_peer!({ connection: Connection::TcpAt(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0) }).await?;
+    let clock =
+        ct_peer!({ connection: Connection::TcpAt(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0) }).await?;
     for peer in [&node, &clock] {
         signal("STOP", peer.os_pid().unwrap());
     }
@@ -50,7 +51,10 @@ async fn driven_a_loopback_link_needs_no_signs_of_life() -> peer::Result {
 #[ignore = "run by `a_paused_node_is_not_abandoned`"]
 async fn driven_a_paused_node_is_not_given_up() -> peer::Result {
     let everywhere = Connection::TcpAt(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
-    let (node, clock) = (ct_peer!({ connection: everywhere }).await?, ct_peer!({ connection: everywhere }).await?);
+    let (node, clock) = (
+        ct_peer!({ connection: everywhere }).await?,
+        ct_peer!({ connection: everywhere }).await?,
+    );
     let call = tokio::spawn(node.call(never, ()).timeout(peer::UNLIMITED));
     node.pause().await?;
     signal("STOP", clock.os_pid().unwrap());
@@ -71,12 +75,16 @@ fn ping() -> u32 {
 
 /// Runs a test with a heartbeat every second instead of every five seconds.
 fn quickly(mut driven: std::process::Command) {
-    run(driven.env("PEER_INTERNAL_HEARTBEAT_MS", "1000")).passed().says(&["1 passed"]);
+    run(driven.env("PEER_INTERNAL_HEARTBEAT_MS", "1000"))
+        .passed()
+        .says(&["1 passed"]);
 }
 
 #[test]
 fn a_node_without_heartbeats_is_abandoned() {
-    quickly(driven!("driven_a_node_that_gives_no_sign_of_life_is_given_up"));
+    quickly(driven!(
+        "driven_a_node_that_gives_no_sign_of_life_is_given_up"
+    ));
 }
 
 #[test]

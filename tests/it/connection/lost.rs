@@ -81,11 +81,17 @@ async fn driven_origin() -> peer::Result {
         let origin = peer::start_link(options()).await?;
         origin.call(start_another, (port,)).await?;
 
-        let stopping = peer::start_link(options().shutdown(Shutdown::Graceful(peer::UNLIMITED))).await?;
+        let stopping =
+            peer::start_link(options().shutdown(Shutdown::Graceful(peer::UNLIMITED))).await?;
         stopping.call(block_when_stopped, (port,)).await?;
         tokio::spawn(stopping.stop());
     }
-    let terminal = peer::start_link(StartOptions::new().connection(Connection::Tcp(0)).detached(false)).await?;
+    let terminal = peer::start_link(
+        StartOptions::new()
+            .connection(Connection::Tcp(0))
+            .detached(false),
+    )
+    .await?;
     terminal.call(hold_line, (port,)).await?;
     hold(port);
     std::future::pending().await
@@ -101,10 +107,15 @@ async fn peer_never_outlives_its_control_connection() {
         let lifeline = Lifeline::new();
         let mut origin = driven!("driven_origin");
         let origin = origin.env("PEER_TEST_PORT", lifeline.port().to_string());
-        let mut origin = origin.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut origin = origin
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         let held: Vec<Held> = (0..REPORTS).map(|_| lifeline.held()).collect();
         // `origin` is the command `timeout`, and the origin is its child.
-        let pids = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", origin.id())).unwrap();
+        let pids =
+            std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", origin.id())).unwrap();
         let pid: u32 = pids.trim().parse().unwrap();
         assert!(held.iter().any(|held| held.pid == pid));
         signal(how, pid);
@@ -117,15 +128,25 @@ async fn peer_never_outlives_its_control_connection() {
 #[peer_test(timetrap = "off")]
 #[ignore = "run by `peer_never_outlives_its_control_connection_while_booting_or_stopped_by_a_signal`"]
 async fn driven_origin_of_one() -> peer::Result {
-    let connection = if variable("PEER_TEST_TCP") == "1" { Connection::Tcp(0) } else { Connection::StandardIo };
+    let connection = if variable("PEER_TEST_TCP") == "1" {
+        Connection::Tcp(0)
+    } else {
+        Connection::StandardIo
+    };
     let options = StartOptions::new().connection(connection);
     let options = match variable("PEER_TEST_ROWS").as_str() {
         "" => options,
-        rows => options.exec(example("server")).args(["--load", rows]).wait_boot(WaitBoot::No),
+        rows => options
+            .exec(example("server"))
+            .args(["--load", rows])
+            .wait_boot(WaitBoot::No),
     };
     let peer = peer::start_link(options).await?;
     let mut line = TcpStream::connect((std::net::Ipv4Addr::LOCALHOST, driver_port()))?;
-    std::io::Write::write_all(&mut line, format!("{}\n", peer.os_pid().unwrap()).as_bytes())?;
+    std::io::Write::write_all(
+        &mut line,
+        format!("{}\n", peer.os_pid().unwrap()).as_bytes(),
+    )?;
     hold(driver_port());
     std::future::pending().await
 }
@@ -137,15 +158,31 @@ async fn peer_never_outlives_its_control_connection_while_booting_or_stopped_by_
             let (files, lifeline) = (Folder::new(), Lifeline::new());
             let rows = files.fifo("rows");
             let mut origin = driven!("driven_origin_of_one");
-            origin.env("PEER_TEST_PORT", lifeline.port().to_string()).env("PEER_TEST_TCP", tcp);
-            origin.env("PEER_TEST_ROWS", if booting { rows.as_os_str() } else { "".as_ref() });
-            let mut origin = origin.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+            origin
+                .env("PEER_TEST_PORT", lifeline.port().to_string())
+                .env("PEER_TEST_TCP", tcp);
+            origin.env(
+                "PEER_TEST_ROWS",
+                if booting {
+                    rows.as_os_str()
+                } else {
+                    "".as_ref()
+                },
+            );
+            let mut origin = origin
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap();
             let (peer, own) = (lifeline.held().pid, lifeline.held().pid);
             let peer_ended = tokio::spawn(ended(peer));
             tokio::task::yield_now().await;
             let loading = booting.then(|| {
                 // The server opens the fifo while it boots, and never gets any rows from it.
-                within("the server to load", move || std::fs::File::options().write(true).open(rows)).unwrap()
+                within("the server to load", move || {
+                    std::fs::File::options().write(true).open(rows)
+                })
+                .unwrap()
             });
             if !booting {
                 signal("STOP", peer);
@@ -167,7 +204,11 @@ async fn peer_never_outlives_its_control_connection_while_booting_or_stopped_by_
 #[peer_test]
 async fn a_node_that_is_busy_or_stopped_can_be_stopped() -> peer::Result {
     for connection in CONNECTIONS {
-        for shutdown in [Shutdown::Close, Shutdown::HaltWithin(DEADLINE), Shutdown::Graceful(DEADLINE)] {
+        for shutdown in [
+            Shutdown::Close,
+            Shutdown::HaltWithin(DEADLINE),
+            Shutdown::Graceful(DEADLINE),
+        ] {
             let lifeline = Lifeline::new();
             let peer = ct_peer!({ connection: connection, shutdown: shutdown }).await?;
             peer.cast(spin, ());
@@ -178,7 +219,10 @@ async fn a_node_that_is_busy_or_stopped_can_be_stopped() -> peer::Result {
             peer.call(hold_line, (lifeline.port(),)).await?;
             peer.stop().await?;
             assert_eq!(peer.gone().await, Reason::Stopped);
-            assert!(!last_words(&peer).await.contains(wording::KILLED_BY_STOP), "it was killed, not stopped");
+            assert!(
+                !last_words(&peer).await.contains(wording::KILLED_BY_STOP),
+                "it was killed, not stopped"
+            );
             lifeline.held().ended();
         }
     }

@@ -12,14 +12,23 @@ use support::*;
 
 /// Starts a child and a grandchild of this node, and returns their pids.
 #[remote]
-#[expect(clippy::zombie_processes, reason = "the end of the node kills the child")]
+#[expect(
+    clippy::zombie_processes,
+    reason = "the end of the node kills the child"
+)]
 fn have_children() -> [u32; 2] {
     let mut shell = Command::new("sh");
     // The grandchild prints its pid after its `exec`. During an `exec` a process has no environment for a moment.
     let script = "sh -c 'echo $$; sleep 1000; :' & wait";
-    let mut child = shell.args(["-c", script]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = shell
+        .args(["-c", script])
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut line = String::new();
-    BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+    BufReader::new(child.stdout.take().unwrap())
+        .read_line(&mut line)
+        .unwrap();
     [child.id(), line.trim().parse().unwrap()]
 }
 
@@ -50,7 +59,9 @@ async fn no_secret_in_arguments_or_environments() -> peer::Result {
     let own = environment(std::process::id());
     let exe = std::env::current_exe()?.as_os_str().as_bytes().to_vec();
     for connection in CONNECTIONS {
-        let peer = ct_peer!({ connection: connection, args: ["--shard", "3"], env: [("SHARD", "3")] }).await?;
+        let peer =
+            ct_peer!({ connection: connection, args: ["--shard", "3"], env: [("SHARD", "3")] })
+                .await?;
         let mut expected = own.clone();
         expected.insert(b"SHARD".to_vec(), b"3".to_vec());
         // Exactly the requested arguments, and so no token.
@@ -74,7 +85,9 @@ fn files(pid: u32) -> Vec<String> {
     let targets = entries.filter_map(|entry| std::fs::read_link(entry.unwrap().path()).ok());
     let mut files: Vec<_> = targets.map(|target| target.display().to_string()).collect();
     // Pipes, sockets and the like have no path.
-    files.retain(|target| target.starts_with('/') && target != "/dev/null" && !target.ends_with("/fd"));
+    files.retain(|target| {
+        target.starts_with('/') && target != "/dev/null" && !target.ends_with("/fd")
+    });
     files.sort();
     files
 }
@@ -92,7 +105,10 @@ async fn driven_in_an_empty_folder() -> peer::Result {
         let keeper = parent(peer.os_pid().unwrap()).unwrap();
         for pid in [peer.os_pid().unwrap(), keeper] {
             let its = files(pid);
-            assert!(its.iter().all(|file| before.contains(file)), "process {pid} has opened {its:?}");
+            assert!(
+                its.iter().all(|file| before.contains(file)),
+                "process {pid} has opened {its:?}"
+            );
         }
     }
     assert_eq!(files(std::process::id()), before);
@@ -103,10 +119,21 @@ async fn driven_in_an_empty_folder() -> peer::Result {
 /// Asserts that a folder contains only the locks of the node budget. They are fifos, which hold no data, and only their
 /// owner can open them.
 fn has_locks_alone(folder: &Path) {
-    let entries = |path: &Path| std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap()).collect::<Vec<_>>();
+    let entries = |path: &Path| {
+        std::fs::read_dir(path)
+            .unwrap()
+            .map(|entry| entry.unwrap())
+            .collect::<Vec<_>>()
+    };
     let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
     let found = entries(folder);
-    assert_eq!(found.iter().map(|entry| entry.file_name()).collect::<Vec<_>>(), ["peer"]);
+    assert_eq!(
+        found
+            .iter()
+            .map(|entry| entry.file_name())
+            .collect::<Vec<_>>(),
+        ["peer"]
+    );
     assert_eq!(mode(&found[0].path()), 0o700);
     for lock in entries(&found[0].path()) {
         let name = lock.file_name().into_string().unwrap();
@@ -122,7 +149,14 @@ fn nothing_but_private_locks_is_created_on_disk() {
     let empty = folder.path("empty");
     std::fs::create_dir(&empty).unwrap();
     let mut run_there = driven!("driven_in_an_empty_folder");
-    for variable in ["HOME", "TMPDIR", "XDG_RUNTIME_DIR", "XDG_CACHE_HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME"] {
+    for variable in [
+        "HOME",
+        "TMPDIR",
+        "XDG_RUNTIME_DIR",
+        "XDG_CACHE_HOME",
+        "XDG_DATA_HOME",
+        "XDG_CONFIG_HOME",
+    ] {
         run_there.env(variable, &empty);
     }
     run(run_there.current_dir(&empty)).passed();

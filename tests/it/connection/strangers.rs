@@ -10,13 +10,27 @@ use support::*;
 async fn a_port_that_is_taken(nodes: Nodes) -> peer::Result {
     let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let port = taken.local_addr()?.port();
-    for connection in [Connection::Tcp(port), Connection::TcpAt(Ipv4Addr::LOCALHOST.into(), port)] {
+    for connection in [
+        Connection::Tcp(port),
+        Connection::TcpAt(Ipv4Addr::LOCALHOST.into(), port),
+    ] {
         let name = ct_peer_name!();
         let error = refused(ct_peer!({ name: name.clone(), connection: connection })).await;
         assert!(error.is_bad_option() && !error.is_name_in_use());
-        says(&error, &["`connection: ", &port.to_string(), "in use", "write `Connection::Tcp(0)`"]);
+        says(
+            &error,
+            &[
+                "`connection: ",
+                &port.to_string(),
+                "in use",
+                "write `Connection::Tcp(0)`",
+            ],
+        );
         // The failed start has released the name.
-        ct_peer!({ name: name, connection: Connection::Tcp(0) }).await?.stop().await?;
+        ct_peer!({ name: name, connection: Connection::Tcp(0) })
+            .await?
+            .stop()
+            .await?;
     }
     goes_on(&nodes[0]).await;
     Ok(())
@@ -57,8 +71,13 @@ async fn a_silent_stranger_delays_no_peer(nodes: Nodes) -> peer::Result {
     late.comes().await;
     // The peer has connected, so the port is closed.
     let port = late.port;
-    let refused = within("a late stranger", move || TcpStream::connect((Ipv4Addr::LOCALHOST, port)));
-    assert_eq!(refused.unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused);
+    let refused = within("a late stranger", move || {
+        TcpStream::connect((Ipv4Addr::LOCALHOST, port))
+    });
+    assert_eq!(
+        refused.unwrap_err().kind(),
+        std::io::ErrorKind::ConnectionRefused
+    );
     late.peer.stop().await?;
     // Strangers are disconnected when the time in which a peer must identify itself is over.
     assert!(is_dropped(&silent) && is_dropped(&half));

@@ -34,10 +34,19 @@ fn print_bytes() {
 fn print_lines() {
     for n in 0..LINES / 2 {
         raw(format!("line {}\n", 2 * n).as_bytes());
-        std::io::stderr().write_all(format!("line {}\n", 2 * n + 1).as_bytes()).unwrap();
+        std::io::stderr()
+            .write_all(format!("line {}\n", 2 * n + 1).as_bytes())
+            .unwrap();
     }
     let script = "echo from a child; echo and its other output >&2";
-    assert!(Command::new("sh").args(["-c", script]).stdin(Stdio::null()).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", script])
+            .stdin(Stdio::null())
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 #[remote]
@@ -60,11 +69,16 @@ const ENDS: [&str; 5] = ["abort", "halt", "kill", "panic", "stop"];
 async fn driven_bytes() -> peer::Result {
     // All nodes print concurrently, so that their output could get mixed up.
     let mut tasks = Vec::new();
-    for (name, connection) in [("stdio", Connection::StandardIo), ("tcp", Connection::Tcp(0))] {
+    for (name, connection) in [
+        ("stdio", Connection::StandardIo),
+        ("tcp", Connection::Tcp(0)),
+    ] {
         for end in ENDS {
             let name = peer::random_name(format!("{name}-{end}").as_str());
             let start = peer::start_link(StartOptions::new().name(name).connection(connection));
-            tasks.push(tokio::spawn(async move { print_all(&start.await?, end).await }));
+            tasks.push(tokio::spawn(
+                async move { print_all(&start.await?, end).await },
+            ));
         }
     }
     for task in tasks {
@@ -85,7 +99,13 @@ async fn print_all(peer: &Peer, end: &str) -> Result<(), peer::Error> {
 
 /// Escapes control characters, so that the text is safe on a terminal.
 fn shown(text: &str) -> String {
-    let shown = |c: char| if c.is_control() && c != '\t' { c.escape_debug().to_string() } else { c.to_string() };
+    let shown = |c: char| {
+        if c.is_control() && c != '\t' {
+            c.escape_debug().to_string()
+        } else {
+            c.to_string()
+        }
+    };
     text.chars().map(shown).collect()
 }
 
@@ -105,16 +125,29 @@ fn any_bytes_may_be_printed() {
                 found.unwrap_or_else(|| panic!("{node}: no line {text:?} among {}", lines.len()))
             };
             let bytes: Vec<u8> = (0..=255).filter(|byte| *byte != b'\n').collect();
-            assert_eq!(lines[at("all bytes:")], format!("all bytes:{}", shown(&String::from_utf8_lossy(&bytes))));
+            assert_eq!(
+                lines[at("all bytes:")],
+                format!("all bytes:{}", shown(&String::from_utf8_lossy(&bytes)))
+            );
             // The magic bytes contain a line break.
             assert_eq!(lines[at("magic:")], "magic:\\0\u{fffd}peer-1\u{fffd}");
-            assert_eq!(lines[at("magic:") + 1], format!("\\0{}", "\u{fffd}".repeat(64)));
+            assert_eq!(
+                lines[at("magic:") + 1],
+                format!("\\0{}", "\u{fffd}".repeat(64))
+            );
             // A very long line may arrive in pieces, but completely.
-            let x: usize = lines.iter().filter(|line| line.ends_with("xxx")).map(|l| l.matches('x').count()).sum();
+            let x: usize = lines
+                .iter()
+                .filter(|line| line.ends_with("xxx"))
+                .map(|l| l.matches('x').count())
+                .sum();
             assert_eq!(x, 200_000, "{node}");
             assert_eq!(lines[at("not utf-8")], "not utf-8: \u{fffd}(");
             assert_eq!(lines[at("no end yet")], "no end yet, and now");
-            let numbered: Vec<&&str> = lines.iter().filter(|line| line.starts_with("line ")).collect();
+            let numbered: Vec<&&str> = lines
+                .iter()
+                .filter(|line| line.starts_with("line "))
+                .collect();
             assert_eq!(numbered.len(), LINES, "{node}");
             for (n, line) in numbered.into_iter().enumerate() {
                 assert_eq!(*line, format!("line {n}"), "{node}");
@@ -149,7 +182,10 @@ fn last_words_unheard(port: u16, origin: u32) {
 async fn driven_unheard() -> peer::Result {
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection }).await?;
-        let error = peer.call(last_words_unheard, (driver_port(), std::process::id())).await.unwrap_err();
+        let error = peer
+            .call(last_words_unheard, (driver_port(), std::process::id()))
+            .await
+            .unwrap_err();
         assert_eq!(error.down_reason(), Some(&Reason::Killed(6)), "{error}");
         says(&error, &["| the very last words"]);
     }
@@ -201,13 +237,26 @@ async fn says_and_fails(text: &str) -> peer::Result {
 #[test]
 fn output_reaches_its_own_test() {
     let mut command = command(std::env::current_exe().unwrap());
-    let ran = run(command.args(["--ignored", "console::bytes::driven_says", "--test-threads=2"])).failed();
+    let ran = run(command.args([
+        "--ignored",
+        "console::bytes::driven_says",
+        "--test-threads=2",
+    ]))
+    .failed();
     for (text, other) in [("one", "two"), ("two", "one")] {
         let head = format!("---- console::bytes::driven_says_{text} stdout ----");
         let (_, section) = ran.stdout.split_once(&head).unwrap();
-        let section = section.split_once("\n---- ").map_or(section, |(section, _)| section);
-        let section = section.split_once("\nfailures:").map_or(section, |(section, _)| section);
-        assert_eq!(section.matches(&format!("| this is {text}")).count(), 50, "50 lines, each of them once: {section}");
+        let section = section
+            .split_once("\n---- ")
+            .map_or(section, |(section, _)| section);
+        let section = section
+            .split_once("\nfailures:")
+            .map_or(section, |(section, _)| section);
+        assert_eq!(
+            section.matches(&format!("| this is {text}")).count(),
+            50,
+            "50 lines, each of them once: {section}"
+        );
         assert!(!section.contains(&format!("this is {other}")), "{section}");
     }
     assert!(!ran.stderr.contains("this is"), "captured: {}", ran.stderr);

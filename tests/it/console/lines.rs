@@ -34,7 +34,10 @@ async fn the_last_output_arrives_however_a_node_ends() -> peer::Result {
         for (end, reason) in &ends {
             let peer = ct_peer!({ connection: connection }).await?;
             // The error waits for the line of the crash, which takes seconds to find on a busy machine.
-            let called = peer.call(last_words_and, ((*end).to_owned(),)).timeout(peer::UNLIMITED).await;
+            let called = peer
+                .call(last_words_and, ((*end).to_owned(),))
+                .timeout(peer::UNLIMITED)
+                .await;
             if *end == "nothing" {
                 called?;
                 peer.stop().await?;
@@ -42,7 +45,8 @@ async fn the_last_output_arrives_however_a_node_ends() -> peer::Result {
                 assert_eq!(called.unwrap_err().down_reason(), Some(reason));
             }
             assert_eq!(gone(&peer).await, *reason);
-            let expected = "line 4999 of many before the last words\nthe last words, without an end of line";
+            let expected =
+                "line 4999 of many before the last words\nthe last words, without an end of line";
             let words = last_words(&peer).await;
             assert!(words.ends_with(expected), "{end}: {words}");
         }
@@ -74,7 +78,15 @@ fn end_at_once() {
 
 #[remote]
 fn children_print() {
-    let run = |script: &str| assert!(Command::new("sh").args(["-c", script]).status().unwrap().success());
+    let run = |script: &str| {
+        assert!(
+            Command::new("sh")
+                .args(["-c", script])
+                .status()
+                .unwrap()
+                .success()
+        )
+    };
     println!("1 node, standard output");
     run("echo 2 child, standard output; echo 3 child, standard error >&2");
     eprintln!("4 node, standard error");
@@ -89,7 +101,10 @@ async fn children_print_in_order() -> peer::Result {
         peer.call(children_print, ()).await?;
         peer.stop().await?;
         let words = last_words(&peer).await;
-        let numbers: Vec<_> = words.lines().filter_map(|line| line.split(' ').next()).collect();
+        let numbers: Vec<_> = words
+            .lines()
+            .filter_map(|line| line.split(' ').next())
+            .collect();
         assert_eq!(numbers, ["1", "2", "3", "4", "5", "6", "7"], "{words}");
     }
     Ok(())
@@ -98,7 +113,11 @@ async fn children_print_in_order() -> peer::Result {
 #[remote]
 fn print_in_turns(lines: u32) {
     for line in 0..lines {
-        if line % 2 == 0 { println!("out {line}") } else { eprintln!("err {line}") }
+        if line % 2 == 0 {
+            println!("out {line}")
+        } else {
+            eprintln!("err {line}")
+        }
     }
 }
 
@@ -116,10 +135,14 @@ fn print_without_end_of_line(bytes: usize) {
 async fn inner_console() -> peer::Result {
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection, name: peer::random_name("turns") }).await?;
-        peer.call(print_in_turns, (10_000,)).timeout(DEADLINE).await?;
+        peer.call(print_in_turns, (10_000,))
+            .timeout(DEADLINE)
+            .await?;
         peer.stop().await?;
         let peer = ct_peer!({ connection: connection, name: peer::random_name("long") }).await?;
-        peer.call(print_without_end_of_line, (1 << 20,)).timeout(DEADLINE).await?;
+        peer.call(print_without_end_of_line, (1 << 20,))
+            .timeout(DEADLINE)
+            .await?;
         peer.stop().await?;
     }
     Ok(())
@@ -128,9 +151,21 @@ async fn inner_console() -> peer::Result {
 /// Runs one test of this executable, from a node. Returns whether it passed, and what it printed on standard error.
 #[remote]
 pub(crate) fn run_test(name: String) -> (bool, String) {
-    let arguments = [name.as_str(), "--exact", "--ignored", "--nocapture", "--test-threads=1"];
-    let output = Command::new(std::env::current_exe().unwrap()).args(arguments).output().unwrap();
-    (output.status.success(), String::from_utf8(output.stderr).unwrap())
+    let arguments = [
+        name.as_str(),
+        "--exact",
+        "--ignored",
+        "--nocapture",
+        "--test-threads=1",
+    ];
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args(arguments)
+        .output()
+        .unwrap();
+    (
+        output.status.success(),
+        String::from_utf8(output.stderr).unwrap(),
+    )
 }
 
 #[peer_test]
@@ -141,13 +176,18 @@ async fn the_whole_console_arrives_in_order() -> peer::Result {
     assert!(passed, "{printed}");
     let of = |name: &str| {
         let lines = printed.lines().filter(|line| line.starts_with(name));
-        lines.map(|line| line.split_once(" | ").unwrap().1).collect::<Vec<_>>()
+        lines
+            .map(|line| line.split_once(" | ").unwrap().1)
+            .collect::<Vec<_>>()
     };
     let turns = of("turns-");
     assert_eq!(turns.len(), 20_000);
     for (number, line) in turns.iter().enumerate() {
         let number = number % 10_000;
-        assert_eq!(*line, format!("{} {number}", if number % 2 == 0 { "out" } else { "err" }));
+        assert_eq!(
+            *line,
+            format!("{} {number}", if number % 2 == 0 { "out" } else { "err" })
+        );
     }
     let long = of("long-").concat();
     assert_eq!(long.len(), 2 * ((1 << 20) + 1));
@@ -174,9 +214,15 @@ async fn one_mebibyte_without_a_line_break_blocks_no_node() -> peer::Result {
 #[expect(clippy::zombie_processes, reason = "it leaks on purpose")]
 fn leave_a_child() {
     let script = ["-c", "echo ready; exec tail -f /dev/null"];
-    let mut child = Command::new("sh").args(script).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = Command::new("sh")
+        .args(script)
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut line = String::new();
-    std::io::BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+    std::io::BufReader::new(child.stdout.take().unwrap())
+        .read_line(&mut line)
+        .unwrap();
     assert_eq!(line, "ready\n");
     println!("child {}", child.id());
 }
@@ -201,7 +247,16 @@ fn read_number() -> Option<u32> {
 
 #[remote]
 fn child_reads() -> (String, String) {
-    let cat = || String::from_utf8(Command::new("cat").stdin(Stdio::inherit()).output().unwrap().stdout).unwrap();
+    let cat = || {
+        String::from_utf8(
+            Command::new("cat")
+                .stdin(Stdio::inherit())
+                .output()
+                .unwrap()
+                .stdout,
+        )
+        .unwrap()
+    };
     let first = cat();
     let mut rest = String::new();
     std::io::stdin().lock().read_to_string(&mut rest).unwrap();
@@ -212,7 +267,9 @@ fn child_reads() -> (String, String) {
 async fn input_is_fed_to_readers_and_children() -> peer::Result {
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection, input: Input::Fed }).await?;
-        let readers: Vec<_> = (0..2).map(|_| tokio::spawn(peer.call(read_number, ()))).collect();
+        let readers: Vec<_> = (0..2)
+            .map(|_| tokio::spawn(peer.call(read_number, ())))
+            .collect();
         peer.input("1")?;
         peer.input("1\n22\n")?;
         let mut numbers = Vec::new();
@@ -224,12 +281,18 @@ async fn input_is_fed_to_readers_and_children() -> peer::Result {
         printed(&peer, "read 11").await;
         peer.input("for the child\n")?;
         peer.end_input()?;
-        assert_eq!(peer.call(child_reads, ()).await?, ("for the child\n".to_owned(), String::new()));
+        assert_eq!(
+            peer.call(child_reads, ()).await?,
+            ("for the child\n".to_owned(), String::new())
+        );
         peer.stop().await?;
 
         let empty = ct_peer!({ connection: connection }).await?;
         assert_eq!(empty.call(read_number, ()).await?, None);
-        assert_eq!(empty.call(child_reads, ()).await?, (String::new(), String::new()));
+        assert_eq!(
+            empty.call(child_reads, ()).await?,
+            (String::new(), String::new())
+        );
         empty.stop().await?;
     }
     Ok(())
@@ -254,7 +317,10 @@ async fn a_test_reads_what_its_node_prints() -> peer::Result {
         for words in ["one", "two\nthree"] {
             peer.call(say, (words.to_owned(),)).await?;
         }
-        assert_eq!(peer.wait_for_line("three").timeout(DEADLINE).await?, "three");
+        assert_eq!(
+            peer.wait_for_line("three").timeout(DEADLINE).await?,
+            "three"
+        );
         for line in ["one", "two", "three"] {
             assert_eq!(peer.clone().next_line().timeout(DEADLINE).await?, line);
         }

@@ -9,7 +9,9 @@ use peer::prelude::*;
 fn ask(question: String) -> String {
     println!("{question}");
     let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer).expect("the terminal can be read");
+    std::io::stdin()
+        .read_line(&mut answer)
+        .expect("the terminal can be read");
     println!("it was {}", answer.trim());
     answer.trim().to_owned()
 }
@@ -19,7 +21,10 @@ fn ask(question: String) -> String {
 #[ignore = "run by `a_node_keeps_the_terminal`, on a terminal of its own"]
 async fn on_a_terminal() -> peer::Result {
     let node = ct_peer!({ connection: Connection::Tcp(0), detached: false }).await?;
-    assert_eq!(node.call(ask, ("what is typed?".to_owned(),)).await?, "blue");
+    assert_eq!(
+        node.call(ask, ("what is typed?".to_owned(),)).await?,
+        "blue"
+    );
     node.stop().await?;
     Ok(())
 }
@@ -28,7 +33,10 @@ async fn on_a_terminal() -> peer::Result {
 #[test]
 fn a_node_keeps_the_terminal() {
     let own = std::env::current_exe().expect("this executable has a path");
-    let command = format!("'{}' --exact console::terminal::on_a_terminal --ignored --nocapture", own.display());
+    let command = format!(
+        "'{}' --exact console::terminal::on_a_terminal --ignored --nocapture",
+        own.display()
+    );
     let mut script = Command::new("script")
         .args(["-q", "-e", "-c", &command, "/dev/null"])
         .stdin(Stdio::piped())
@@ -54,14 +62,22 @@ fn a_node_keeps_the_terminal() {
     let status = script.wait().expect("`script` ends");
     assert!(status.success(), "{status}:\n{shown}");
     // The node wrote this line itself: the origin would have put a name in front.
-    assert!(shown.lines().any(|line| line.trim_end() == "it was blue"), "{shown}");
+    assert!(
+        shown.lines().any(|line| line.trim_end() == "it was blue"),
+        "{shown}"
+    );
 }
 
 /// With standard I/O the node has no terminal to keep, and the error says so.
 #[peer_test]
 async fn standard_io_cannot_keep_the_terminal() -> peer::Result {
-    let error = ct_peer!({ detached: false }).await.expect_err("the control connection uses standard I/O");
+    let error = ct_peer!({ detached: false })
+        .await
+        .expect_err("the control connection uses standard I/O");
     assert!(error.is_bad_option());
-    assert!(error.to_string().contains("detached") && error.to_string().contains("Connection::Tcp"), "{error}");
+    assert!(
+        error.to_string().contains("detached") && error.to_string().contains("Connection::Tcp"),
+        "{error}"
+    );
     Ok(())
 }

@@ -23,7 +23,9 @@ fn open(value: String) -> u16 {
 fn ask(port: u16) -> Result<String, String> {
     let reported = |error: std::io::Error| format!("{:?}", error.kind());
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).map_err(reported)?;
-    stream.set_read_timeout(Some(Duration::from_millis(500))).map_err(reported)?;
+    stream
+        .set_read_timeout(Some(Duration::from_millis(500)))
+        .map_err(reported)?;
     stream.shutdown(End::Write).map_err(reported)?;
     let mut value = String::new();
     stream.read_to_string(&mut value).map_err(reported)?;
@@ -40,9 +42,18 @@ async fn other_ranks_see_what_happens_to_one(nodes: Nodes) -> peer::Result {
     // The kernel still accepts connections for the paused node, but the node does not answer.
     one.pause().await?;
     for other in others {
-        assert_eq!(other.call(ask, (port,)).await?, Err("WouldBlock".to_owned()));
+        assert_eq!(
+            other.call(ask, (port,)).await?,
+            Err("WouldBlock".to_owned())
+        );
     }
-    assert!(one.call(ask, (port,)).timeout(SHORT).await.unwrap_err().is_timeout());
+    assert!(
+        one.call(ask, (port,))
+            .timeout(SHORT)
+            .await
+            .unwrap_err()
+            .is_timeout()
+    );
     one.resume().await?;
     for other in others {
         assert_eq!(other.call(ask, (port,)).await?, Ok("first".to_owned()));
@@ -50,7 +61,10 @@ async fn other_ranks_see_what_happens_to_one(nodes: Nodes) -> peer::Result {
     // The port of a killed node is closed.
     one.kill().await?;
     for other in others {
-        assert_eq!(other.call(ask, (port,)).await?, Err("ConnectionRefused".to_owned()));
+        assert_eq!(
+            other.call(ask, (port,)).await?,
+            Err("ConnectionRefused".to_owned())
+        );
     }
     // The same handle now refers to the new process.
     one.restart().await?;

@@ -17,16 +17,33 @@ const GROWN: usize = ROUNDS * OUTPUT / 4;
 /// Resident memory, in bytes.
 fn memory() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
-    line.trim().trim_end_matches(" kB").parse::<usize>().unwrap() << 10
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))
+        .unwrap();
+    line.trim()
+        .trim_end_matches(" kB")
+        .parse::<usize>()
+        .unwrap()
+        << 10
 }
 
 /// Descriptors and threads, without the one thread that watches requests. It starts when a test has run for 300 ms.
 fn counts() -> (usize, usize) {
-    let threads: Vec<_> = std::fs::read_dir("/proc/self/task").unwrap().flatten().collect();
-    let name = |thread: &std::fs::DirEntry| std::fs::read_to_string(thread.path().join("comm")).unwrap_or_default();
-    let has_watcher = threads.iter().any(|thread| name(thread) == "peer-requests\n");
-    (std::fs::read_dir("/proc/self/fd").unwrap().count(), threads.len() - usize::from(has_watcher))
+    let threads: Vec<_> = std::fs::read_dir("/proc/self/task")
+        .unwrap()
+        .flatten()
+        .collect();
+    let name = |thread: &std::fs::DirEntry| {
+        std::fs::read_to_string(thread.path().join("comm")).unwrap_or_default()
+    };
+    let has_watcher = threads
+        .iter()
+        .any(|thread| name(thread) == "peer-requests\n");
+    (
+        std::fs::read_dir("/proc/self/fd").unwrap().count(),
+        threads.len() - usize::from(has_watcher),
+    )
 }
 
 #[remote]
@@ -70,10 +87,15 @@ async fn driven_restarts() -> peer::Result {
             round(&peer, n % 2 == 0).await?;
         }
         // The origin may still be closing the descriptors of the process that has just ended.
-        let what = format!("the descriptors and threads to be {before:?} as before, not {:?}", counts());
+        let what = format!(
+            "the descriptors and threads to be {before:?} as before, not {:?}",
+            counts()
+        );
         until(&what, async || counts() == before).await;
         let grown = memory().saturating_sub(memory_before);
-        println!("{ROUNDS} restarts: (descriptors, threads) {before:?} as before, {grown} bytes more");
+        println!(
+            "{ROUNDS} restarts: (descriptors, threads) {before:?} as before, {grown} bytes more"
+        );
         assert!(grown < GROWN);
         assert_eq!(peer.call(ping, ()).await? + beside.call(ping, ()).await?, 2);
         peer.stop().await?;
@@ -84,7 +106,15 @@ async fn driven_restarts() -> peer::Result {
 #[test]
 fn a_restart_in_a_loop_leaks_nothing() {
     // The peers print too much to show. With a single test, every thread would belong to that test.
-    let ran = run(driven!("driven_restarts", unhurried).arg("another_test").stderr(Stdio::null())).passed();
+    let ran = run(driven!("driven_restarts", unhurried)
+        .arg("another_test")
+        .stderr(Stdio::null()))
+    .passed();
     ran.says(&["running 1 test"]);
-    assert_eq!(ran.text().matches("200 restarts: ").count(), 2, "{}", ran.text());
+    assert_eq!(
+        ran.text().matches("200 restarts: ").count(),
+        2,
+        "{}",
+        ran.text()
+    );
 }

@@ -13,7 +13,10 @@ async fn a_killed_peer_is_gone_at_once_and_reports_why() -> peer::Result {
         let gone = peer.gone();
         peer.kill().await?;
         assert_eq!(peer.state(), PeerState::Down(Reason::Killed(9)));
-        assert!(is_gone(peer.os_pid().unwrap()), "the process is still there");
+        assert!(
+            is_gone(peer.os_pid().unwrap()),
+            "the process is still there"
+        );
         let error = call.await.unwrap_err();
         assert!(error.is_noconnection());
         assert_eq!(error.down_reason(), Some(&Reason::Killed(9)), "{error}");
@@ -24,12 +27,18 @@ async fn a_killed_peer_is_gone_at_once_and_reports_why() -> peer::Result {
         next.stop().await?;
 
         // Nothing is left to kill or to stop.
-        for error in [peer.kill().await.unwrap_err(), peer.stop().await.unwrap_err()] {
+        for error in [
+            peer.kill().await.unwrap_err(),
+            peer.stop().await.unwrap_err(),
+        ] {
             assert!(error.is_noproc());
             assert_eq!(error.down_reason(), Some(&Reason::Killed(9)), "{error}");
         }
         let error = next.kill().await.unwrap_err();
-        assert!(error.is_noproc() && error.down_reason() == Some(&Reason::Stopped), "{error}");
+        assert!(
+            error.is_noproc() && error.down_reason() == Some(&Reason::Stopped),
+            "{error}"
+        );
         says(error, &["kill ", &name, &Reason::Stopped.to_string()]);
     }
     Ok(())
@@ -90,11 +99,16 @@ async fn a_booting_peer_can_be_killed() -> peer::Result {
     let mut boots = peer::BootNotices::new();
     let never = ("sh", ["-c", "exec tail -f /dev/null"]);
     for connection in CONNECTIONS {
-        let peer = ct_peer!({ exec: never, connection: connection, wait_boot: boots.tagged("never") }).await?;
+        let peer =
+            ct_peer!({ exec: never, connection: connection, wait_boot: boots.tagged("never") })
+                .await?;
         assert_eq!(peer.state(), PeerState::Booting);
         peer.kill().await?;
         let error = boots.recv().await?.outcome.unwrap_err();
-        assert!(error.is_boot_failed() && error.down_reason() == Some(&Reason::Killed(9)), "{error}");
+        assert!(
+            error.is_boot_failed() && error.down_reason() == Some(&Reason::Killed(9)),
+            "{error}"
+        );
         says(error, &["the node was killed while booting"]);
         assert!(is_gone(peer.os_pid().unwrap()));
     }
@@ -113,7 +127,10 @@ async fn a_peer_that_hangs_in_its_stop_hook_can_be_killed() -> peer::Result {
         assert_eq!(peer.state(), PeerState::Down(Reason::Killed(9)));
         // The kill ended the peer, so the stop fails.
         let error = stop.await?.unwrap_err();
-        assert!(error.is_noproc() && error.down_reason() == Some(&Reason::Killed(9)), "{error}");
+        assert!(
+            error.is_noproc() && error.down_reason() == Some(&Reason::Killed(9)),
+            "{error}"
+        );
         says(error, &["stop ", "the node was killed first"]);
     }
     Ok(())
@@ -139,7 +156,10 @@ async fn killing_a_peer_that_has_exited_is_an_error() -> peer::Result {
     peer.cast(halt_with, (7,));
     assert_eq!(soon("its end", peer.gone()).await, Reason::Exited(7));
     let error = kill.await.unwrap_err();
-    assert!(error.is_noproc() && error.down_reason() == Some(&Reason::Exited(7)), "{error}");
+    assert!(
+        error.is_noproc() && error.down_reason() == Some(&Reason::Exited(7)),
+        "{error}"
+    );
     Ok(())
 }
 
@@ -155,7 +175,10 @@ async fn a_kill_does_not_claim_a_node_that_died_behind_its_prefix() -> peer::Res
     let peer = ct_peer!({ exec: exec, connection: Connection::Tcp(0) }).await?;
     signal("KILL", peer.os_pid().unwrap());
     ended(peer.os_pid().unwrap()).await;
-    says(peer.kill().await.unwrap_err(), &["went down by itself first"]);
+    says(
+        peer.kill().await.unwrap_err(),
+        &["went down by itself first"],
+    );
     assert_eq!(peer.gone().await, Reason::ConnectionClosed);
     Ok(())
 }
@@ -167,7 +190,10 @@ async fn a_kill_does_not_claim_a_node_that_is_dying_behind_its_prefix() -> peer:
     let peer = ct_peer!({ exec: exec, connection: Connection::Tcp(0) }).await?;
     peer.call(fill_memory, ()).timeout(DEADLINE).await?;
     signal("KILL", peer.os_pid().unwrap());
-    assert_eq!(peer.kill().await.unwrap_err().down_reason(), Some(&Reason::ConnectionClosed));
+    assert_eq!(
+        peer.kill().await.unwrap_err().down_reason(),
+        Some(&Reason::ConnectionClosed)
+    );
     assert_eq!(peer.gone().await, Reason::ConnectionClosed);
     Ok(())
 }

@@ -12,7 +12,10 @@ fn daemonise() -> u32 {
     // The output ends when the process has left its session.
     let script = "setsid sh -c 'echo $$; exec sleep 1000 >/dev/null 2>&1' &";
     let output = Command::new("sh").args(["-c", script]).output().unwrap();
-    String::from_utf8_lossy(&output.stdout).trim().parse().unwrap()
+    String::from_utf8_lossy(&output.stdout)
+        .trim()
+        .parse()
+        .unwrap()
 }
 
 async fn leaks() -> peer::Result {
@@ -77,29 +80,50 @@ fn start_child() {
 
 /// Runs a test without `--nocapture`: its output is shown only if it fails.
 fn captured(test: &str) -> Ran {
-    run(command(std::env::current_exe().unwrap()).args(["--ignored", "--exact", &format!("fault::leaks::{test}")]))
+    run(command(std::env::current_exe().unwrap()).args([
+        "--ignored",
+        "--exact",
+        &format!("fault::leaks::{test}"),
+    ]))
 }
 
 #[track_caller]
 fn lines(ran: &Ran) -> Vec<&str> {
-    ran.stderr.lines().filter(|line| line.starts_with("[peer] `fault::leaks::")).collect()
+    ran.stderr
+        .lines()
+        .filter(|line| line.starts_with("[peer] `fault::leaks::"))
+        .collect()
 }
 
 #[test]
 fn leaks_are_reported() {
     let ran = captured("driven_leak_is_reported").passed();
-    let [line] = lines(&ran)[..] else { panic!("{}", ran.text()) };
-    says(line, &["driven_leak_is_reported`", "it-fault-leaks", "`sleep 1000`"]);
+    let [line] = lines(&ran)[..] else {
+        panic!("{}", ran.text())
+    };
+    says(
+        line,
+        &["driven_leak_is_reported`", "it-fault-leaks", "`sleep 1000`"],
+    );
 
     let ran = captured("driven_leak_is_reported_with_a_failure").failed();
     ran.says(&["no quorum"]);
-    assert_ne!(lines_like(&ran.text(), format!("| [peer] {ANY}`sleep 1000`")), 0, "{}", ran.text());
+    assert_ne!(
+        lines_like(&ran.text(), format!("| [peer] {ANY}`sleep 1000`")),
+        0,
+        "{}",
+        ran.text()
+    );
     assert_eq!(lines(&ran).len(), 0, "{}", ran.text());
 
     let ran = captured("driven_leak_fails").failed();
     assert_eq!(lines(&ran).len(), 0, "{}", ran.text());
 
-    for test in ["driven_leak_fails", "driven_leak_fails_what_should_panic", "driven_child_is_left"] {
+    for test in [
+        "driven_leak_fails",
+        "driven_leak_fails_what_should_panic",
+        "driven_child_is_left",
+    ] {
         let summary = failed_summary(&mut driven!(test));
         assert_eq!(summary["verdict"], "leaked", "{summary}");
         says(&summary["cause"], &["it-fault-leaks", "sleep 1000"]);

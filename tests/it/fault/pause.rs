@@ -69,15 +69,27 @@ async fn pausing_and_resuming_twice_is_no_error() -> peer::Result {
     peer.resume().await?;
     assert_eq!(peer.call(ping, ()).await?, 1);
     // Concurrent changes succeed in any order.
-    let changes = (0..16).map(|n| if n % 2 == 0 { tokio::spawn(peer.pause()) } else { tokio::spawn(peer.resume()) });
+    let changes = (0..16).map(|n| {
+        if n % 2 == 0 {
+            tokio::spawn(peer.pause())
+        } else {
+            tokio::spawn(peer.resume())
+        }
+    });
     for change in changes.collect::<Vec<_>>() {
         change.await??;
     }
     peer.resume().await?;
     assert_eq!(peer.call(ping, ()).await?, 1);
     peer.stop().await?;
-    for error in [peer.pause().await.unwrap_err(), peer.resume().await.unwrap_err()] {
-        assert!(error.is_noproc() && error.down_reason() == Some(&Reason::Stopped), "{error}");
+    for error in [
+        peer.pause().await.unwrap_err(),
+        peer.resume().await.unwrap_err(),
+    ] {
+        assert!(
+            error.is_noproc() && error.down_reason() == Some(&Reason::Stopped),
+            "{error}"
+        );
     }
     Ok(())
 }
@@ -125,10 +137,15 @@ async fn an_end_hook_may_run_in_between() -> peer::Result {
     for kills in [false, true] {
         for _ in 0..20 {
             let peer = ct_peer!().await?;
-            let changes: Vec<_> =
-                (0..4).flat_map(|_| [tokio::spawn(peer.pause()), tokio::spawn(peer.resume())]).collect();
+            let changes: Vec<_> = (0..4)
+                .flat_map(|_| [tokio::spawn(peer.pause()), tokio::spawn(peer.resume())])
+                .collect();
             tokio::task::yield_now().await;
-            let end = if kills { soon("its end", peer.kill()).await } else { soon("its end", peer.stop()).await };
+            let end = if kills {
+                soon("its end", peer.kill()).await
+            } else {
+                soon("its end", peer.stop()).await
+            };
             end?;
             for change in changes {
                 if let Err(error) = soon("a change", change).await? {

@@ -12,7 +12,11 @@ fn pid() -> u32 {
 #[peer_test(nodes = 2)]
 async fn a_restart_is_the_same_peer_in_another_process(nodes: Nodes) -> peer::Result {
     let (peer, clone) = (&nodes[0], nodes[0].clone());
-    let (node, name, options) = (peer.node(), peer.name().to_owned(), peer.options().to_string());
+    let (node, name, options) = (
+        peer.node(),
+        peer.name().to_owned(),
+        peer.options().to_string(),
+    );
     let command_line = peer.command_line().to_vec();
     let before = peer.call(pid, ()).await?;
     for how in ["running", "killed", "stopped", "paused"] {
@@ -27,7 +31,10 @@ async fn a_restart_is_the_same_peer_in_another_process(nodes: Nodes) -> peer::Re
             let now = handle.call(pid, ()).await?;
             assert!(now != before && now == handle.os_pid().unwrap(), "{how}");
             assert_eq!(handle.state(), PeerState::Running);
-            assert_eq!((handle.node(), handle.name()), (node.clone(), name.as_str()));
+            assert_eq!(
+                (handle.node(), handle.name()),
+                (node.clone(), name.as_str())
+            );
             assert_eq!(handle.options().to_string(), options);
             assert_eq!(handle.command_line(), command_line);
         }
@@ -124,12 +131,18 @@ async fn a_peer_whose_start_never_succeeded_can_be_restarted() -> peer::Result {
     let file = folder.path("allowed");
     let mut boots = peer::BootNotices::new();
     let peer = ct_peer!({ exec: allowed_by(&file), wait_boot: boots.tagged("first") }).await?;
-    assert_eq!(boots.recv().await?.outcome.unwrap_err().down_reason(), Some(&Reason::Exited(3)));
+    assert_eq!(
+        boots.recv().await?.outcome.unwrap_err().down_reason(),
+        Some(&Reason::Exited(3))
+    );
     std::fs::write(&file, "")?;
     // Like the start, the restart does not wait for the boot, and sends a notice.
     peer.restart().await?;
     let notice = boots.recv().await?;
-    assert_eq!((notice.tag.as_str(), notice.outcome?), ("first", peer.node()));
+    assert_eq!(
+        (notice.tag.as_str(), notice.outcome?),
+        ("first", peer.node())
+    );
     assert_eq!(peer.state(), PeerState::Running);
     Ok(())
 }
@@ -143,7 +156,14 @@ async fn one_restart_at_a_time() -> peer::Result {
     hangs.recv().await?;
     let error = peer.restart().await.unwrap_err();
     assert!(error.is_noproc(), "{error}");
-    says(error, &["restart on node", peer.name(), "another restart of the node is in progress"]);
+    says(
+        error,
+        &[
+            "restart on node",
+            peer.name(),
+            "another restart of the node is in progress",
+        ],
+    );
     // The restart waits for the stop, which hangs. When the node is killed, the restart continues.
     let before = peer.os_pid().unwrap();
     peer.kill().await?;
@@ -201,7 +221,10 @@ async fn a_program_suffers_the_same() -> peer::Result {
             _ => {}
         }
         // Checked only for `pause`: a process that is starting a child looks stopped, too.
-        assert!(how != "paused" || is_alive(before) && is_stopped(before), "{how}");
+        assert!(
+            how != "paused" || is_alive(before) && is_stopped(before),
+            "{how}"
+        );
         peer.restart().await?;
         assert!(is_gone(before) && peer.os_pid().unwrap() != before, "{how}");
         assert_eq!(peer.state(), PeerState::Running);
@@ -231,11 +254,16 @@ async fn driven_origin_that_moves() -> peer::Result {
     std::env::set_current_dir("/")?;
     peer.restart().await?;
     assert_eq!(peer.call(directory, ()).await?, before);
-    assert_eq!(ct_peer!().await?.call(directory, ()).await?, PathBuf::from("/"));
+    assert_eq!(
+        ct_peer!().await?.call(directory, ()).await?,
+        PathBuf::from("/")
+    );
     Ok(())
 }
 
 #[test]
 fn a_restart_is_in_the_same_directory() {
-    run(&mut driven!("driven_origin_that_moves")).passed().says(&["1 passed"]);
+    run(&mut driven!("driven_origin_that_moves"))
+        .passed()
+        .says(&["1 passed"]);
 }

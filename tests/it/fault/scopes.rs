@@ -12,7 +12,9 @@ fn hold_line(port: u16) {
 
 fn driver_port() -> u16 {
     let port = std::env::var("PEER_TEST_PORT");
-    port.unwrap_or_else(|_| panic!("PEER_TEST_PORT is not set: this test is run by another one")).parse().unwrap()
+    port.unwrap_or_else(|_| panic!("PEER_TEST_PORT is not set: this test is run by another one"))
+        .parse()
+        .unwrap()
 }
 
 /// A peer that ends with the test that started it, and one that outlives the test.
@@ -41,7 +43,10 @@ async fn driven_b_looks_afterwards() -> peer::Result {
     let error = linked.restart().await.unwrap_err();
     assert!(error.is_noscope(), "{error}");
     says(error, &["fault::scopes::driven_a_fails_with_paused_peers"]);
-    assert_eq!((linked.state(), linked.os_pid()), (PeerState::Down(Reason::ScopeEnded), pids.0));
+    assert_eq!(
+        (linked.state(), linked.os_pid()),
+        (PeerState::Down(Reason::ScopeEnded), pids.0)
+    );
     unlinked.restart().await?;
     assert_ne!(unlinked.os_pid(), pids.1);
     assert_eq!(unlinked.call(ping, ()).await?, 1);
@@ -53,11 +58,19 @@ async fn driven_b_looks_afterwards() -> peer::Result {
 fn a_failing_test_leaves_nothing_paused() {
     let lifeline = Lifeline::new();
     let mut command = driven!("driven_a_fails_with_paused_peers");
-    command.arg("fault::scopes::driven_b_looks_afterwards").env("PEER_TEST_PORT", lifeline.port().to_string());
+    command
+        .arg("fault::scopes::driven_b_looks_afterwards")
+        .env("PEER_TEST_PORT", lifeline.port().to_string());
     let ran = thread::spawn(move || run(&mut command));
     lifeline.held().ended();
     let ran = within("the tests", move || ran.join()).unwrap().failed();
-    ran.says(&["running 2 tests", "no quorum", "): running, paused\n", "looked", "1 passed; 1 failed"]);
+    ran.says(&[
+        "running 2 tests",
+        "no quorum",
+        "): running, paused\n",
+        "looked",
+        "1 passed; 1 failed",
+    ]);
 }
 
 /// A killed origin cannot resume its peers.
@@ -65,7 +78,12 @@ fn a_failing_test_leaves_nothing_paused() {
 fn a_killed_origin_leaves_nothing_paused() {
     let lifeline = Lifeline::new();
     let mut command = command(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", "fault::scopes::driven_stays_with_paused_peers", "--nocapture"]);
+    command.args([
+        "--ignored",
+        "--exact",
+        "fault::scopes::driven_stays_with_paused_peers",
+        "--nocapture",
+    ]);
     let ran = thread::spawn({
         command.env("PEER_TEST_PORT", lifeline.port().to_string());
         move || run(&mut command)
@@ -121,11 +139,15 @@ fn nodes_alive() -> Vec<String> {
     let mark = format!("PEER_TEST_PORT={}", driver_port());
     let has = |pid: &str, file: &str, word: &str| {
         let bytes = std::fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default();
-        bytes.split(|byte| *byte == 0).any(|one| one == word.as_bytes())
+        bytes
+            .split(|byte| *byte == 0)
+            .any(|one| one == word.as_bytes())
     };
-    let all =
-        std::fs::read_dir("/proc").unwrap().map(|entry| entry.unwrap().file_name().to_string_lossy().into_owned());
-    all.filter(|pid| has(pid, "environ", &mark) && has(pid, "cmdline", "--peer-node=1:self")).collect()
+    let all = std::fs::read_dir("/proc")
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().to_string_lossy().into_owned());
+    all.filter(|pid| has(pid, "environ", &mark) && has(pid, "cmdline", "--peer-node=1:self"))
+        .collect()
 }
 
 #[peer_test(nodes = 1)]
@@ -139,7 +161,9 @@ fn no_restart_outlives_its_scope() {
     for _ in 0..5 {
         let lifeline = Lifeline::new();
         let mut command = driven!("driven_ends_while_it_restarts");
-        command.arg("fault::scopes::driven_z_afterwards").env("PEER_TEST_PORT", lifeline.port().to_string());
+        command
+            .arg("fault::scopes::driven_z_afterwards")
+            .env("PEER_TEST_PORT", lifeline.port().to_string());
         let ran = run(&mut command).passed();
         ran.says(&["running 2 tests", "2 passed"]);
         lifeline.held().ended();

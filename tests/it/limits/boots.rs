@@ -12,11 +12,19 @@ async fn twenty_at_once_over_tcp() -> peer::Result {
     for round in 0..rounds {
         let together = Instant::now();
         let starts: Vec<_> = (0..20)
-            .map(|_| tokio::spawn(peer::start_link(StartOptions::new().connection(Connection::Tcp(0)))))
+            .map(|_| {
+                tokio::spawn(peer::start_link(
+                    StartOptions::new().connection(Connection::Tcp(0)),
+                ))
+            })
             .collect();
         let mut peers = Vec::new();
         for start in starts {
-            peers.push(start.await?.unwrap_or_else(|error| panic!("round {round}: {error}")));
+            peers.push(
+                start
+                    .await?
+                    .unwrap_or_else(|error| panic!("round {round}: {error}")),
+            );
         }
         slowest = slowest.max(together.elapsed());
         for peer in &peers {
@@ -45,7 +53,9 @@ async fn a_name_in_use_is_refused_without_waiting_for_anything(nodes: Nodes) -> 
     let (running, booting, elsewhere) = (ct_peer_name!(), ct_peer_name!(), ct_peer_name!());
     let _running = ct_peer!({ name: running.clone() }).await?;
     // This peer boots forever, so a start that waited for it would hang.
-    let never = StartOptions::new().exec(("sh", ["-c", "exec sleep 1000"])).wait_boot(WaitBoot::No);
+    let never = StartOptions::new()
+        .exec(("sh", ["-c", "exec sleep 1000"]))
+        .wait_boot(WaitBoot::No);
     let _booting = peer::start_link(never.name(booting.clone())).await?;
     nodes[0].call(start_named, (elsewhere.clone(),)).await?;
     let mut took = Vec::new();
@@ -53,9 +63,13 @@ async fn a_name_in_use_is_refused_without_waiting_for_anything(nodes: Nodes) -> 
         for name in [&running, &booting, &elsewhere] {
             for _ in 0..20 {
                 // If the start executed this program, it would fail with another error.
-                let options = StartOptions::new().exec("/nonexistent/program").name(name.clone());
+                let options = StartOptions::new()
+                    .exec("/nonexistent/program")
+                    .name(name.clone());
                 let begun = Instant::now();
-                let error = peer::start_link(options.connection(connection)).await.unwrap_err();
+                let error = peer::start_link(options.connection(connection))
+                    .await
+                    .unwrap_err();
                 took.push(begun.elapsed());
                 assert!(error.is_name_in_use() && !error.is_boot_failed(), "{error}");
                 says(&error, &["`name: ", name]);
@@ -63,6 +77,10 @@ async fn a_name_in_use_is_refused_without_waiting_for_anything(nodes: Nodes) -> 
         }
     }
     took.sort();
-    println!("a name in use: refused in {:?}, and at most in {:?}", took[took.len() / 2], took[took.len() - 1]);
+    println!(
+        "a name in use: refused in {:?}, and at most in {:?}",
+        took[took.len() / 2],
+        took[took.len() - 1]
+    );
     Ok(())
 }

@@ -16,7 +16,9 @@ use super::*;
 #[remote]
 fn listen(port: u16) -> Result<(), String> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-    listener.map(std::mem::forget).map_err(|error| error.to_string())
+    listener
+        .map(std::mem::forget)
+        .map_err(|error| error.to_string())
 }
 
 /// Leases a port until this node ends. The origin does not lease it: processes that it is spawning could hold the port
@@ -39,7 +41,10 @@ enum Holder {
 
 /// Starts a descendant of this node that listens on a port, and returns its pid.
 #[remote]
-#[expect(clippy::zombie_processes, reason = "the end of the node kills the child")]
+#[expect(
+    clippy::zombie_processes,
+    reason = "the end of the node kills the child"
+)]
 fn have_it_held(port: u16, holder: Holder) -> u32 {
     let listener = OwnedFd::from(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap());
     // The descendant prints its pid, and nothing else.
@@ -48,22 +53,37 @@ fn have_it_held(port: u16, holder: Holder) -> u32 {
         Holder::Deaf => "trap '' HUP INT QUIT TERM USR1 USR2 PIPE; echo $$; exec sleep 1000",
         Holder::Daemon => "exec 3<&0; (setsid env -i sh -c 'echo $$; exec sleep 1000' <&3 & )",
     };
-    let mut child = Command::new("sh").args(["-c", script]).stdin(listener).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = Command::new("sh")
+        .args(["-c", script])
+        .stdin(listener)
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut line = String::new();
-    std::io::BufRead::read_line(&mut std::io::BufReader::new(child.stdout.take().unwrap()), &mut line).unwrap();
+    std::io::BufRead::read_line(
+        &mut std::io::BufReader::new(child.stdout.take().unwrap()),
+        &mut line,
+    )
+    .unwrap();
     if matches!(holder, Holder::Daemon) {
         child.wait().unwrap();
     }
     line.trim().parse().unwrap()
 }
 
-const POLICIES: [Shutdown; 3] =
-    [Shutdown::Halt, Shutdown::HaltWithin(Duration::from_secs(20)), Shutdown::Graceful(Duration::from_secs(20))];
+const POLICIES: [Shutdown; 3] = [
+    Shutdown::Halt,
+    Shutdown::HaltWithin(Duration::from_secs(20)),
+    Shutdown::Graceful(Duration::from_secs(20)),
+];
 
 /// Asserts that a process has ended and is reaped.
 #[track_caller]
 fn is_gone(what: &str, pid: u32) {
-    assert!(!Path::new(&format!("/proc/{pid}")).exists(), "{what} {pid} is there still");
+    assert!(
+        !Path::new(&format!("/proc/{pid}")).exists(),
+        "{what} {pid} is there still"
+    );
 }
 
 #[peer_test(timetrap = "off")]
@@ -74,14 +94,23 @@ async fn ports_are_free_when_stop_returns() -> peer::Result {
     for round in 0..rounds(4, 100) {
         for connection in CONNECTIONS {
             for holder in [Holder::Child, Holder::Deaf, Holder::Daemon] {
-                let peer = ct_peer!({ connection: connection, shutdown: POLICIES[round % 3] }).await?;
-                let pid = peer.call(have_it_held, (port, holder)).timeout(DEADLINE).await?;
-                assert!(other.call(listen, (port,)).await?.is_err(), "nobody holds the port");
+                let peer =
+                    ct_peer!({ connection: connection, shutdown: POLICIES[round % 3] }).await?;
+                let pid = peer
+                    .call(have_it_held, (port, holder))
+                    .timeout(DEADLINE)
+                    .await?;
+                assert!(
+                    other.call(listen, (port,)).await?.is_err(),
+                    "nobody holds the port"
+                );
                 peer.stop().await?;
                 is_gone("its descendant", pid);
                 is_gone("the peer", peer.os_pid().unwrap());
                 let next = ct_peer!().await?;
-                next.call(listen, (port,)).await?.unwrap_or_else(|error| panic!("{holder:?}: {error}"));
+                next.call(listen, (port,))
+                    .await?
+                    .unwrap_or_else(|error| panic!("{holder:?}: {error}"));
                 next.stop().await?;
             }
         }
@@ -101,7 +130,10 @@ struct Spawning {
 
 impl Spawning {
     fn begin() -> Self {
-        let (stop, spawned) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let (stop, spawned) = (
+            Arc::new(AtomicBool::new(false)),
+            Arc::new(AtomicUsize::new(0)),
+        );
         let spawn = |forks: bool| {
             let (stop, spawned) = (Arc::clone(&stop), Arc::clone(&spawned));
             thread::spawn(move || {
@@ -117,12 +149,18 @@ impl Spawning {
             })
         };
         let threads = vec![spawn(true), spawn(false)];
-        Self { stop, spawned, threads }
+        Self {
+            stop,
+            spawned,
+            threads,
+        }
     }
 
     fn end(self) -> usize {
         self.stop.store(true, Ordering::Relaxed);
-        self.threads.into_iter().for_each(|thread| thread.join().unwrap());
+        self.threads
+            .into_iter()
+            .for_each(|thread| thread.join().unwrap());
         self.spawned.load(Ordering::Relaxed)
     }
 }
@@ -166,7 +204,12 @@ async fn driven_stops(nodes: Nodes) -> peer::Result {
 
 #[test]
 fn a_restart_under_the_same_name_works_at_once() {
-    print!("{}", run(&mut driven!("driven_restarts", unhurried)).passed().stdout);
+    print!(
+        "{}",
+        run(&mut driven!("driven_restarts", unhurried))
+            .passed()
+            .stdout
+    );
 }
 
 #[peer_test(timetrap = "off")]
@@ -177,16 +220,33 @@ async fn driven_restarts() -> peer::Result {
     let name = ct_peer_name!();
     // One port for the peer to listen on, and one for its control connection.
     let holder = ct_peer!().await?;
-    let (port, control) = (holder.call(lease_port, ()).await?, holder.call(lease_port, ()).await?);
+    let (port, control) = (
+        holder.call(lease_port, ()).await?,
+        holder.call(lease_port, ()).await?,
+    );
     for round in 0..rounds {
-        let connection = if round % 2 == 0 { Connection::StandardIo } else { Connection::Tcp(control) };
-        let options = StartOptions::new().name(name.clone()).connection(connection).shutdown(POLICIES[round % 3]);
-        let peer = peer::start_link(options).await.unwrap_or_else(|error| panic!("round {round}: {error}"));
-        peer.call(listen, (port,)).await?.unwrap_or_else(|error| panic!("round {round}: {error}"));
+        let connection = if round % 2 == 0 {
+            Connection::StandardIo
+        } else {
+            Connection::Tcp(control)
+        };
+        let options = StartOptions::new()
+            .name(name.clone())
+            .connection(connection)
+            .shutdown(POLICIES[round % 3]);
+        let peer = peer::start_link(options)
+            .await
+            .unwrap_or_else(|error| panic!("round {round}: {error}"));
+        peer.call(listen, (port,))
+            .await?
+            .unwrap_or_else(|error| panic!("round {round}: {error}"));
         peer.stop().await?;
         is_gone("the peer", peer.os_pid().unwrap());
     }
     let spawned = spawning.end();
-    println!("{rounds} restarts under one name in {:?}, while {spawned} other processes were spawned", begun.elapsed());
+    println!(
+        "{rounds} restarts under one name in {:?}, while {spawned} other processes were spawned",
+        begun.elapsed()
+    );
     Ok(())
 }

@@ -12,13 +12,24 @@ const PEERS: usize = 200;
 
 fn limit(resource: Resource, current: usize) {
     let maximum = getrlimit(resource).maximum;
-    setrlimit(resource, Rlimit { current: Some(current as u64), maximum }).unwrap();
+    setrlimit(
+        resource,
+        Rlimit {
+            current: Some(current as u64),
+            maximum,
+        },
+    )
+    .unwrap();
 }
 
 /// Starts all peers at once, half of them over TCP. Returns those that started, and the errors of the others.
 async fn start_all() -> (Vec<Peer>, Vec<peer::Error>) {
     let starts: Vec<_> = (0..PEERS)
-        .map(|number| tokio::spawn(peer::start_link(StartOptions::new().connection(CONNECTIONS[number % 2]))))
+        .map(|number| {
+            tokio::spawn(peer::start_link(
+                StartOptions::new().connection(CONNECTIONS[number % 2]),
+            ))
+        })
         .collect();
     let (mut peers, mut errors) = (Vec::new(), Vec::new());
     for start in starts {
@@ -32,11 +43,19 @@ async fn start_all() -> (Vec<Peer>, Vec<peer::Error>) {
 
 /// Asserts that only `peers` are running, that each of them works, and that the other starts failed because of `why`.
 async fn only(peers: &[Peer], errors: &[peer::Error], why: &str) {
-    let Some(last) = errors.last() else { panic!("{} peers, and there is no shortage", peers.len()) };
-    println!("{} of {PEERS} peers started; the others: {last}", peers.len());
+    let Some(last) = errors.last() else {
+        panic!("{} peers, and there is no shortage", peers.len())
+    };
+    println!(
+        "{} of {PEERS} peers started; the others: {last}",
+        peers.len()
+    );
     assert!(!peers.is_empty(), "{last}");
     for error in errors {
-        assert!(error.is_boot_failed() && !error.is_timeout() && !error.is_bad_option(), "{error}");
+        assert!(
+            error.is_boot_failed() && !error.is_timeout() && !error.is_bad_option(),
+            "{error}"
+        );
         says(error, &["starting ", why]);
     }
     for peer in peers {
@@ -67,7 +86,9 @@ async fn driven_few_descriptors() -> peer::Result {
     if variable("PEER_TEST_KEEPER") == "first" {
         ct_peer!().await?.stop().await?;
     }
-    let enough = getrlimit(Resource::Nofile).current.map_or(1 << 20, |enough| usize::try_from(enough).unwrap());
+    let enough = getrlimit(Resource::Nofile)
+        .current
+        .map_or(1 << 20, |enough| usize::try_from(enough).unwrap());
     let before = open_descriptors();
     limit(Resource::Nofile, before + 300);
     let (peers, errors) = start_all().await;
@@ -119,11 +140,16 @@ async fn stop_all_but(others: Vec<Peer>, peers: &[Peer]) {
 
 /// The user of a process, or `None` if the process does not exist.
 fn owner(pid: u32) -> Option<u32> {
-    std::fs::metadata(format!("/proc/{pid}")).ok().map(|process| process.uid())
+    std::fs::metadata(format!("/proc/{pid}"))
+        .ok()
+        .map(|process| process.uid())
 }
 
 fn processes_of(user: u32) -> Vec<u32> {
-    processes().into_iter().filter(|pid| owner(*pid) == Some(user)).collect()
+    processes()
+        .into_iter()
+        .filter(|pid| owner(*pid) == Some(user))
+        .collect()
 }
 
 fn tasks_of(user: u32) -> usize {
@@ -143,11 +169,20 @@ fn public_copy(folder: &Folder) -> std::path::PathBuf {
 async fn too_few_processes_in_the_middle_of_a_start() {
     let folder = Folder::new();
     let mut few = command(public_copy(&folder));
-    few.args(["--ignored", "--exact", "limits::short::driven_few_processes", "--nocapture", "--test-threads=1"]);
+    few.args([
+        "--ignored",
+        "--exact",
+        "limits::short::driven_few_processes",
+        "--nocapture",
+        "--test-threads=1",
+    ]);
     few.current_dir(folder.path(""));
     // The limit does not apply to root.
     let user = match getuid().as_raw() {
-        0 => (50_000..60_000).rev().find(|user| processes_of(*user).is_empty()).unwrap(),
+        0 => (50_000..60_000)
+            .rev()
+            .find(|user| processes_of(*user).is_empty())
+            .unwrap(),
         own => own,
     };
     if getuid().is_root() {
@@ -178,7 +213,12 @@ async fn driven_rounds() -> peer::Result {
         match round % 5 {
             0 => {
                 let program = options().exec("/nonexistent/program");
-                assert!(peer::start_link(program).await.unwrap_err().is_boot_failed());
+                assert!(
+                    peer::start_link(program)
+                        .await
+                        .unwrap_err()
+                        .is_boot_failed()
+                );
             }
             1 => {
                 let fails = options().exec(("sh", ["-c", "exit 3"]));
@@ -188,7 +228,12 @@ async fn driven_rounds() -> peer::Result {
                 let name = options().name(peer.name());
                 assert!(peer::start_link(name).await.unwrap_err().is_name_in_use());
             }
-            3 => drop(peer::start_link(options().wait_boot(WaitBoot::No)).await?.stop().await),
+            3 => drop(
+                peer::start_link(options().wait_boot(WaitBoot::No))
+                    .await?
+                    .stop()
+                    .await,
+            ),
             _ => goes_on(&peer).await,
         }
         peer.stop().await?;

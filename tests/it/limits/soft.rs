@@ -17,7 +17,12 @@ fn expects(limit: u64) -> peer::Result<StartOptions> {
     let script = |rest: &str| format!(r#"[ "$(ulimit -Sn)" = {limit} ] && {rest}"#);
     let path = file.to_str().unwrap();
     let probe = Ready::Probe(("sh", ["-c", &script(r#"rm "$0""#), path]));
-    Ok(StartOptions::new().program(("sh", ["-c", &script(r#": > "$0" && exec sleep 1000"#), path])).ready(probe))
+    Ok(StartOptions::new()
+        .program((
+            "sh",
+            ["-c", &script(r#": > "$0" && exec sleep 1000"#), path],
+        ))
+        .ready(probe))
 }
 
 async fn outgrows_the_limit() -> peer::Result {
@@ -40,7 +45,10 @@ async fn outgrows_the_limit() -> peer::Result {
 #[ignore = "run by `a_low_soft_limit_fails_no_test_and_stays_the_limit_of_peers`"]
 async fn driven_peer_test() -> peer::Result {
     outgrows_the_limit().await?;
-    let own = Rlimit { current: Some(1000), ..getrlimit(Resource::Nofile) };
+    let own = Rlimit {
+        current: Some(1000),
+        ..getrlimit(Resource::Nofile)
+    };
     setrlimit(Resource::Nofile, own)?;
     ct_peer!(expects(1000)?).await?;
     assert_eq!(getrlimit(Resource::Nofile), own);
@@ -57,13 +65,18 @@ async fn driven_plain_test() -> peer::Result {
 #[ignore = "run by `a_test_that_fits_keeps_its_limit`"]
 async fn driven_small_test(nodes: Nodes) -> peer::Result {
     peer::free_port()?;
-    assert_eq!([soft_limit(), nodes[0].call(soft_limit, ()).await?], [256, 256]);
+    assert_eq!(
+        [soft_limit(), nodes[0].call(soft_limit, ()).await?],
+        [256, 256]
+    );
     Ok(())
 }
 
 fn passes_with(soft: u64, test: &str) {
     let mut limited = command("sh");
-    limited.args(["-c", r#"ulimit -Sn "$0" && exec "$@""#, &soft.to_string()]).arg(std::env::current_exe().unwrap());
+    limited
+        .args(["-c", r#"ulimit -Sn "$0" && exec "$@""#, &soft.to_string()])
+        .arg(std::env::current_exe().unwrap());
     run(limited.args(["--ignored", "--exact", &test_name(module_path!(), test)])).passed();
 }
 

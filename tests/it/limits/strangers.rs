@@ -17,7 +17,9 @@ fn come(port: u16, strangers: usize) {
         let _ = match number % 3 {
             0 => stranger.write_all(&[0xA5; 4096]),
             1 => stranger.write_all(&hello(&[number as u8; 32])),
-            _ => stranger.write_all(&hello(&[0; 32])[..30]).and_then(|()| stranger.shutdown(Half::Write)),
+            _ => stranger
+                .write_all(&hello(&[0; 32])[..30])
+                .and_then(|()| stranger.shutdown(Half::Write)),
         };
         assert!(is_dropped(&stranger), "stranger {number} got an answer");
     }
@@ -72,7 +74,9 @@ async fn one_caller_for_each_token() -> peer::Result {
     let (report, reports) = std::sync::mpsc::channel();
     let (port, count) = (late.port, 8);
     // All callers connect before any of them sends: the first hello closes the port.
-    let callers: Vec<_> = (0..count).map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap()).collect();
+    let callers: Vec<_> = (0..count)
+        .map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap())
+        .collect();
     for mut caller in callers {
         let report = report.clone();
         thread::spawn(move || {
@@ -87,7 +91,10 @@ async fn one_caller_for_each_token() -> peer::Result {
     assert_eq!(late.notices.recv_within(DEADLINE).await?.outcome?, "a@b");
     late.peer.send("inbox", 1_u8);
     assert!(!reports.recv_timeout(DEADLINE)?);
-    assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err(), "the port is open still");
+    assert!(
+        TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err(),
+        "the port is open still"
+    );
     // The token is not valid for another peer.
     let mut next = Late::start().await;
     assert!(say_hello(next.port, &token));

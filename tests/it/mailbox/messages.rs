@@ -22,7 +22,10 @@ fn open(name: String) -> peer::Address<Letter> {
 
 #[remote]
 async fn receive(name: String) -> Result<Letter, String> {
-    mailbox::<Letter>(&name).recv().await.map_err(|error| error.to_string())
+    mailbox::<Letter>(&name)
+        .recv()
+        .await
+        .map_err(|error| error.to_string())
 }
 
 #[remote]
@@ -36,7 +39,13 @@ fn send_by_name(to: String, letter: Letter) {
 }
 
 fn letter(number: u64) -> Letter {
-    Letter { number, text: number.is_multiple_of(2).then(|| format!("\0 {number} \u{E9}")), bytes: vec![0xD7; 300] }
+    Letter {
+        number,
+        text: number
+            .is_multiple_of(2)
+            .then(|| format!("\0 {number} \u{E9}")),
+        bytes: vec![0xD7; 300],
+    }
 }
 
 #[peer_test]
@@ -50,12 +59,17 @@ async fn mailboxes_are_reached_by_name_and_by_address() -> peer::Result {
         peer.send(&address, letter(3));
         address.send(letter(4));
         for number in 1..=4 {
-            assert_eq!(peer.call(receive, ("inbox".to_owned(),)).await?, Ok(letter(number)));
+            assert_eq!(
+                peer.call(receive, ("inbox".to_owned(),)).await?,
+                Ok(letter(number))
+            );
         }
         // To the origin: by name and by address.
         let here = mailbox::<Letter>("here");
-        peer.call(send_by_name, ("here".to_owned(), letter(5))).await?;
-        peer.call(send_by_address, (here.address(), letter(6))).await?;
+        peer.call(send_by_name, ("here".to_owned(), letter(5)))
+            .await?;
+        peer.call(send_by_address, (here.address(), letter(6)))
+            .await?;
         for number in 5..=6 {
             assert_eq!(here.recv().await?, letter(number));
         }
@@ -77,19 +91,30 @@ async fn an_address_may_travel_in_a_message() -> peer::Result {
 
 #[remote]
 async fn answer_next() {
-    let to = mailbox::<peer::Address<Letter>>("addresses").recv().await.unwrap();
+    let to = mailbox::<peer::Address<Letter>>("addresses")
+        .recv()
+        .await
+        .unwrap();
     to.send(letter(7));
 }
 
 #[peer_test]
 async fn nodes_reach_each_other_by_address() -> peer::Result {
-    for (one, two) in
-        [(CONNECTIONS[0], CONNECTIONS[1]), (CONNECTIONS[1], CONNECTIONS[0]), (CONNECTIONS[0], CONNECTIONS[0])]
-    {
-        let (one, two) = (ct_peer!({ connection: one }).await?, ct_peer!({ connection: two }).await?);
+    for (one, two) in [
+        (CONNECTIONS[0], CONNECTIONS[1]),
+        (CONNECTIONS[1], CONNECTIONS[0]),
+        (CONNECTIONS[0], CONNECTIONS[0]),
+    ] {
+        let (one, two) = (
+            ct_peer!({ connection: one }).await?,
+            ct_peer!({ connection: two }).await?,
+        );
         let inbox = two.call(open, ("inbox".to_owned(),)).await?;
         one.call(send_by_address, (inbox, letter(8))).await?;
-        assert_eq!(two.call(receive, ("inbox".to_owned(),)).await?, Ok(letter(8)));
+        assert_eq!(
+            two.call(receive, ("inbox".to_owned(),)).await?,
+            Ok(letter(8))
+        );
         one.stop().await?;
         two.stop().await?;
     }
@@ -113,7 +138,10 @@ async fn ten_thousand_messages_stay_in_order() -> peer::Result {
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection }).await?;
         let back = mailbox::<u64>("back");
-        let call = tokio::spawn(peer.call(forward_in_order, (MANY, back.address())).timeout(DEADLINE));
+        let call = tokio::spawn(
+            peer.call(forward_in_order, (MANY, back.address()))
+                .timeout(DEADLINE),
+        );
         for number in 0..MANY {
             peer.send("numbers", number);
         }
@@ -142,7 +170,9 @@ async fn async_functions_run_side_by_side() -> peer::Result {
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection }).await?;
         let met = mailbox::<u32>("met");
-        let calls: Vec<_> = (0..300_u32).map(|own| tokio::spawn(peer.call(meet, (own, Some(1000))))).collect();
+        let calls: Vec<_> = (0..300_u32)
+            .map(|own| tokio::spawn(peer.call(meet, (own, Some(1000)))))
+            .collect();
         for _ in &calls {
             met.recv().await?;
         }
@@ -171,13 +201,23 @@ static PEERS: Mutex<Vec<Peer>> = Mutex::new(Vec::new());
 /// names.
 #[remote]
 async fn start_peers(tcp: bool, fifo: PathBuf) -> Vec<(u32, String)> {
-    let connection = if tcp { Connection::Tcp(0) } else { Connection::StandardIo };
+    let connection = if tcp {
+        Connection::Tcp(0)
+    } else {
+        Connection::StandardIo
+    };
     let options = || StartOptions::new().connection(connection);
-    let peers = [peer::start_link(options()).await.unwrap(), peer::start(options()).await.unwrap()];
+    let peers = [
+        peer::start_link(options()).await.unwrap(),
+        peer::start(options()).await.unwrap(),
+    ];
     for peer in &peers {
         peer.call(hold, (fifo.clone(),)).await.unwrap();
     }
-    let found = peers.iter().map(|peer| (peer.os_pid().unwrap(), peer.name().to_owned())).collect();
+    let found = peers
+        .iter()
+        .map(|peer| (peer.os_pid().unwrap(), peer.name().to_owned()))
+        .collect();
     PEERS.lock().unwrap().extend(peers);
     found
 }
@@ -202,8 +242,16 @@ async fn a_node_has_peers_of_its_own() -> peer::Result {
         let node = ct_peer!({ connection: connection }).await?;
         let fifo = Fifo::new();
         let end = fifo.end();
-        let peers = node.call(start_peers, (connection != Connection::StandardIo, fifo.0.clone())).await?;
-        assert_eq!(node.call(say_in_peers, ("hello".to_owned(),)).await?, node.node());
+        let peers = node
+            .call(
+                start_peers,
+                (connection != Connection::StandardIo, fifo.0.clone()),
+            )
+            .await?;
+        assert_eq!(
+            node.call(say_in_peers, ("hello".to_owned(),)).await?,
+            node.node()
+        );
         for (pid, name) in &peers {
             assert!(!is_gone(*pid));
             printed(&node, &format!("{name} | hello")).await;
@@ -220,7 +268,11 @@ async fn peers_of_a_killed_node_end_with_it() -> peer::Result {
         let node = ct_peer!({ connection: connection }).await?;
         let fifo = Fifo::new();
         let end = fifo.end();
-        node.call(start_peers, (connection != Connection::StandardIo, fifo.0.clone())).await?;
+        node.call(
+            start_peers,
+            (connection != Connection::StandardIo, fifo.0.clone()),
+        )
+        .await?;
         signal("KILL", node.os_pid().unwrap());
         assert_eq!(gone(&node).await, Reason::Killed(9));
         end.await;
@@ -240,7 +292,10 @@ async fn lose_a_peer() -> String {
 #[peer_test]
 async fn a_node_may_lose_a_peer() -> peer::Result {
     let node = ct_peer!().await?;
-    assert_eq!(node.call(lose_a_peer, ()).await?, Reason::Killed(9).to_string());
+    assert_eq!(
+        node.call(lose_a_peer, ()).await?,
+        Reason::Killed(9).to_string()
+    );
     node.stop().await?;
     assert!(!last_words(&node).await.contains("panicked"));
     Ok(())

@@ -5,7 +5,10 @@ use support::*;
 
 #[remote]
 async fn receive_number(name: String) -> Result<u32, (bool, String)> {
-    mailbox::<u32>(&name).recv().await.map_err(|error| (error.is_codec(), error.to_string()))
+    mailbox::<u32>(&name)
+        .recv()
+        .await
+        .map_err(|error| (error.is_codec(), error.to_string()))
 }
 
 #[remote]
@@ -23,17 +26,25 @@ async fn a_message_of_the_wrong_type_is_dropped_alone_in_a_node(nodes: Nodes) ->
     let node = &nodes[0];
     node.send("numbers", "seven".to_owned());
     node.send("numbers", 7_u32);
-    let (is_codec, text) = node.call(receive_number, ("numbers".to_owned(),)).await?.unwrap_err();
+    let (is_codec, text) = node
+        .call(receive_number, ("numbers".to_owned(),))
+        .await?
+        .unwrap_err();
     assert!(is_codec);
     says(text, &["`numbers`", "String", "u32"]);
-    assert_eq!(node.call(receive_number, ("numbers".to_owned(),)).await?, Ok(7));
+    assert_eq!(
+        node.call(receive_number, ("numbers".to_owned(),)).await?,
+        Ok(7)
+    );
     Ok(())
 }
 
 #[peer_test(nodes = 2)]
 async fn a_message_of_the_wrong_type_is_dropped_alone_in_the_origin(nodes: Nodes) -> peer::Result {
     let numbers = mailbox::<u32>("numbers");
-    nodes[0].call(send_up, ("numbers".to_owned(), "seven".to_owned())).await?;
+    nodes[0]
+        .call(send_up, ("numbers".to_owned(), "seven".to_owned()))
+        .await?;
     let error = numbers.recv().await.unwrap_err();
     assert!(error.is_codec() && !error.is_timeout());
     says(&error, &["`numbers`", "String", "u32"]);
@@ -47,7 +58,9 @@ async fn a_message_of_the_wrong_type_is_dropped_alone_in_the_origin(nodes: Nodes
 #[peer_test(nodes = 2)]
 async fn an_undeliverable_message_is_never_fatal(nodes: Nodes) -> peer::Result {
     nodes[0].send("nobody", 7_u32);
-    nodes[0].call(send_up, ("nobody".to_owned(), "up".to_owned())).await?;
+    nodes[0]
+        .call(send_up, ("nobody".to_owned(), "up".to_owned()))
+        .await?;
     let address = nodes[1].call(inbox, ()).await?;
     nodes[1].stop().await?;
     address.send(7);
@@ -69,7 +82,8 @@ async fn driven_notes() -> peer::Result {
     let node = ct_peer!({ frame_limit: 8192 }).await?;
     let address = node.call(inbox, ()).await?;
     node.send("nobody", 1_u32);
-    node.call(send_up, ("nobody-either".to_owned(), "up".to_owned())).await?;
+    node.call(send_up, ("nobody-either".to_owned(), "up".to_owned()))
+        .await?;
     node.send("large", "x".repeat(10_000));
     node.call(send_large_up, ()).await?;
     node.cast(not_there, ());
@@ -111,8 +125,10 @@ async fn undeliverable_messages_are_noted_on_the_console() {
     let ran = run(&mut driven!("driven_notes")).passed();
     ran.says(&["[peer]", "the end of the test"]);
     let noted = |parts: &[&str]| {
-        let found =
-            ran.stderr.lines().any(|line| line.contains("[peer]") && parts.iter().all(|part| line.contains(part)));
+        let found = ran
+            .stderr
+            .lines()
+            .any(|line| line.contains("[peer]") && parts.iter().all(|part| line.contains(part)));
         assert!(found, "no note with {parts:?} in:\n{}", ran.text());
     };
     noted(&["mailbox `nobody`"]);

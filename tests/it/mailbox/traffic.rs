@@ -100,7 +100,11 @@ fn send_beside_noise(to: peer::Address<String>, numbers: peer::Address<u32>) {
 #[remote]
 fn be_quiet() {
     QUIET.store(true, Ordering::Relaxed);
-    NOISE.lock().unwrap().drain(..).for_each(|noise| noise.join().unwrap());
+    NOISE
+        .lock()
+        .unwrap()
+        .drain(..)
+        .for_each(|noise| noise.join().unwrap());
 }
 
 #[peer_test]
@@ -173,7 +177,12 @@ async fn messages_are_never_taken_for_text() -> peer::Result {
             noise.recv().await?;
             peer.stop().await?;
             let words = last_words(&peer).await;
-            assert!(words.is_empty(), "{} bytes: {:?}", words.len(), &words.chars().take(100).collect::<String>());
+            assert!(
+                words.is_empty(),
+                "{} bytes: {:?}",
+                words.len(),
+                &words.chars().take(100).collect::<String>()
+            );
             empty(&noise).await;
         }
     }
@@ -217,8 +226,7 @@ async fn a_full_mailbox_reports_dropped_messages() -> peer::Result {
     assert_eq!(peer.call(first_of, ("full".to_owned(),)).await?, 10);
     peer.stop().await?;
     let words = last_words(&peer).await;
-    let reported =
-        "mailbox `full` is full: 65536 messages wait in it; from now on, each new message replaces the oldest";
+    let reported = "mailbox `full` is full: 65536 messages wait in it; from now on, each new message replaces the oldest";
     assert_eq!(words.matches(reported).count(), 1, "{words}");
     Ok(())
 }
@@ -268,14 +276,26 @@ async fn inner_lost_letters() -> peer::Result {
 #[peer_test]
 async fn dropped_messages_are_reported() -> peer::Result {
     let node = ct_peer!().await?;
-    let call = node.call(crate::console::lines::run_test, ("mailbox::traffic::inner_lost_letters".to_owned(),));
+    let call = node.call(
+        crate::console::lines::run_test,
+        ("mailbox::traffic::inner_lost_letters".to_owned(),),
+    );
     let (passed, printed) = call.timeout(DEADLINE).await?;
     assert!(passed, "{printed}");
     let about_inbox = printed.lines().filter(|line| line.contains("`inbox`"));
-    let (warnings, notes): (Vec<_>, Vec<_>) = about_inbox.partition(|line| line.contains("warning (lost)"));
+    let (warnings, notes): (Vec<_>, Vec<_>) =
+        about_inbox.partition(|line| line.contains("warning (lost)"));
     assert_eq!(notes.len(), 4, "{printed}");
-    assert_eq!(warnings.len(), 2, "the messages for the stopped node cause no warning: {printed}");
-    assert_eq!(notes.concat().matches("unknown address").count(), 2, "{printed}");
+    assert_eq!(
+        warnings.len(),
+        2,
+        "the messages for the stopped node cause no warning: {printed}"
+    );
+    assert_eq!(
+        notes.concat().matches("unknown address").count(),
+        2,
+        "{printed}"
+    );
     node.stop().await?;
     Ok(())
 }

@@ -15,7 +15,10 @@ fn idle(ready: Ready) -> StartOptions {
 async fn a_closure_decides_at_each_start_and_restart() -> peer::Result {
     let folder = Folder::new();
     let (file, fifo) = (folder.path("ready"), folder.fifo("fifo"));
-    let options = shell(r#"read -r line < "$1"; : > "$2"; exec sleep 1000"#, [text(&fifo), text(&file)]);
+    let options = shell(
+        r#"read -r line < "$1"; : > "$2"; exec sleep 1000"#,
+        [text(&fifo), text(&file)],
+    );
     let found = file.clone();
     let options = options.ready(Ready::Check(async move || std::fs::metadata(&found)));
     let peer = becomes_ready(options, || release(&fifo)).await?;
@@ -38,18 +41,38 @@ const STILL_RUNNING: &str = "a call of the closure had not returned after";
 #[peer_test]
 async fn a_time_out_reports_the_last_error() {
     let ready = Ready::Check(|| async { Err::<(), _>("2 of 3 members") });
-    times_out(idle(ready), &["success of the closure at tests/it/program/check.rs:", "2 of 3 members"]).await;
-    times_out(idle(Ready::Check(std::future::pending::<bool>)), &[STILL_RUNNING]).await;
+    times_out(
+        idle(ready),
+        &[
+            "success of the closure at tests/it/program/check.rs:",
+            "2 of 3 members",
+        ],
+    )
+    .await;
+    times_out(
+        idle(Ready::Check(std::future::pending::<bool>)),
+        &[STILL_RUNNING],
+    )
+    .await;
 }
 
 #[peer_test]
 async fn a_panic_fails_the_start_at_once() -> peer::Result {
     for at in [0, 1] {
         let calls = AtomicUsize::new(0);
-        let ready = Ready::Check(async move || calls.fetch_add(1, Ordering::Relaxed) == at && panic!("no leader"));
+        let ready = Ready::Check(async move || {
+            calls.fetch_add(1, Ordering::Relaxed) == at && panic!("no leader")
+        });
         let error = refused(peer::start_link(patient(idle(ready)))).await;
-        assert_eq!((error.is_bad_option(), error.is_boot_failed()), (at == 0, at == 1), "{error}");
-        says(&error, &["check.rs:", "panicked: no leader", "return `false`"]);
+        assert_eq!(
+            (error.is_bad_option(), error.is_boot_failed()),
+            (at == 0, at == 1),
+            "{error}"
+        );
+        says(
+            &error,
+            &["check.rs:", "panicked: no leader", "return `false`"],
+        );
     }
     goes_on(&ct_peer!().await?).await;
     Ok(())
@@ -88,10 +111,15 @@ async fn what_a_closure_finds_after_the_kill_does_not_count() -> peer::Result {
     for panics in [false, true] {
         let folder = Folder::new();
         let (file, fifo) = (folder.path("started"), folder.fifo("fifo"));
-        let options = shell(r#"exec 3<> "$1"; : > "$2"; exec sleep 1000"#, [text(&fifo), text(&file)]);
+        let options = shell(
+            r#"exec 3<> "$1"; : > "$2"; exec sleep 1000"#,
+            [text(&fifo), text(&file)],
+        );
         let ready = Ready::Check(async move || {
             // The read ends when the program has been killed.
-            std::fs::remove_file(&file).is_ok() && std::fs::read(&fifo).is_ok() && (!panics || panic!("it is gone"))
+            std::fs::remove_file(&file).is_ok()
+                && std::fs::read(&fifo).is_ok()
+                && (!panics || panic!("it is gone"))
         });
         times_out(options.ready(ready), &[STILL_RUNNING]).await;
     }
@@ -105,7 +133,11 @@ fn a_closure_has_tokio_although_the_caller_has_no_runtime() {
         let listener = tokio::net::TcpListener::bind((ip, 0)).await?;
         tokio::spawn(tokio::net::TcpStream::connect(listener.local_addr()?));
         tokio::time::timeout(DEADLINE, listener.accept()).await??;
-        if has_failed.swap(true, Ordering::Relaxed) { Ok(()) } else { Err(std::io::Error::other("not yet")) }
+        if has_failed.swap(true, Ordering::Relaxed) {
+            Ok(())
+        } else {
+            Err(std::io::Error::other("not yet"))
+        }
     });
     let mut life = std::pin::pin!(async { peer::start(idle(ready)).await?.stop().await });
     loop {
@@ -121,14 +153,19 @@ async fn the_io_thread_does_not_drop_what_a_closure_has_captured() {
     struct Captured(mpsc::Sender<Option<String>>);
     impl Drop for Captured {
         fn drop(&mut self) {
-            self.0.send(std::thread::current().name().map(str::to_owned)).unwrap();
+            self.0
+                .send(std::thread::current().name().map(str::to_owned))
+                .unwrap();
         }
     }
     let (sender, dropped) = mpsc::channel();
     let captured = Captured(sender);
     let ready = Ready::Check(async move || size_of_val(&captured) > 0);
     assert!(refused(peer::start(idle(ready))).await.is_bad_option());
-    assert_ne!(dropped.recv_timeout(DEADLINE).unwrap().as_deref(), Some("peer-control"));
+    assert_ne!(
+        dropped.recv_timeout(DEADLINE).unwrap().as_deref(),
+        Some("peer-control")
+    );
 }
 
 #[test]

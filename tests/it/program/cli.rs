@@ -15,12 +15,17 @@ async fn ran(options: StartOptions) -> peer::Result<(ExitStatus, Vec<Line>, Vec<
     let tool = peer::start_link(options.separate_stderr(true)).await?;
     gone(&tool).await;
     let (stderr, stdout) = tool.output().into_iter().partition(Line::is_stderr);
-    Ok((tool.exit_status().ok_or("it has no exit status")?, stdout, stderr))
+    Ok((
+        tool.exit_status().ok_or("it has no exit status")?,
+        stdout,
+        stderr,
+    ))
 }
 
 #[peer_test]
 async fn arguments() -> peer::Result {
-    let (status, stdout, stderr) = ran(shell(r#"printf '<%s>\n' "$@""#, ["a b", "", "$HOME"])).await?;
+    let (status, stdout, stderr) =
+        ran(shell(r#"printf '<%s>\n' "$@""#, ["a b", "", "$HOME"])).await?;
     assert!(status.success());
     assert_eq!(stdout, ["<a b>", "<>", "<$HOME>"]);
     assert!(stderr.is_empty());
@@ -29,10 +34,19 @@ async fn arguments() -> peer::Result {
 
 #[peer_test]
 async fn a_wrong_argument_is_an_error_on_standard_error_alone() -> peer::Result {
-    let (status, stdout, stderr) = ran(StartOptions::new().program(example("server")).args(["--prot", "1"])).await?;
+    let (status, stdout, stderr) = ran(StartOptions::new()
+        .program(example("server"))
+        .args(["--prot", "1"]))
+    .await?;
     assert_eq!(status.code(), Some(2));
     assert!(stdout.is_empty(), "{stdout:?}");
-    assert_eq!(stderr, ["server: unknown argument --prot", "usage: server [--port PORT] [--load FILE]"]);
+    assert_eq!(
+        stderr,
+        [
+            "server: unknown argument --prot",
+            "usage: server [--port PORT] [--load FILE]"
+        ]
+    );
     Ok(())
 }
 
@@ -40,7 +54,10 @@ async fn a_wrong_argument_is_an_error_on_standard_error_alone() -> peer::Result 
 async fn exit_status() -> peer::Result {
     for code in [0, 1, 77, 255] {
         let (status, ..) = ran(shell("exit $1", [&code.to_string()])).await?;
-        assert_eq!((status.code(), status.signal(), status.success()), (Some(code), None, code == 0));
+        assert_eq!(
+            (status.code(), status.signal(), status.success()),
+            (Some(code), None, code == 0)
+        );
     }
     let (status, ..) = ran(shell("kill -ABRT $$", [])).await?;
     assert_eq!((status.code(), status.signal()), (None, Some(6)));
@@ -77,20 +94,27 @@ async fn a_dialogue() -> peer::Result {
 async fn a_prompt_without_a_line_break() -> peer::Result {
     let script = r#"printf 'Name: '; read -r name; echo "Hello, $name""#;
     let tool = peer::start_link(shell(script, []).input(Input::Fed)).await?;
-    eventually(DEADLINE, async || tool.output().last().is_some_and(|line| line == "Name: ")).await?;
+    eventually(DEADLINE, async || {
+        tool.output().last().is_some_and(|line| line == "Name: ")
+    })
+    .await?;
     for wait in [tool.wait_for_line("Name"), tool.next_line()] {
         let error = wait.timeout(SOON).await.unwrap_err();
         assert!(error.is_timeout());
         says(error, &["but no line break yet", "`output()`", "| Name: "]);
     }
     tool.input("Joe\n")?;
-    assert_eq!(tool.next_line().timeout(DEADLINE).await?, "Name: Hello, Joe");
+    assert_eq!(
+        tool.next_line().timeout(DEADLINE).await?,
+        "Name: Hello, Joe"
+    );
     Ok(())
 }
 
 #[peer_test]
 async fn environment() -> peer::Result {
-    let options = shell(r#"echo "$MODE ${HOME-none}""#, []).env([("MODE", Some("test")), ("HOME", None)]);
+    let options =
+        shell(r#"echo "$MODE ${HOME-none}""#, []).env([("MODE", Some("test")), ("HOME", None)]);
     let (_, stdout, _) = ran(options).await?;
     assert_eq!(stdout, ["test none"]);
     Ok(())
@@ -100,8 +124,11 @@ async fn environment() -> peer::Result {
 async fn working_directory() -> peer::Result {
     let folder = Folder::new();
     std::fs::write(folder.path("notes"), "one\r\ntwo")?;
-    let (status, stdout, _) =
-        ran(StartOptions::new().program("cat").args(["notes"]).current_dir(folder.path(""))).await?;
+    let (status, stdout, _) = ran(StartOptions::new()
+        .program("cat")
+        .args(["notes"])
+        .current_dir(folder.path("")))
+    .await?;
     assert!(status.success());
     assert_eq!(stdout, ["one", "two"]);
     Ok(())
@@ -109,10 +136,14 @@ async fn working_directory() -> peer::Result {
 
 #[peer_test]
 async fn signals() -> peer::Result {
-    let script = "trap 'echo read again' HUP; trap 'echo bye; exit 7' TERM; echo up; while :; do :; done";
+    let script =
+        "trap 'echo read again' HUP; trap 'echo bye; exit 7' TERM; echo up; while :; do :; done";
     let daemon = peer::start_link(patient(shell(script, []).ready(Ready::Line("up")))).await?;
     for _ in 0..2 {
-        let read = daemon.wait_for_line("read again").timeout(DEADLINE).from_now();
+        let read = daemon
+            .wait_for_line("read again")
+            .timeout(DEADLINE)
+            .from_now();
         daemon.signal(Signal::Hup)?;
         read.await?;
     }
@@ -125,7 +156,10 @@ async fn signals() -> peer::Result {
 #[peer_test]
 async fn a_server_says_where_it_listens() -> peer::Result {
     let server = ct_peer!({ program: example("server"), args: ["--port", "0"] }).await?;
-    let line = server.wait_for_line(|line: &str| line.starts_with("listening on ")).timeout(DEADLINE).await?;
+    let line = server
+        .wait_for_line(|line: &str| line.starts_with("listening on "))
+        .timeout(DEADLINE)
+        .await?;
     let address = line.text().split(' ').nth(2).ok_or("no address")?;
     let mut client = TcpStream::connect(address)?;
     writeln!(client, "set a b")?;
@@ -134,7 +168,10 @@ async fn a_server_says_where_it_listens() -> peer::Result {
     assert_eq!(answer, "ok\n");
     writeln!(client, "quit 4")?;
     gone(&server).await;
-    assert_eq!(server.exit_status().and_then(|status| status.code()), Some(4));
+    assert_eq!(
+        server.exit_status().and_then(|status| status.code()),
+        Some(4)
+    );
     Ok(())
 }
 
@@ -144,14 +181,21 @@ async fn much_output() -> peer::Result {
     assert_eq!(gone(&seq).await, Reason::Exited(0));
     let output = seq.output();
     assert_eq!(output.len(), 100_000);
-    assert!(output.iter().zip(1..).all(|(line, number)| line.text() == number.to_string()));
+    assert!(
+        output
+            .iter()
+            .zip(1..)
+            .all(|(line, number)| line.text() == number.to_string())
+    );
     assert!(output.is_sorted_by_key(Line::time));
     Ok(())
 }
 
 #[peer_test]
 async fn a_line_that_is_never_printed() -> peer::Result {
-    let tool = peer::start_link(shell("echo one; read -r line; echo two; exit 5", []).input(Input::Fed)).await?;
+    let tool =
+        peer::start_link(shell("echo one; read -r line; echo two; exit 5", []).input(Input::Fed))
+            .await?;
     let error = tool.wait_for_line("three").timeout(SOON).await.unwrap_err();
     assert!(error.is_timeout());
     says(
@@ -163,10 +207,23 @@ async fn a_line_that_is_never_printed() -> peer::Result {
         ],
     );
     // The wait fails when the tool ends, not when its time is over.
-    let waits = tokio::spawn(tool.wait_for_line(|line: &str| line.len() > 3).timeout(peer::UNLIMITED));
+    let waits = tokio::spawn(
+        tool.wait_for_line(|line: &str| line.len() > 3)
+            .timeout(peer::UNLIMITED),
+    );
     tool.input("\n")?;
     let error = soon("the end of the wait", waits).await?.unwrap_err();
-    assert!(error.is_noproc() && error.down_reason() == Some(&Reason::Exited(5)), "{error}");
-    says(error, &["a line that the closure accepts", &format!("went down first: {}", Reason::Exited(5)), "| two"]);
+    assert!(
+        error.is_noproc() && error.down_reason() == Some(&Reason::Exited(5)),
+        "{error}"
+    );
+    says(
+        error,
+        &[
+            "a line that the closure accepts",
+            &format!("went down first: {}", Reason::Exited(5)),
+            "| two",
+        ],
+    );
     Ok(())
 }

@@ -49,14 +49,23 @@ async fn driven_relative() -> peer::Result {
     let root = std::env::current_dir()?;
     let node = ct_peer!({ current_dir: "sub" }).await?;
     assert_eq!(node.call(folder, ()).await?, root.join("sub"));
-    says(node.options(), &[&format!("current_dir: {:?}", root.join("sub"))]);
+    says(
+        node.options(),
+        &[&format!("current_dir: {:?}", root.join("sub"))],
+    );
     // The path of `program` is relative to the directory of the origin, not to `sub`.
     assert!(!Path::new("sub/program").exists());
     let program = ct_peer!({ program: "./program", current_dir: "sub", args: ["1000"] }).await?;
-    assert_eq!(std::fs::read_link(format!("/proc/{}/cwd", program.os_pid().unwrap()))?, root.join("sub"));
+    assert_eq!(
+        std::fs::read_link(format!("/proc/{}/cwd", program.os_pid().unwrap()))?,
+        root.join("sub")
+    );
     ct_peer!({ program: "./program", args: ["1000"] }).await?;
     std::os::unix::fs::symlink(which("test"), "test")?;
-    let (script, ready) = (": > ready; exec sleep 1000", Ready::Probe(("./test", ["-e", "ready"])));
+    let (script, ready) = (
+        ": > ready; exec sleep 1000",
+        Ready::Probe(("./test", ["-e", "ready"])),
+    );
     ct_peer!({ program: "sh", args: ["-c", script], current_dir: "sub", ready: ready }).await?;
     Ok(())
 }
@@ -65,7 +74,9 @@ async fn driven_relative() -> peer::Result {
 fn relative_paths_are_the_origins() {
     let at = Folder::new();
     std::fs::create_dir(at.path("sub")).unwrap();
-    let sleep = run(command("sh").args(["-c", "command -v sleep"])).passed().stdout;
+    let sleep = run(command("sh").args(["-c", "command -v sleep"]))
+        .passed()
+        .stdout;
     std::os::unix::fs::symlink(sleep.trim(), at.path("program")).unwrap();
     run(driven!("driven_relative").current_dir(at.path(""))).passed();
 }

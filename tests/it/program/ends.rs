@@ -24,7 +24,10 @@ async fn a_program_gets_sigterm_and_time_to_exit() -> peer::Result {
         let peer = peer::start_link(up(POLITE).shutdown(shutdown)).await?;
         peer.stop().await?;
         assert_eq!(peer.state(), PeerState::Down(Reason::Stopped));
-        assert_eq!(last_words(&peer).await, "up\n[peer] sent SIGTERM to stop it\nbye");
+        assert_eq!(
+            last_words(&peer).await,
+            "up\n[peer] sent SIGTERM to stop it\nbye"
+        );
         assert!(is_gone(peer.os_pid().unwrap()));
     }
     Ok(())
@@ -35,20 +38,36 @@ async fn leaked_processes_are_killed_and_reported() -> peer::Result {
     let peer = peer::start_link(up("trap 'exit 0' TERM; sleep 1000 & echo up; wait")).await?;
     peer.stop().await?;
     let words = last_words(&peer).await;
-    let note =
-        words.lines().find(|line| line.starts_with("[peer] ") && line.contains("`sleep 1000`")).ok_or(&*words)?;
-    assert!(note.split(' ').find_map(|word| word.parse().ok()).is_some_and(is_gone), "{note}");
+    let note = words
+        .lines()
+        .find(|line| line.starts_with("[peer] ") && line.contains("`sleep 1000`"))
+        .ok_or(&*words)?;
+    assert!(
+        note.split(' ')
+            .find_map(|word| word.parse().ok())
+            .is_some_and(is_gone),
+        "{note}"
+    );
     Ok(())
 }
 
 #[peer_test]
 async fn a_program_that_ignores_sigterm_is_killed() -> peer::Result {
-    let limits = [(Shutdown::Halt, 5), (Shutdown::HaltWithin(Duration::from_secs(1)), 1)];
+    let limits = [
+        (Shutdown::Halt, 5),
+        (Shutdown::HaltWithin(Duration::from_secs(1)), 1),
+    ];
     for (shutdown, limit) in limits {
         let peer = peer::start_link(up(STUBBORN).shutdown(shutdown)).await?;
         peer.stop().await?;
         let limit = Duration::from_secs(limit);
-        says(last_words(&peer).await, &[&format!("did not stop within {limit:?}{}", wording::KILLED_BY_STOP)]);
+        says(
+            last_words(&peer).await,
+            &[&format!(
+                "did not stop within {limit:?}{}",
+                wording::KILLED_BY_STOP
+            )],
+        );
         assert!(is_gone(peer.os_pid().unwrap()));
     }
     Ok(())
@@ -70,7 +89,9 @@ async fn close_ends_its_input_and_does_not_wait() -> peer::Result {
 
 #[peer_test]
 async fn a_booting_program_is_killed() -> peer::Result {
-    let options = shell(STUBBORN, []).ready(Ready::Line("never")).wait_boot(WaitBoot::No);
+    let options = shell(STUBBORN, [])
+        .ready(Ready::Line("never"))
+        .wait_boot(WaitBoot::No);
     let peer = peer::start_link(options).await?;
     printed(&peer, "up").await;
     peer.stop().await?;
@@ -82,9 +103,10 @@ async fn a_booting_program_is_killed() -> peer::Result {
 
 #[peer_test]
 async fn a_program_that_exits_by_itself_is_down_with_its_status() -> peer::Result {
-    for (script, reason) in
-        [("read -r line; exit 3", Reason::Exited(3)), ("read -r line; kill -15 $$", Reason::Killed(15))]
-    {
+    for (script, reason) in [
+        ("read -r line; exit 3", Reason::Exited(3)),
+        ("read -r line; kill -15 $$", Reason::Killed(15)),
+    ] {
         let peer = peer::start_link(shell(script, []).input(Input::Fed)).await?;
         peer.input("go\n")?;
         assert_eq!(gone(&peer).await, reason);
@@ -139,7 +161,12 @@ fn program(port: u16) -> StartOptions {
     StartOptions::new()
         .name(peer::random_name("program"))
         .program(std::env::current_exe().unwrap())
-        .args(["--ignored", "--exact", "program::ends::driven_program", "--nocapture"])
+        .args([
+            "--ignored",
+            "--exact",
+            "program::ends::driven_program",
+            "--nocapture",
+        ])
         .env([("PEER_TEST_PORT", port.to_string())])
 }
 
@@ -153,13 +180,18 @@ fn driver_port() -> u16 {
 #[ignore = "run by `nothing_of_it_survives_its_scope` and `nothing_of_it_survives_its_origin`"]
 async fn driven_scope() -> peer::Result {
     let running = peer::start_link(program(driver_port())).await?;
-    let booting = program(driver_port()).ready(Ready::Line("never")).wait_boot(WaitBoot::No);
+    let booting = program(driver_port())
+        .ready(Ready::Line("never"))
+        .wait_boot(WaitBoot::No);
     let booting = peer::start_link(booting).await?;
     for peer in [running, booting] {
         printed(&peer, "running 1 test").await;
     }
     // Waits until the driving test has seen all processes.
-    within("a line of input", || std::io::stdin().read_line(&mut String::new())).unwrap();
+    within("a line of input", || {
+        std::io::stdin().read_line(&mut String::new())
+    })
+    .unwrap();
     assert!(std::env::var_os("PEER_TEST_FAILS").is_none(), "it fails");
     Ok(())
 }
@@ -168,9 +200,19 @@ async fn driven_scope() -> peer::Result {
 /// children.
 fn held_by_a_scope(line: &Lifeline, change: impl FnOnce(&mut Command)) -> (Child, Vec<Held>) {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", "program::ends::driven_scope", "--nocapture"]);
-    command.env("PEER_TEST_PORT", line.port().to_string()).env("PEER_DUMP_DIR", "");
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    command.args([
+        "--ignored",
+        "--exact",
+        "program::ends::driven_scope",
+        "--nocapture",
+    ]);
+    command
+        .env("PEER_TEST_PORT", line.port().to_string())
+        .env("PEER_DUMP_DIR", "");
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     change(&mut command);
     let test = command.spawn().unwrap();
     let held = (0..4).map(|_| line.held()).collect();
@@ -187,7 +229,10 @@ fn nothing_of_it_survives_its_scope() {
             }
         });
         drop(test.stdin.take());
-        assert_eq!(test.wait().unwrap().code(), Some(if fails { 101 } else { 0 }));
+        assert_eq!(
+            test.wait().unwrap().code(),
+            Some(if fails { 101 } else { 0 })
+        );
         held.into_iter().for_each(Held::ended);
     }
 }
@@ -224,7 +269,9 @@ async fn a_killed_peer_can_be_restarted() -> peer::Result {
     let folder = Folder::new();
     let file = folder.path("pid");
     let script = r#"echo "$$" > "$1.new"; mv "$1.new" "$1"; exec sleep 1000"#;
-    let options = shell(script, [file.to_str().unwrap()]).ready(Ready::File(&file)).peer_down(PeerDown::Crash);
+    let options = shell(script, [file.to_str().unwrap()])
+        .ready(Ready::File(&file))
+        .peer_down(PeerDown::Crash);
     let peer = peer::start_link(options).await?;
     for _ in 0..3 {
         let before = peer.os_pid().unwrap();
@@ -233,12 +280,20 @@ async fn a_killed_peer_can_be_restarted() -> peer::Result {
         // The file that the killed program has written does not make the next one ready.
         peer.restart().await?;
         assert_ne!(peer.os_pid().unwrap(), before);
-        assert_eq!(std::fs::read_to_string(&file)?.trim(), peer.os_pid().unwrap().to_string());
+        assert_eq!(
+            std::fs::read_to_string(&file)?.trim(),
+            peer.os_pid().unwrap().to_string()
+        );
     }
     let mut boots = peer::BootNotices::new();
-    let booting = shell("exec sleep 1000", []).ready(Ready::Line("never")).wait_boot(boots.tagged("server"));
+    let booting = shell("exec sleep 1000", [])
+        .ready(Ready::Line("never"))
+        .wait_boot(boots.tagged("server"));
     peer::start_link(booting).await?.kill().await?;
     let error = boots.recv().await?.outcome.unwrap_err();
-    assert!(error.is_boot_failed() && error.down_reason() == Some(&Reason::Killed(9)), "{error}");
+    assert!(
+        error.is_boot_failed() && error.down_reason() == Some(&Reason::Killed(9)),
+        "{error}"
+    );
     Ok(())
 }

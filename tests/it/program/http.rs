@@ -10,9 +10,15 @@ use super::*;
 #[test]
 #[ignore = "run by the tests of this file"]
 fn driven_server() {
-    for stream in TcpListener::bind(variable("PEER_TEST_ADDRESS")).unwrap().incoming() {
+    for stream in TcpListener::bind(variable("PEER_TEST_ADDRESS"))
+        .unwrap()
+        .incoming()
+    {
         let mut stream = stream.unwrap();
-        let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+        let lines = BufReader::new(&stream)
+            .lines()
+            .map_while(Result::ok)
+            .take_while(|line| !line.is_empty());
         println!("{}", lines.collect::<Vec<_>>().join("|"));
         // Fails if the client only connected.
         let _ = stream.write_all(&std::fs::read(variable("PEER_TEST_RESPONSE")).unwrap());
@@ -23,8 +29,10 @@ fn driven_server() {
 fn server(folder: &Folder, address: &str, response: &str) -> StartOptions {
     std::fs::write(folder.path("response"), response).unwrap();
     let script = r#"exec "$1" --ignored --exact program::http::driven_server --nocapture"#;
-    shell(script, [text(&std::env::current_exe().unwrap())])
-        .env([("PEER_TEST_ADDRESS", address), ("PEER_TEST_RESPONSE", text(&folder.path("response")))])
+    shell(script, [text(&std::env::current_exe().unwrap())]).env([
+        ("PEER_TEST_ADDRESS", address),
+        ("PEER_TEST_RESPONSE", text(&folder.path("response"))),
+    ])
 }
 
 const LOADING: &str = "HTTP/1.1 503 Loading\r\nContent-Length: 0\r\n\r\n";
@@ -33,10 +41,22 @@ const LOADING: &str = "HTTP/1.1 503 Loading\r\nContent-Length: 0\r\n\r\n";
 async fn a_server_is_ready_when_its_status_says_so() -> peer::Result {
     let (folder, port) = (Folder::new(), peer::free_port()?);
     let options = server(&folder, &format!("127.0.0.1:{port}"), LOADING);
-    let options = options.ready(Ready::Http(format!("me:secret@localhost:{port}/health?full")));
-    let respond = || std::fs::write(folder.path("response"), "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.0 204\r\n").unwrap();
+    let options = options.ready(Ready::Http(format!(
+        "me:secret@localhost:{port}/health?full"
+    )));
+    let respond = || {
+        std::fs::write(
+            folder.path("response"),
+            "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.0 204\r\n",
+        )
+        .unwrap()
+    };
     let peer = becomes_ready(options, respond).await?;
-    printed(&peer, &format!("GET /health?full HTTP/1.1|Host: localhost:{port}|")).await;
+    printed(
+        &peer,
+        &format!("GET /health?full HTTP/1.1|Host: localhost:{port}|"),
+    )
+    .await;
     printed(&peer, "|Authorization: Basic bWU6c2VjcmV0|").await;
     assert!(!format!("{:?}", peer.options()).contains("secret"));
     Ok(())
@@ -57,10 +77,29 @@ const NO_STATUS: &str = "closed the connection without a status";
 async fn a_time_out_reports_the_last_response() -> peer::Result {
     let (folder, address) = (Folder::new(), format!("127.0.0.1:{}", peer::free_port()?));
     let cases: [(Ready, &str, &[&str]); 5] = [
-        (Ready::Http(&address), LOADING, &["a status from 200 to 299 of", "the last status: 503 Loading"]),
-        (Ready::Http(&address), "HTTP/1.1 302 Found\r\n\r\n", &["302 Found", "`Ready::HttpStatus(url, 302)`"]),
-        (Ready::HttpStatus(&address, 204), "HTTP/1.1 200 OK\r\n\r\n", &["the status 204 of", "200 OK"]),
-        (Ready::Http(&address), "-ERR unknown command\r\n", &["not HTTP/1: \"-ERR unknown command"]),
+        (
+            Ready::Http(&address),
+            LOADING,
+            &[
+                "a status from 200 to 299 of",
+                "the last status: 503 Loading",
+            ],
+        ),
+        (
+            Ready::Http(&address),
+            "HTTP/1.1 302 Found\r\n\r\n",
+            &["302 Found", "`Ready::HttpStatus(url, 302)`"],
+        ),
+        (
+            Ready::HttpStatus(&address, 204),
+            "HTTP/1.1 200 OK\r\n\r\n",
+            &["the status 204 of", "200 OK"],
+        ),
+        (
+            Ready::Http(&address),
+            "-ERR unknown command\r\n",
+            &["not HTTP/1: \"-ERR unknown command"],
+        ),
         (Ready::Http(&address), "", &[NO_STATUS]),
     ];
     for (ready, response, said) in cases {
@@ -76,7 +115,11 @@ fn driven_odd_server() {
     const SETTINGS: &[u8] = b"\0\0\0\x04\0\0\0\0\0";
     const REFUSAL: &[u8] = b"HTTP/1.0 400 Bad Request\r\n\r\n";
     let (manner, mut held) = (variable("PEER_TEST_MANNER"), Vec::<TcpStream>::new());
-    for (number, stream) in TcpListener::bind(variable("PEER_TEST_ADDRESS")).unwrap().incoming().enumerate() {
+    for (number, stream) in TcpListener::bind(variable("PEER_TEST_ADDRESS"))
+        .unwrap()
+        .incoming()
+        .enumerate()
+    {
         let (mut stream, mut request) = (stream.unwrap(), [0; 1024]);
         // The client may have given up, here and at the reply.
         let _ = stream.read(&mut request);
@@ -108,12 +151,23 @@ fn odd_server(manner: &str) -> peer::Result<(StartOptions, u16)> {
     let address = format!("127.0.0.1:{port}");
     let script = r#"exec "$1" --ignored --exact program::http::driven_odd_server --nocapture"#;
     let options = shell(script, [text(&std::env::current_exe()?)]).ready(Ready::Http(&address));
-    Ok((options.env([("PEER_TEST_ADDRESS", &*address), ("PEER_TEST_MANNER", manner)]), port))
+    Ok((
+        options.env([
+            ("PEER_TEST_ADDRESS", &*address),
+            ("PEER_TEST_MANNER", manner),
+        ]),
+        port,
+    ))
 }
 
 #[peer_test]
 async fn a_request_that_is_open_at_the_kill_had_no_answer() -> peer::Result {
-    let said = ["a request had no answer after", "before that, ", "503 Loading", "why the server does not"];
+    let said = [
+        "a request had no answer after",
+        "before that, ",
+        "503 Loading",
+        "why the server does not",
+    ];
     let error = times_out(odd_server("hangs")?.0, &said).await;
     assert!(!error.to_string().contains("closed"), "{error}");
     Ok(())
@@ -121,29 +175,49 @@ async fn a_request_that_is_open_at_the_kill_had_no_answer() -> peer::Result {
 
 #[peer_test]
 async fn both_a_slow_request_and_the_one_after_a_lost_request_count() -> peer::Result {
-    let start = |(options, _): (StartOptions, u16)| peer::start_link(options.wait_boot(WaitBoot::For(DEADLINE)));
+    let start = |(options, _): (StartOptions, u16)| {
+        peer::start_link(options.wait_boot(WaitBoot::For(DEADLINE)))
+    };
     tokio::try_join!(start(odd_server("slow")?), start(odd_server("forgets")?))?;
     Ok(())
 }
 
 #[peer_test]
 async fn a_time_out_names_tls_and_http2() -> peer::Result {
-    for manner in ["tls alert", "tls closes", "tls 400", "h2 first", "h2 closes"] {
+    for manner in [
+        "tls alert",
+        "tls closes",
+        "tls 400",
+        "h2 first",
+        "h2 closes",
+    ] {
         let (options, port) = odd_server(manner)?;
-        let protocol = if manner.starts_with("tls") { "expects TLS" } else { "only HTTP/2" };
+        let protocol = if manner.starts_with("tls") {
+            "expects TLS"
+        } else {
+            "only HTTP/2"
+        };
         let error = times_out(options, &[protocol, &format!("use `Ready::Tcp({port})`")]).await;
         assert!(!error.to_string().contains("wait_boot"), "{error}");
     }
-    for (manner, said) in [("plain 400", "`Ready::HttpStatus(url, 400)`"), ("both close", NO_STATUS)] {
+    for (manner, said) in [
+        ("plain 400", "`Ready::HttpStatus(url, 400)`"),
+        ("both close", NO_STATUS),
+    ] {
         let error = times_out(odd_server(manner)?.0, &[said]).await.to_string();
-        assert!(!error.contains("TLS") && !error.contains("HTTP/2"), "{error}");
+        assert!(
+            !error.contains("TLS") && !error.contains("HTTP/2"),
+            "{error}"
+        );
     }
     Ok(())
 }
 
 #[peer_test]
 async fn the_effect_of_a_greeting_is_not_part_of_the_error() -> peer::Result {
-    let error = times_out(odd_server("chokes")?.0, &[NO_STATUS]).await.to_string();
+    let error = times_out(odd_server("chokes")?.0, &[NO_STATUS])
+        .await
+        .to_string();
     assert!(!error.contains("choked"), "{error}");
     Ok(())
 }
@@ -153,21 +227,38 @@ async fn an_earlier_server_is_refused_whatever_it_answers() -> peer::Result {
     let port = peer::free_port()?;
     let _earlier = TcpListener::bind(("127.0.0.1", port))?;
     for host in ["127.0.0.1", "localhost", "0.0.0.0"] {
-        let options = shell("exec sleep 1000", []).ready(Ready::Http(format!("http://{host}:{port}/")));
+        let options =
+            shell("exec sleep 1000", []).ready(Ready::Http(format!("http://{host}:{port}/")));
         let error = refused(peer::start_link(options)).await;
         assert!(error.is_bad_option(), "{error}");
-        says(&error, &[&format!("{} 127.0.0.1:{port}", wording::ALREADY_LISTENS)]);
+        says(
+            &error,
+            &[&format!("{} 127.0.0.1:{port}", wording::ALREADY_LISTENS)],
+        );
     }
     Ok(())
 }
 
 #[peer_test]
 async fn what_cannot_work_is_refused_by_name() {
-    let elsewhere = |ready| shell("", []).on(peer::Host::ssh("never-contacted.invalid")).ready(ready);
+    let elsewhere = |ready| {
+        shell("", [])
+            .on(peer::Host::ssh("never-contacted.invalid"))
+            .ready(ready)
+    };
     for (options, said) in [
-        (shell("", []).ready(Ready::Http("https://localhost:1/")), "does not speak TLS; use `Ready::Tcp`"),
-        (shell("", []).ready(Ready::Http("/health")), "write a URL such as"),
-        (shell("", []).ready(Ready::HttpStatus("localhost:1", 2000)), "between 200 and 599"),
+        (
+            shell("", []).ready(Ready::Http("https://localhost:1/")),
+            "does not speak TLS; use `Ready::Tcp`",
+        ),
+        (
+            shell("", []).ready(Ready::Http("/health")),
+            "write a URL such as",
+        ),
+        (
+            shell("", []).ready(Ready::HttpStatus("localhost:1", 2000)),
+            "between 200 and 599",
+        ),
         (shell("", []).ready(Ready::Unix("")), "the path is empty"),
         (shell("", []).ready(Ready::Unix("a\0b")), "NUL byte"),
         (elsewhere(Ready::Http("[::1]:1")), "it checks this machine"),

@@ -28,15 +28,22 @@ async fn a_program_that_is_open_for_writing_starts_when_it_is_closed() {
     let folder = Folder::new();
     let program = folder.path("mydb");
     copy_program(&which("sh"), &program);
-    let (open, start) =
-        (|| File::options().append(true).open(&program), || ct_peer!({ program: &program, args: ["-c", ""] }));
+    let (open, start) = (
+        || File::options().append(true).open(&program),
+        || ct_peer!({ program: &program, args: ["-c", ""] }),
+    );
     let writer = open().unwrap();
     let error = refused(start()).await;
-    says(&error, &["Text file busy", "close the file before you start it"]);
+    says(
+        &error,
+        &["Text file busy", "close the file before you start it"],
+    );
     drop(writer);
     // On a busy machine, the retries may end before the file is closed.
     until("a start that waited for the file", async || {
-        let (Ok(writer), mut start) = (open(), start()) else { return false };
+        let (Ok(writer), mut start) = (open(), start()) else {
+            return false;
+        };
         let has_waited = tokio::time::timeout(SOON, &mut start).await.is_err();
         drop(writer);
         has_waited && start.await.is_ok()
@@ -50,11 +57,17 @@ async fn each_hint_fits_its_error() -> peer::Result {
     let at = |name| StartOptions::new().program(folder.path(name));
     write_program(&folder.path("python"), "#! /nowhere/python -u\n");
     write_program(&folder.path("windows"), "#!/bin/sh\r\n");
-    write_program(&folder.path("nested"), &format!("#!{}\n", folder.path("plain").display()));
+    write_program(
+        &folder.path("nested"),
+        &format!("#!{}\n", folder.path("plain").display()),
+    );
     fs::write(folder.path("plain"), "")?;
     std::os::unix::fs::symlink("loop", folder.path("loop"))?;
     for (options, hint) in [
-        (at("python"), Some("the interpreter `/nowhere/python` in its `#!` line")),
+        (
+            at("python"),
+            Some("the interpreter `/nowhere/python` in its `#!` line"),
+        ),
         (at("windows"), Some("Windows line endings")),
         (at("nested"), Some("and its interpreter")),
         (at("plain"), Some("chmod +x")),
@@ -62,13 +75,29 @@ async fn each_hint_fits_its_error() -> peer::Result {
         (at("my server"), Some("install the program")),
         (at("loop"), None),
         (at(&"long".repeat(100)), None),
-        (StartOptions::new().program("sleep 1"), Some("put the arguments into `args`")),
-        (StartOptions::new().program("Cargo.toml"), Some("write `./Cargo.toml`")),
-        (StartOptions::new().program("sleep").env([("PATH", "/nowhere")]), Some("a different `PATH`")),
+        (
+            StartOptions::new().program("sleep 1"),
+            Some("put the arguments into `args`"),
+        ),
+        (
+            StartOptions::new().program("Cargo.toml"),
+            Some("write `./Cargo.toml`"),
+        ),
+        (
+            StartOptions::new()
+                .program("sleep")
+                .env([("PATH", "/nowhere")]),
+            Some("a different `PATH`"),
+        ),
     ] {
         let error = refused(peer::start_link(options)).await.to_string();
         let given = error.split_once("help: ").map(|(_, hint)| hint);
-        assert!(given.zip(hint).map_or(given == hint, |(given, hint)| given.contains(hint)), "{error}");
+        assert!(
+            given
+                .zip(hint)
+                .map_or(given == hint, |(given, hint)| given.contains(hint)),
+            "{error}"
+        );
     }
     Ok(())
 }

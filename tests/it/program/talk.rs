@@ -9,26 +9,44 @@ fn add(a: u64, b: u64) -> u64 {
 
 #[peer_test]
 async fn calls_fail_at_once_and_messages_are_noted() -> peer::Result {
-    let booting =
-        peer::start_link(shell("exec sleep 1000", []).ready(Ready::Line("x")).wait_boot(WaitBoot::No)).await?;
+    let booting = peer::start_link(
+        shell("exec sleep 1000", [])
+            .ready(Ready::Line("x"))
+            .wait_boot(WaitBoot::No),
+    )
+    .await?;
     let running = peer::start_link(shell("exec sleep 1000", [])).await?;
     let down = peer::start_link(shell("exec sleep 1000", [])).await?;
     down.stop().await?;
     for peer in [booting, running, down] {
         let call = peer.call(add, (1, 2)).await.unwrap_err();
-        let apply = peer.apply::<u64, _>(module_path!(), "add", (1, 2)).await.unwrap_err();
+        let apply = peer
+            .apply::<u64, _>(module_path!(), "add", (1, 2))
+            .await
+            .unwrap_err();
         for error in [call, apply] {
             assert!(error.is_undef() && !error.is_noconnection(), "{error}");
             assert_eq!(error.node(), Some(peer.node().as_str()));
             says(
                 &error,
-                &["add`", "a peer that was started with `program` has no functions", "through its own client library"],
+                &[
+                    "add`",
+                    "a peer that was started with `program` has no functions",
+                    "through its own client library",
+                ],
             );
         }
         peer.cast(add, (1, 2));
         peer.send("inbox", 1);
         let noted = last_words(&peer).await;
-        says(&noted, &["[peer] cast to ", "[peer] message to mailbox `inbox`", "has no functions"]);
+        says(
+            &noted,
+            &[
+                "[peer] cast to ",
+                "[peer] message to mailbox `inbox`",
+                "has no functions",
+            ],
+        );
     }
     Ok(())
 }
@@ -50,7 +68,9 @@ async fn input_arrives_unchanged_followed_by_its_end() -> peer::Result {
 #[peer_test]
 async fn input_is_written_whole_before_it_ends() -> peer::Result {
     // More than a pipe holds, for a program that may read it late.
-    let peer = peer::start_link(shell("read -r line; echo \"$line\"; exec wc -c", []).input(Input::Fed)).await?;
+    let peer =
+        peer::start_link(shell("read -r line; echo \"$line\"; exec wc -c", []).input(Input::Fed))
+            .await?;
     peer.input("go\n")?;
     printed(&peer, "go").await;
     for _ in 0..64 {
@@ -98,10 +118,19 @@ async fn arguments_are_passed_as_they_are() -> peer::Result {
     let peer = ct_peer!(options).await?;
     assert_eq!(gone(&peer).await, Reason::Exited(0));
     assert_eq!(last_words(&peer).await, "<a b>\n<$HOME>\n<'>\n<>\n<last>");
-    assert_eq!(peer.command_line(), ["printf", "<%s>\\n", "a b", "$HOME", "'", "", "last"]);
-    let shown = StartOptions::new().program("printenv").args(["MODE", "PATH"]);
+    assert_eq!(
+        peer.command_line(),
+        ["printf", "<%s>\\n", "a b", "$HOME", "'", "", "last"]
+    );
+    let shown = StartOptions::new()
+        .program("printenv")
+        .args(["MODE", "PATH"]);
     let peer = ct_peer!(shown.env([("MODE", Some("test")), ("PATH", None)])).await?;
-    assert_eq!(gone(&peer).await, Reason::Exited(1), "one of them is missing");
+    assert_eq!(
+        gone(&peer).await,
+        Reason::Exited(1),
+        "one of them is missing"
+    );
     assert_eq!(last_words(&peer).await, "test");
     Ok(())
 }

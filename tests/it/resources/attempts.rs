@@ -74,11 +74,17 @@ mod group {
 #[test]
 fn a_group_keeps_its_directory_if_anything_in_it_failed() {
     let ran = run(plainly(driven!("group::driven_passes")).env("NEXTEST", "1")).passed();
-    let (group, own) = (reported_once(&ran, "home"), reported_once(&ran, "directory"));
+    let (group, own) = (
+        reported_once(&ran, "home"),
+        reported_once(&ran, "directory"),
+    );
     assert_ne!(group, own);
     assert!(!Path::new(&group).exists() && !Path::new(&own).exists());
     let ran = run(plainly(driven!("group::driven_fails")).env("NEXTEST", "1")).failed();
-    for directory in [reported_once(&ran, "home"), reported_once(&ran, "directory")] {
+    for directory in [
+        reported_once(&ran, "home"),
+        reported_once(&ran, "directory"),
+    ] {
         ran.says(&[&format!("directory: {directory}\n")]);
         std::fs::remove_dir_all(directory).unwrap();
     }

@@ -96,19 +96,31 @@ fn it_is_removed_after_a_test_that_passes() {
         // It was in the target directory, and was named after its test.
         assert_named(&directory, test, &reported_once(&ran, "pid"));
         let tmp = Path::new(env!("CARGO_TARGET_TMPDIR"));
-        assert!(directory.parent() == Some(tmp) || tmp.as_os_str().len() > 64, "{}", directory.display());
+        assert!(
+            directory.parent() == Some(tmp) || tmp.as_os_str().len() > 64,
+            "{}",
+            directory.display()
+        );
     }
 }
 
 #[test]
 fn it_is_kept_after_a_failed_test_and_reported() {
-    let runs = ["panics", "returns_an_error", "takes_too_long", "loses_a_peer"]
-        .map(|how| thread::spawn(move || run(&mut plainly(driven!(format!("driven_{how}")))).failed()));
+    let runs = [
+        "panics",
+        "returns_an_error",
+        "takes_too_long",
+        "loses_a_peer",
+    ]
+    .map(|how| thread::spawn(move || run(&mut plainly(driven!(format!("driven_{how}")))).failed()));
     for ran in runs {
         let ran = ran.join().unwrap();
         let directory = reported_once(&ran, "directory");
         ran.says(&[&format!("directory: {directory}\n")]);
-        assert_eq!(std::fs::read_to_string(format!("{directory}/logs/db-1")).unwrap(), "a line\n");
+        assert_eq!(
+            std::fs::read_to_string(format!("{directory}/logs/db-1")).unwrap(),
+            "a line\n"
+        );
         std::fs::remove_dir_all(directory).unwrap();
     }
     let ran = run(&mut plainly(driven!("driven_fails_without"))).failed();
@@ -120,8 +132,16 @@ fn it_is_kept_on_request() {
     let keeping = |value: &str| run(plainly(driven!("driven_passes")).env(KEEP, value)).passed();
     let ran = keeping("1");
     let directory = reported_once(&ran, "directory");
-    says(&ran.stderr, &[&format!("[peer] `resources::directories::driven_passes`: kept directory: {directory}\n")]);
-    assert_eq!(std::fs::read_to_string(format!("{directory}/logs/db-1")).unwrap(), "a line\n");
+    says(
+        &ran.stderr,
+        &[&format!(
+            "[peer] `resources::directories::driven_passes`: kept directory: {directory}\n"
+        )],
+    );
+    assert_eq!(
+        std::fs::read_to_string(format!("{directory}/logs/db-1")).unwrap(),
+        "a line\n"
+    );
     std::fs::remove_dir_all(directory).unwrap();
     for value in ["0", "", "False", "off"] {
         assert!(!Path::new(&reported_once(&keeping(value), "directory")).exists());
@@ -132,7 +152,11 @@ fn it_is_kept_on_request() {
 fn files_of_a_node_are_removed_or_kept_with_the_test() {
     let ran = run(&mut plainly(driven!("driven_passes_with_a_node"))).passed();
     let directory = PathBuf::from(reported_once(&ran, "directory"));
-    assert!(!directory.parent().unwrap().exists(), "{}", directory.display());
+    assert!(
+        !directory.parent().unwrap().exists(),
+        "{}",
+        directory.display()
+    );
     let ran = run(&mut plainly(driven!("driven_fails_with_a_node"))).failed();
     let directory = PathBuf::from(reported_once(&ran, "directory"));
     assert!(directory.exists());
@@ -156,14 +180,21 @@ async fn driven_replaces_it() -> peer::Result {
 fn a_directory_that_cannot_be_removed_is_reported_and_fails_no_test() {
     let ran = run(&mut plainly(driven!("driven_replaces_it"))).passed();
     let directory = reported_once(&ran, "directory");
-    says(&ran.stderr, &[&format!("cannot remove the directory `{directory}`: Not a directory")]);
+    says(
+        &ran.stderr,
+        &[&format!(
+            "cannot remove the directory `{directory}`: Not a directory"
+        )],
+    );
     std::fs::remove_file(directory).unwrap();
 }
 
 #[peer_test(flavor = "multi_thread", worker_threads = 2)]
 async fn it_is_private_and_the_same_on_all_threads() -> peer::Result {
     let scope = peer::scope().unwrap();
-    let tasks: Vec<_> = (0..8).map(|_| tokio::spawn(async { peer::priv_dir().unwrap() })).collect();
+    let tasks: Vec<_> = (0..8)
+        .map(|_| tokio::spawn(async { peer::priv_dir().unwrap() }))
+        .collect();
     let threads: Vec<_> = (0..4)
         .map(|_| {
             let scope = scope.clone();
@@ -173,7 +204,10 @@ async fn it_is_private_and_the_same_on_all_threads() -> peer::Result {
             })
         })
         .collect();
-    let mut all: HashSet<PathBuf> = threads.into_iter().map(|thread| thread.join().unwrap()).collect();
+    let mut all: HashSet<PathBuf> = threads
+        .into_iter()
+        .map(|thread| thread.join().unwrap())
+        .collect();
     for task in tasks {
         all.insert(task.await?);
     }
@@ -189,12 +223,20 @@ fn tests_and_runs_at_once_have_one_each() {
         .map(|_| {
             thread::spawn(|| {
                 let mut command = command(std::env::current_exe().unwrap());
-                command.args(["--ignored", "resources::directories::driven_passes", "--nocapture", "--test-threads=3"]);
+                command.args([
+                    "--ignored",
+                    "resources::directories::driven_passes",
+                    "--nocapture",
+                    "--test-threads=3",
+                ]);
                 run(command.env_remove(KEEP)).passed()
             })
         })
         .collect();
-    let all: Vec<String> = runs.into_iter().flat_map(|ran| reported(&ran.join().unwrap(), "directory")).collect();
+    let all: Vec<String> = runs
+        .into_iter()
+        .flat_map(|ran| reported(&ran.join().unwrap(), "directory"))
+        .collect();
     assert_eq!(all.len(), 9, "{all:?}");
     assert_eq!(all.iter().collect::<HashSet<_>>().len(), 9, "{all:?}");
 }
@@ -203,7 +245,12 @@ fn tests_and_runs_at_once_have_one_each() {
 #[peer_test]
 async fn größe_測試() -> peer::Result {
     let node = ct_peer!({ own_dir: true, connection: Connection::Tcp(0) }).await?;
-    assert!(node.name().starts_with("it-resources-directories-größe_測試-"), "{}", node.name());
+    assert!(
+        node.name()
+            .starts_with("it-resources-directories-größe_測試-"),
+        "{}",
+        node.name()
+    );
     let directory = peer::priv_dir()?;
     assert_named(&directory, "größe_測試", &std::process::id().to_string());
     for _ in 0..2 {
@@ -225,20 +272,34 @@ fn own_name() -> String {
 
 /// The name of the test may be cut only if the path is long.
 fn assert_named(directory: &Path, test: &str, pid: &str) {
-    let (path, _) = directory.to_str().unwrap().rsplit_once(&format!("-{pid}-")).unwrap();
-    let whole = format!("{}/it-resources-directories-{test}", directory.parent().unwrap().display());
-    assert!(whole == path || whole.starts_with(path) && path.len() >= 64, "{path}");
+    let (path, _) = directory
+        .to_str()
+        .unwrap()
+        .rsplit_once(&format!("-{pid}-"))
+        .unwrap();
+    let whole = format!(
+        "{}/it-resources-directories-{test}",
+        directory.parent().unwrap().display()
+    );
+    assert!(
+        whole == path || whole.starts_with(path) && path.len() >= 64,
+        "{path}"
+    );
 }
 
 const SOCKET: &str = "twenty-bytes-of.sock";
 
 #[remote]
 fn listen() {
-    std::mem::forget(std::os::unix::net::UnixListener::bind(peer::priv_dir().unwrap().join(SOCKET)).unwrap());
+    std::mem::forget(
+        std::os::unix::net::UnixListener::bind(peer::priv_dir().unwrap().join(SOCKET)).unwrap(),
+    );
 }
 
 #[peer_test(nodes = 2)]
-async fn a_unix_socket_fits_into_the_directories_of_a_test_with_a_long_name(nodes: Nodes) -> peer::Result {
+async fn a_unix_socket_fits_into_the_directories_of_a_test_with_a_long_name(
+    nodes: Nodes,
+) -> peer::Result {
     std::os::unix::net::UnixListener::bind(peer::priv_dir()?.join(SOCKET))?;
     for node in &nodes {
         node.call(listen, ()).await?;

@@ -25,13 +25,20 @@ async fn each_peer_works_in_its_own_directory_over_restarts() -> peer::Result {
             assert_eq!(peer.call(priv_dir, ()).await?.canonicalize()?, own);
             assert_eq!(mode(&own), 0o700);
             let options = peer.options().to_string();
-            assert!(options.contains("own_dir: true") && !options.contains("current_dir"), "{options}");
-            peer.call(write, ("data".to_owned(), peer.name().to_owned())).await?;
+            assert!(
+                options.contains("own_dir: true") && !options.contains("current_dir"),
+                "{options}"
+            );
+            peer.call(write, ("data".to_owned(), peer.name().to_owned()))
+                .await?;
         }
         for peer in [&one, &other] {
             peer.kill().await?;
             peer.restart().await?;
-            assert_eq!(peer.call(read, ("data".to_owned(),)).await?.as_deref(), Some(peer.name()));
+            assert_eq!(
+                peer.call(read, ("data".to_owned(),)).await?.as_deref(),
+                Some(peer.name())
+            );
         }
     }
     Ok(())
@@ -39,22 +46,43 @@ async fn each_peer_works_in_its_own_directory_over_restarts() -> peer::Result {
 
 #[peer_test]
 async fn a_program_has_one_too() -> peer::Result {
-    let options = StartOptions::new().program("sh").args(["-c", "pwd > part; mv part data; exec sleep 1000"]);
-    let program =
-        peer::start_link(options.name(peer::random_name("a/b")).own_dir(true).ready(Ready::File("data"))).await?;
+    let options = StartOptions::new()
+        .program("sh")
+        .args(["-c", "pwd > part; mv part data; exec sleep 1000"]);
+    let program = peer::start_link(
+        options
+            .name(peer::random_name("a/b"))
+            .own_dir(true)
+            .ready(Ready::File("data")),
+    )
+    .await?;
     let own = std::fs::read_link(format!("/proc/{}/cwd", program.os_pid().unwrap()))?;
     assert_eq!(own.parent(), Some(&*peer::priv_dir()?));
     // Characters that a file name cannot contain are escaped.
-    assert_eq!(own.file_name().unwrap(), &*program.name().replace('/', "%2F"));
-    assert_eq!(std::fs::read_to_string(own.join("data"))?.trim(), own.to_str().unwrap());
+    assert_eq!(
+        own.file_name().unwrap(),
+        &*program.name().replace('/', "%2F")
+    );
+    assert_eq!(
+        std::fs::read_to_string(own.join("data"))?.trim(),
+        own.to_str().unwrap()
+    );
     Ok(())
 }
 
 #[peer_test]
 async fn it_is_one_or_the_other_directory() -> peer::Result {
-    let error = ct_peer!({ own_dir: true, current_dir: "/" }).await.unwrap_err();
+    let error = ct_peer!({ own_dir: true, current_dir: "/" })
+        .await
+        .unwrap_err();
     assert!(error.is_bad_option());
-    says(error, &["`current_dir: \"/\"`", "remove either `own_dir` or `current_dir`"]);
+    says(
+        error,
+        &[
+            "`current_dir: \"/\"`",
+            "remove either `own_dir` or `current_dir`",
+        ],
+    );
     let peer = ct_peer!({ own_dir: false, current_dir: "/" }).await?;
     assert_eq!(peer.call(folder, ()).await?, PathBuf::from("/"));
     Ok(())
@@ -63,7 +91,10 @@ async fn it_is_one_or_the_other_directory() -> peer::Result {
 #[remote]
 async fn of_its_peer() -> (PathBuf, String) {
     let peer = peer::start_link(()).await.unwrap();
-    (peer.call(priv_dir, ()).await.unwrap(), peer.name().to_owned())
+    (
+        peer.call(priv_dir, ()).await.unwrap(),
+        peer.name().to_owned(),
+    )
 }
 
 #[peer_test(nodes = 2)]

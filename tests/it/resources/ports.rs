@@ -32,7 +32,9 @@ fn listen(port: u16) -> bool {
 fn holder(port: u16) -> Option<u32> {
     let name = SocketAddr::from_abstract_name(format!("peer-port/{port}")).unwrap();
     let connected = UnixStream::connect_addr(&name).ok()?;
-    let holder = rustix::net::sockopt::socket_peercred(&connected).unwrap().pid;
+    let holder = rustix::net::sockopt::socket_peercred(&connected)
+        .unwrap()
+        .pid;
     Some(holder.as_raw_nonzero().get().unsigned_abs())
 }
 
@@ -42,7 +44,10 @@ fn is_leased(port: u16) -> bool {
 
 /// The port on which the driving test receives the leased ports.
 fn driver() -> u16 {
-    std::env::var("PEER_TEST_PORT").expect("another test runs this one, and sets this variable").parse().unwrap()
+    std::env::var("PEER_TEST_PORT")
+        .expect("another test runs this one, and sets this variable")
+        .parse()
+        .unwrap()
 }
 
 /// Sends its pid and `ports` to the driving test, and keeps the ports until that test disconnects.
@@ -64,7 +69,11 @@ fn heard(listener: &TcpListener) -> (u32, Vec<u16>, TcpStream) {
     reader.read_line(&mut line).unwrap();
     let mut numbers = line.split_whitespace();
     let pid = numbers.next().unwrap().parse().unwrap();
-    (pid, numbers.map(|port| port.parse().unwrap()).collect(), reader.into_inner())
+    (
+        pid,
+        numbers.map(|port| port.parse().unwrap()).collect(),
+        reader.into_inner(),
+    )
 }
 
 #[peer_test]
@@ -76,11 +85,16 @@ async fn driven_many() {
             let scope = scope.clone();
             thread::spawn(move || {
                 let _entered = scope.enter();
-                (0..LEASES).map(|_| peer::free_port().unwrap()).collect::<Vec<_>>()
+                (0..LEASES)
+                    .map(|_| peer::free_port().unwrap())
+                    .collect::<Vec<_>>()
             })
         })
         .collect();
-    let ports: Vec<u16> = threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect();
+    let ports: Vec<u16> = threads
+        .into_iter()
+        .flat_map(|thread| thread.join().unwrap())
+        .collect();
     have(&ports);
 }
 
@@ -99,23 +113,34 @@ fn spawn(test: &'static str, listener: &TcpListener) -> thread::JoinHandle<Ran> 
 /// The ports that the kernel uses for outgoing connections.
 fn ephemeral() -> std::ops::RangeInclusive<u16> {
     let range = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap();
-    let ends: Vec<u16> = range.split_whitespace().map(|end| end.parse().unwrap()).collect();
+    let ends: Vec<u16> = range
+        .split_whitespace()
+        .map(|end| end.parse().unwrap())
+        .collect();
     ends[0]..=ends[1]
 }
 
 #[test]
 fn concurrent_leases_have_different_ports() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let runs: Vec<_> = (0..PROCESSES).map(|_| spawn("driven_many", &listener)).collect();
+    let runs: Vec<_> = (0..PROCESSES)
+        .map(|_| spawn("driven_many", &listener))
+        .collect();
     let held: Vec<_> = runs.iter().map(|_| heard(&listener)).collect();
-    let ports: Vec<u16> = held.iter().flat_map(|(_, ports, _)| ports.clone()).collect();
+    let ports: Vec<u16> = held
+        .iter()
+        .flat_map(|(_, ports, _)| ports.clone())
+        .collect();
     assert_eq!(ports.len(), PROCESSES * THREADS * LEASES);
     assert_eq!(ports.iter().collect::<HashSet<_>>().len(), ports.len());
     let ephemeral = ephemeral();
     for port in ports {
         assert!(is_leased(port), "{port}");
         // A leased port can be bound, for TCP and for UDP.
-        drop((TcpListener::bind(("0.0.0.0", port)).unwrap(), UdpSocket::bind(("127.0.0.1", port)).unwrap()));
+        drop((
+            TcpListener::bind(("0.0.0.0", port)).unwrap(),
+            UdpSocket::bind(("127.0.0.1", port)).unwrap(),
+        ));
         assert!(!ephemeral.contains(&port), "{port}");
     }
     drop(held);
@@ -133,7 +158,13 @@ async fn a_lease_survives_the_restart_of_the_node_that_listens(nodes: Nodes) -> 
         drop(TcpStream::connect((Ipv4Addr::LOCALHOST, port))?);
         nodes[0].kill().await?;
         assert!(is_leased(port));
-        assert_ne!(nodes[0].restart().await.map(|()| peer::free_port().unwrap())?, port);
+        assert_ne!(
+            nodes[0]
+                .restart()
+                .await
+                .map(|()| peer::free_port().unwrap())?,
+            port
+        );
     }
     assert!(nodes[0].call(listen, (port,)).await?);
     Ok(())
@@ -160,8 +191,21 @@ async fn a_node_has_its_own_leases_which_end_with_it(nodes: Nodes) -> peer::Resu
             leases.push((node.call(free_port, ()).await?, node.os_pid().unwrap()));
         }
     }
-    assert_eq!(leases.iter().map(|(port, _)| port).collect::<HashSet<_>>().len(), 5, "{leases:?}");
-    let holds = || leases.iter().map(|(port, process)| holder(*port) == Some(*process)).collect::<Vec<_>>();
+    assert_eq!(
+        leases
+            .iter()
+            .map(|(port, _)| port)
+            .collect::<HashSet<_>>()
+            .len(),
+        5,
+        "{leases:?}"
+    );
+    let holds = || {
+        leases
+            .iter()
+            .map(|(port, process)| holder(*port) == Some(*process))
+            .collect::<Vec<_>>()
+    };
     assert_eq!(holds(), [true; 5]);
     nodes[0].kill().await?;
     nodes[1].stop().await?;
@@ -171,7 +215,16 @@ async fn a_node_has_its_own_leases_which_end_with_it(nodes: Nodes) -> peer::Resu
 
 #[peer_test]
 async fn a_port_is_free_while_other_threads_spawn_processes() -> peer::Result {
-    let spawn = || (0..100).for_each(|_| assert!(std::process::Command::new("true").status().unwrap().success()));
+    let spawn = || {
+        (0..100).for_each(|_| {
+            assert!(
+                std::process::Command::new("true")
+                    .status()
+                    .unwrap()
+                    .success()
+            )
+        })
+    };
     let spawners = [thread::spawn(spawn), thread::spawn(spawn)];
     let listened = (0..200).try_for_each(|_| -> peer::Result {
         TcpListener::bind((Ipv4Addr::LOCALHOST, peer::free_port()?))?;
@@ -209,5 +262,7 @@ async fn driven_2_looks() -> peer::Result {
 #[test]
 fn a_lease_ends_with_its_test() {
     let mut both = driven!("driven_1_leases");
-    run(both.arg("resources::ports::driven_2_looks")).passed().says(&["2 passed"]);
+    run(both.arg("resources::ports::driven_2_looks"))
+        .passed()
+        .says(&["2 passed"]);
 }

@@ -9,7 +9,10 @@ fn place() -> Command {
 }
 
 fn directory_of(ran: &Ran) -> PathBuf {
-    let line = ran.stdout.lines().find_map(|line| line.strip_prefix("directory: "));
+    let line = ran
+        .stdout
+        .lines()
+        .find_map(|line| line.strip_prefix("directory: "));
     PathBuf::from(line.unwrap_or_else(|| panic!("it printed no directory: {}", ran.text())))
 }
 
@@ -29,8 +32,17 @@ fn it_is_removed_when_main_returns() {
 fn it_is_kept_on_request() {
     let ran = run(place().env(KEEP, "1")).passed();
     let directory = directory_of(&ran);
-    says(&ran.stderr, &[&format!("[peer] kept directory: {}\n", directory.display())]);
-    let servers: Vec<_> = std::fs::read_dir(&directory).unwrap().map(|server| server.unwrap().path()).collect();
-    assert!(servers.len() == 1 && servers[0].join("log").exists(), "{servers:?}");
+    says(
+        &ran.stderr,
+        &[&format!("[peer] kept directory: {}\n", directory.display())],
+    );
+    let servers: Vec<_> = std::fs::read_dir(&directory)
+        .unwrap()
+        .map(|server| server.unwrap().path())
+        .collect();
+    assert!(
+        servers.len() == 1 && servers[0].join("log").exists(),
+        "{servers:?}"
+    );
     std::fs::remove_dir_all(directory).unwrap();
 }

@@ -23,12 +23,17 @@ const ENDS: [(&str, Option<Reason>, &str); 5] = [
 
 /// The line about the exit or the panic that came before the failure and heads its report, if there is one.
 fn earlier_event(summary: &Value) -> Option<&str> {
-    summary["first_cause"]["summary"].as_str().filter(|_| summary["first_cause"]["at"].is_number())
+    summary["first_cause"]["summary"]
+        .as_str()
+        .filter(|_| summary["first_cause"]["at"].is_number())
 }
 
 #[track_caller]
 fn is_headed_by(summary: &Value, parts: &[&str]) {
-    says(earlier_event(summary).unwrap_or_else(|| panic!("{}", summary["cause"])), parts);
+    says(
+        earlier_event(summary).unwrap_or_else(|| panic!("{}", summary["cause"])),
+        parts,
+    );
 }
 
 /// Accepts one connection, reads a request, and ends.
@@ -149,10 +154,20 @@ async fn program(peer_down: PeerDown) -> peer::Result<u16> {
 
 #[test]
 fn a_server_that_ends_during_a_request_heads_the_report() {
-    for test in ["driven_request", "driven_request_tcp", "driven_request_to_a_program"] {
+    for test in [
+        "driven_request",
+        "driven_request_tcp",
+        "driven_request_to_a_program",
+    ] {
         for (end, reason, words) in ENDS {
             let summary = failed_summary(driven!(test).env("PEER_TEST_END", end));
-            is_headed_by(&summary, &[&reason.map(|reason| reason.to_string()).unwrap_or_default(), words]);
+            is_headed_by(
+                &summary,
+                &[
+                    &reason.map(|reason| reason.to_string()).unwrap_or_default(),
+                    words,
+                ],
+            );
             says(&summary["cause"], &["failed to fill whole buffer"]);
         }
     }
@@ -160,10 +175,15 @@ fn a_server_that_ends_during_a_request_heads_the_report() {
 
 #[test]
 fn the_exit_reason_comes_before_a_broken_link() {
-    for (end, reason) in
-        [("exit", format!("{}: no space left on device", Reason::Exited(3))), ("kill", Reason::Killed(9).to_string())]
-    {
-        let summary = failed_summary(driven!("driven_request_to_a_linked_program").env("PEER_TEST_END", end));
+    for (end, reason) in [
+        (
+            "exit",
+            format!("{}: no space left on device", Reason::Exited(3)),
+        ),
+        ("kill", Reason::Killed(9).to_string()),
+    ] {
+        let summary =
+            failed_summary(driven!("driven_request_to_a_linked_program").env("PEER_TEST_END", end));
         // The report may name the broken link or the failed request. The exit reason comes first in both cases.
         says(&summary["cause"], &[&reason]);
     }
@@ -192,7 +212,10 @@ async fn driven_masked_ignore(nodes: Nodes) -> peer::Result {
 async fn masks(nodes: &Nodes) -> peer::Result {
     nodes[1].cast(kill_yourself, ());
     // Asks the kernel and not the peer, so that the crash stays unnoticed.
-    until("the end of a node", async || is_gone(nodes[1].os_pid().unwrap())).await;
+    until("the end of a node", async || {
+        is_gone(nodes[1].os_pid().unwrap())
+    })
+    .await;
     assert_eq!(nodes[0].call(sum, (vec![1, 2],)).await?, 3);
     Ok(())
 }
@@ -203,7 +226,10 @@ async fn masks(nodes: &Nodes) -> peer::Result {
 async fn driven_overlooked() -> peer::Result {
     let crashed = ct_peer!().await?;
     crashed.cast(kill_yourself, ());
-    until("the end of a node", async || is_gone(crashed.os_pid().unwrap())).await;
+    until("the end of a node", async || {
+        is_gone(crashed.os_pid().unwrap())
+    })
+    .await;
     ct_peer!().await?;
     assert!(format!("{crashed:?}").contains("driven_overlooked"));
     Ok(())
@@ -213,9 +239,14 @@ async fn driven_overlooked() -> peer::Result {
 #[peer_test]
 #[ignore = "run by `an_unnoticed_crash_fails_a_test_that_passes`"]
 async fn driven_unawaited() -> peer::Result {
-    let options = StartOptions::new().exec(("sh", ["-c", "kill -9 $$"])).wait_boot(WaitBoot::No);
+    let options = StartOptions::new()
+        .exec(("sh", ["-c", "kill -9 $$"]))
+        .wait_boot(WaitBoot::No);
     let crashed = peer::start_link(options).await?;
-    until("the end of a process", async || is_gone(crashed.os_pid().unwrap())).await;
+    until("the end of a process", async || {
+        is_gone(crashed.os_pid().unwrap())
+    })
+    .await;
     Ok(())
 }
 
@@ -223,7 +254,10 @@ async fn driven_unawaited() -> peer::Result {
 #[ignore = "run by `an_unnoticed_crash_fails_a_test_that_passes`"]
 async fn driven_restarted(nodes: Nodes) -> peer::Result {
     nodes[0].cast(kill_yourself, ());
-    until("the end of a node", async || is_gone(nodes[0].os_pid().unwrap())).await;
+    until("the end of a node", async || {
+        is_gone(nodes[0].os_pid().unwrap())
+    })
+    .await;
     nodes[0].restart().await?;
     Ok(())
 }
@@ -233,7 +267,10 @@ async fn driven_restarted(nodes: Nodes) -> peer::Result {
 async fn driven_masked_with_policy() -> peer::Result {
     let nodes: Vec<Peer> = vec![ct_peer!({ peer_down: PeerDown::Stop }).await?];
     nodes[0].cast(kill_yourself, ());
-    until("the end of a node", async || is_gone(nodes[0].os_pid().unwrap())).await;
+    until("the end of a node", async || {
+        is_gone(nodes[0].os_pid().unwrap())
+    })
+    .await;
     Ok(())
 }
 
@@ -251,22 +288,42 @@ async fn driven_last_moment(nodes: Nodes) -> peer::Result {
 fn is_ending(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     // The flags are the seventh field after the name, and 4 is `PF_EXITING`.
-    let flags = stat.rsplit_once(')').and_then(|(_, fields)| fields.split_whitespace().nth(6)?.parse::<u32>().ok());
+    let flags = stat
+        .rsplit_once(')')
+        .and_then(|(_, fields)| fields.split_whitespace().nth(6)?.parse::<u32>().ok());
     flags.is_none_or(|flags| flags & 4 != 0)
 }
 
 #[test]
 fn an_unnoticed_crash_fails_a_test_that_passes() {
     let crashed = &format!("` {}: {}", wording::WENT_DOWN, Reason::Killed(9));
-    for test in ["driven_masked", "driven_last_moment", "driven_overlooked", "driven_unawaited", "driven_restarted"] {
+    for test in [
+        "driven_masked",
+        "driven_last_moment",
+        "driven_overlooked",
+        "driven_unawaited",
+        "driven_restarted",
+    ] {
         let ran = run(&mut driven!(test)).failed();
-        ran.says(&["passed, but a node crashed unnoticed:\n", crashed, "await the peer's `gone()`"]);
+        ran.says(&[
+            "passed, but a node crashed unnoticed:\n",
+            crashed,
+            "await the peer's `gone()`",
+        ]);
     }
-    run(&mut driven!("driven_masked_report"))
+    run(&mut driven!("driven_masked_report")).passed().says(&[
+        "[peer] `scope::causes::driven_masked_report`: warning (crash): `",
+        crashed,
+    ]);
+    run(&mut driven!("driven_masked_with_policy"))
         .passed()
-        .says(&["[peer] `scope::causes::driven_masked_report`: warning (crash): `", crashed]);
-    run(&mut driven!("driven_masked_with_policy")).passed().says(&[crashed]);
-    assert!(!run(&mut driven!("driven_masked_ignore")).passed().text().contains(crashed));
+        .says(&[crashed]);
+    assert!(
+        !run(&mut driven!("driven_masked_ignore"))
+            .passed()
+            .text()
+            .contains(crashed)
+    );
 }
 
 #[remote]
@@ -282,7 +339,8 @@ fn fail_to_stop(way: String) {
 async fn stopped(way: &str, shutdown: Shutdown) -> peer::Result<Peer> {
     let peer = if way == "program" {
         let script = "trap 'echo cannot flush; exit 9' TERM; echo up; while :; do sleep 0.1; done";
-        ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("up"), shutdown: shutdown }).await?
+        ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("up"), shutdown: shutdown })
+            .await?
     } else {
         let node = ct_peer!({ shutdown: shutdown }).await?;
         node.call(fail_to_stop, (way.to_owned(),)).await?;
@@ -295,7 +353,11 @@ async fn stopped(way: &str, shutdown: Shutdown) -> peer::Result<Peer> {
 #[peer_test]
 #[ignore = "run by `a_graceful_stop_that_fails_is_a_crash`"]
 async fn driven_failed_stop() -> peer::Result {
-    let within = if variable("PEER_TEST_END") == "hang" { Duration::from_secs(1) } else { DEADLINE };
+    let within = if variable("PEER_TEST_END") == "hang" {
+        Duration::from_secs(1)
+    } else {
+        DEADLINE
+    };
     stopped(&variable("PEER_TEST_END"), Shutdown::Graceful(within)).await?;
     Ok(())
 }
@@ -303,15 +365,26 @@ async fn driven_failed_stop() -> peer::Result {
 #[test]
 fn a_graceful_stop_that_fails_is_a_crash() {
     for (way, end) in [
-        ("panic", format!("{}: {ANY}tests/it/scope/causes.rs", Reason::Exited(101))),
+        (
+            "panic",
+            format!("{}: {ANY}tests/it/scope/causes.rs", Reason::Exited(101)),
+        ),
         ("hang", format!("{}: it hung for 1s", Reason::Killed(9))),
         ("program", format!("{}: cannot flush", Reason::Exited(9))),
     ] {
         let summary = failed_summary(driven!("driven_failed_stop").env("PEER_TEST_END", way));
         let cause = summary["cause"].as_str().unwrap();
         assert_eq!(summary["verdict"], "crashed", "{cause}");
-        assert_eq!(lines_like(cause, format!("{}: {end}", wording::FAILED_STOP)), 1, "{cause}");
-        assert_eq!(cause.contains("hung while stopping"), way == "hang", "{cause}");
+        assert_eq!(
+            lines_like(cause, format!("{}: {end}", wording::FAILED_STOP)),
+            1,
+            "{cause}"
+        );
+        assert_eq!(
+            cause.contains("hung while stopping"),
+            way == "hang",
+            "{cause}"
+        );
         assert!(!cause.contains("`gone()`"), "{cause}");
     }
 }
@@ -319,8 +392,13 @@ fn a_graceful_stop_that_fails_is_a_crash() {
 #[peer_test]
 async fn a_failed_stop_is_no_crash_if_the_test_expects_it() -> peer::Result {
     for way in ["panic", "program"] {
-        let status = stopped(way, Shutdown::Graceful(DEADLINE)).await?.exit_status();
-        assert!(status.is_some_and(|status| !status.success()), "{way}: {status:?}");
+        let status = stopped(way, Shutdown::Graceful(DEADLINE))
+            .await?
+            .exit_status();
+        assert!(
+            status.is_some_and(|status| !status.success()),
+            "{way}: {status:?}"
+        );
     }
     // These policies promise no order.
     stopped("panic", Shutdown::Halt).await?;
@@ -331,9 +409,13 @@ async fn a_failed_stop_is_no_crash_if_the_test_expects_it() -> peer::Result {
 /// Some tools fail as their tests expect, and one succeeds.
 #[peer_test]
 async fn a_tool_may_have_any_status_if_its_output_is_read() -> peer::Result {
-    let tool = |script: &'static str| ct_peer!({ program: ("sh", ["-c", script]), input: Input::Fed });
+    let tool =
+        |script: &'static str| ct_peer!({ program: ("sh", ["-c", script]), input: Input::Fed });
     for _ in 0..10 {
-        tool("echo unknown flag; exit 2").await?.wait_for_line("unknown flag").await?;
+        tool("echo unknown flag; exit 2")
+            .await?
+            .wait_for_line("unknown flag")
+            .await?;
         tool("cat; exit 3").await?.end_input()?;
         tool("exit 0").await?;
     }
@@ -344,20 +426,47 @@ async fn a_tool_may_have_any_status_if_its_output_is_read() -> peer::Result {
 #[peer_test]
 async fn no_test_is_accused_that_ended_its_nodes_itself() -> peer::Result {
     let exit = || async { ct_peer!(()).await };
-    let [stopped, killed, restarted, crashed, looked_at, waited_for, refused] =
-        [exit().await?, exit().await?, exit().await?, exit().await?, exit().await?, exit().await?, exit().await?];
+    let [
+        stopped,
+        killed,
+        restarted,
+        crashed,
+        looked_at,
+        waited_for,
+        refused,
+    ] = [
+        exit().await?,
+        exit().await?,
+        exit().await?,
+        exit().await?,
+        exit().await?,
+        exit().await?,
+        exit().await?,
+    ];
     stopped.stop().await?;
     killed.kill().await?;
     restarted.kill().await?;
     restarted.restart().await?;
     restarted.restart().await?;
-    assert!(crashed.call(kill_yourself, ()).await.unwrap_err().is_noconnection());
+    assert!(
+        crashed
+            .call(kill_yourself, ())
+            .await
+            .unwrap_err()
+            .is_noconnection()
+    );
     looked_at.cast(kill_yourself, ());
-    until("the state of a node", async || matches!(looked_at.state(), PeerState::Down(_))).await;
+    until("the state of a node", async || {
+        matches!(looked_at.state(), PeerState::Down(_))
+    })
+    .await;
     waited_for.cast(kill_yourself, ());
     assert_eq!(waited_for.gone().await, Reason::Killed(9));
     refused.cast(kill_yourself, ());
-    until("an error", async || refused.call(sum, (vec![1],)).await.is_err()).await;
+    until("an error", async || {
+        refused.call(sum, (vec![1],)).await.is_err()
+    })
+    .await;
     Ok(())
 }
 
@@ -389,12 +498,19 @@ async fn driven_background(nodes: Nodes) -> peer::Result {
 #[test]
 fn a_panic_in_the_background_heads_the_report() {
     let report = |end: &str, backtrace: &str| {
-        failed_summary(driven!("driven_background").env("PEER_TEST_END", end).env("RUST_BACKTRACE", backtrace))
+        failed_summary(
+            driven!("driven_background")
+                .env("PEER_TEST_END", end)
+                .env("RUST_BACKTRACE", backtrace),
+        )
     };
     for backtrace in ["0", "1"] {
         for end in ["cast", "task"] {
             let summary = report(end, backtrace);
-            is_headed_by(&summary, &["tests/it/scope/causes.rs:", "compaction failed"]);
+            is_headed_by(
+                &summary,
+                &["tests/it/scope/causes.rs:", "compaction failed"],
+            );
             says(&summary["first_cause"]["text"], &["`nodes[1]`"]);
         }
         assert_eq!(earlier_event(&report("call", backtrace)), None);
@@ -419,10 +535,16 @@ fn give_up() {
 #[test]
 fn a_panic_in_the_background_is_reported_even_if_the_test_passes() {
     let ran = run(&mut driven!("driven_background_passes")).passed();
-    let warning =
-        format!("[peer] `scope::causes::driven_background_passes`{ANY}tests/it/scope/causes.rs:{ANY}compaction");
+    let warning = format!(
+        "[peer] `scope::causes::driven_background_passes`{ANY}tests/it/scope/causes.rs:{ANY}compaction"
+    );
     assert_eq!(lines_like(&ran.text(), warning), 1, "{}", ran.text());
-    assert_eq!(ran.text().matches("[peer] `scope::").count(), 1, "{}", ran.text());
+    assert_eq!(
+        ran.text().matches("[peer] `scope::").count(),
+        1,
+        "{}",
+        ran.text()
+    );
 }
 
 /// Starts a server that panics when its client disconnects, and returns its port.
@@ -432,7 +554,9 @@ fn serve_for_ever() -> u16 {
     let port = listener.local_addr().unwrap().port();
     std::thread::spawn(move || {
         let (mut client, _) = listener.accept().unwrap();
-        client.read_exact(&mut [0]).expect("the client stays connected");
+        client
+            .read_exact(&mut [0])
+            .expect("the client stays connected");
     });
     port
 }
@@ -482,7 +606,11 @@ mod with_a_late_keeper {
 #[test]
 fn the_crash_of_a_groups_server_heads_the_report_even_if_its_status_is_late() {
     let folder = Folder::new();
-    run(&mut dumps::dumping(driven!("with_a_late_keeper::driven_request"), &folder)).failed();
+    run(&mut dumps::dumping(
+        driven!("with_a_late_keeper::driven_request"),
+        &folder,
+    ))
+    .failed();
     let [(_, summary), _of_the_hook] = dumps::bundles(&folder);
     says(&summary["name"], &["driven_request"]);
     is_headed_by(&summary, &[&Reason::Killed(11).to_string()]);

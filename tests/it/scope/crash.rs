@@ -34,8 +34,15 @@ static STARTED: Mutex<Option<Peer>> = Mutex::new(None);
 /// Starts a linked peer of this node, whose crash ends the node. Returns its pid and name.
 #[remote]
 pub(crate) async fn start_one(tcp: bool, keeps_terminal: bool) -> (u32, String) {
-    let connection = if tcp { Connection::Tcp(0) } else { Connection::StandardIo };
-    let options = StartOptions::new().connection(connection).peer_down(PeerDown::Crash).detached(!keeps_terminal);
+    let connection = if tcp {
+        Connection::Tcp(0)
+    } else {
+        Connection::StandardIo
+    };
+    let options = StartOptions::new()
+        .connection(connection)
+        .peer_down(PeerDown::Crash)
+        .detached(!keeps_terminal);
     let peer = peer::start_link(options).await.unwrap();
     let found = (peer.os_pid().unwrap(), peer.name().to_owned());
     *STARTED.lock().unwrap() = Some(peer);
@@ -50,12 +57,17 @@ pub(crate) async fn say_in_peer(words: String) {
 
 async fn crash_takes_the_program_down(connection: Connection) -> peer::Result {
     let origin = ct_peer!({ connection: connection }).await?;
-    let (pid, name) = origin.call(start_one, (connection != Connection::StandardIo, false)).await?;
+    let (pid, name) = origin
+        .call(start_one, (connection != Connection::StandardIo, false))
+        .await?;
     signal("KILL", pid);
     assert_eq!(gone(&origin).await, Reason::Exited(1));
     assert!(is_gone(pid));
     let words = last_words(&origin).await;
-    assert!(words.contains(&name) && words.contains("SIGKILL"), "{words}");
+    assert!(
+        words.contains(&name) && words.contains("SIGKILL"),
+        "{words}"
+    );
     Ok(())
 }
 
@@ -67,14 +79,20 @@ fn take(found: &Found) -> Vec<Peer> {
 }
 
 fn block_on<F: Future>(future: F) -> F::Output {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap()
+        .block_on(future)
 }
 
 static CRASHED_STDIO: Found = Mutex::new(Vec::new());
 static CRASHED_TCP: Found = Mutex::new(Vec::new());
 
 async fn waits_for_its_end(connection: Connection, found: &Found) {
-    let peer = ct_peer!({ connection: connection, peer_down: PeerDown::Crash }).await.unwrap();
+    let peer = ct_peer!({ connection: connection, peer_down: PeerDown::Crash })
+        .await
+        .unwrap();
     let bystander = ct_peer!({ connection: connection }).await.unwrap();
     found.lock().unwrap().extend([peer.clone(), bystander]);
     peer.cast(kill_yourself, ());
@@ -118,7 +136,11 @@ static LINKED: Found = Mutex::new(Vec::new());
 #[ignore = "leaves peers behind; run by `a_normal_end_stops_linked_peers_only`"]
 async fn inner_normal_end() -> peer::Result {
     for connection in [Connection::StandardIo, Connection::Tcp(0)] {
-        let options = || StartOptions::new().connection(connection).peer_down(PeerDown::Crash);
+        let options = || {
+            StartOptions::new()
+                .connection(connection)
+                .peer_down(PeerDown::Crash)
+        };
         let linked = peer::start_link(options()).await?;
         let unlinked = peer::start(options()).await?;
         LINKED.lock().unwrap().extend([linked, unlinked]);
@@ -155,7 +177,10 @@ fn a_scope_that_has_ended_starts_nothing() {
     let _entered = scope.enter();
     for start in [peer::start_link(()), peer::start(())] {
         let error = block_on(start).unwrap_err();
-        assert!(error.is_noscope() && error.to_string().contains("ended"), "{error}");
+        assert!(
+            error.is_noscope() && error.to_string().contains("ended"),
+            "{error}"
+        );
     }
     // No message can arrive any more, so receiving fails at once. It does not matter when the mailbox was opened.
     for mailbox in [before, mailbox("after")] {

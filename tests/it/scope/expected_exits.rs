@@ -118,7 +118,13 @@ const LOST: &str = "lost the leader";
 #[track_caller]
 fn followers_exit(test: &str, followers: usize) {
     let text = support::run(&mut driven!(test)).passed().text();
-    assert_eq!(text.lines().filter(|line| line.ends_with(&format!("| {LOST}"))).count(), followers, "{text}");
+    assert_eq!(
+        text.lines()
+            .filter(|line| line.ends_with(&format!("| {LOST}")))
+            .count(),
+        followers,
+        "{text}"
+    );
 }
 
 #[peer_test(nodes = 7, repeat = 5)]
@@ -127,7 +133,8 @@ async fn driven_followers(nodes: Nodes) -> peer::Result {
     let port = nodes[0].call(lead, ()).await?;
     // Each of these exits or is halted, whichever comes first.
     for node in nodes.iter().skip(1) {
-        node.call(follow, (port, "exits before its halt".to_owned())).await?;
+        node.call(follow, (port, "exits before its halt".to_owned()))
+            .await?;
     }
     // The signal that stops this one has no effect, and its leader stops first. So it always exits.
     let last = ct_peer!({ shutdown: Shutdown::Signal(Signal::Usr1, DEADLINE) }).await?;
@@ -172,7 +179,9 @@ async fn driven_late_panic(nodes: Nodes) -> peer::Result {
 #[test]
 fn a_node_that_panics_because_the_test_has_ended() {
     for _ in 0..5 {
-        let text = support::run(&mut driven!("driven_late_panic")).passed().text();
+        let text = support::run(&mut driven!("driven_late_panic"))
+            .passed()
+            .text();
         // Once in the output of the node, and in no note.
         assert_eq!(text.matches("panicked at").count(), 1, "{text}");
     }
@@ -181,7 +190,9 @@ fn a_node_that_panics_because_the_test_has_ended() {
 #[peer_test]
 async fn a_program_that_was_interrupted_before_it_was_stopped() -> peer::Result {
     let script = "trap 'status=130' INT; trap 'exit ${status:-1}' TERM; echo up; while :; do sleep 0.01; done";
-    let options = StartOptions::new().program(("sh", ["-c", script])).ready(Ready::Line("up"));
+    let options = StartOptions::new()
+        .program(("sh", ["-c", script]))
+        .ready(Ready::Line("up"));
     let program = peer::start_link(options.shutdown(Shutdown::Graceful(DEADLINE))).await?;
     program.signal(Signal::Int)?;
     program.stop().await?;

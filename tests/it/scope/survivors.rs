@@ -84,21 +84,35 @@ async fn driven_abort() {
 #[peer_test]
 #[ignore = "run by `nothing_survives_a_scope`"]
 async fn driven_z_afterwards() {
-    report(driver_port(), std::process::id()).read_to_end(&mut Vec::new()).unwrap();
+    report(driver_port(), std::process::id())
+        .read_to_end(&mut Vec::new())
+        .unwrap();
 }
 
 #[test]
 fn nothing_survives_a_scope() {
-    for (test, code) in [("pass", 0), ("fail", 101), ("panic", 101), ("timetrap", 101), ("crash", 101)] {
+    for (test, code) in [
+        ("pass", 0),
+        ("fail", 101),
+        ("panic", 101),
+        ("timetrap", 101),
+        ("crash", 101),
+    ] {
         let lifeline = Lifeline::new();
         let mut command = driven!(format!("driven_{test}"));
-        command.arg("scope::survivors::driven_z_afterwards").env("PEER_TEST_PORT", lifeline.port().to_string());
+        command
+            .arg("scope::survivors::driven_z_afterwards")
+            .env("PEER_TEST_PORT", lifeline.port().to_string());
         let ran = thread::spawn(move || run(&mut command));
         let held: Vec<Held> = (0..REPORTS).map(|_| lifeline.held()).collect();
         // The test has ended, but its process has not.
         let afterwards = lifeline.held();
         for mut held in held {
-            assert!(!held.is_held(Duration::from_millis(1)), "after {test}, process {} is there still", held.pid);
+            assert!(
+                !held.is_held(Duration::from_millis(1)),
+                "after {test}, process {} is there still",
+                held.pid
+            );
         }
         drop(afterwards);
         let ran = within("the tests", move || ran.join()).unwrap();
@@ -122,7 +136,10 @@ fn nothing_survives_an_origin_that_aborts() {
 #[peer_test]
 #[ignore = "run by `an_unlinked_peer_ends_with_its_origin`"]
 async fn driven_unlinked() -> peer::Result {
-    peer::start(()).await?.call(hold_line, (driver_port(),)).await?;
+    peer::start(())
+        .await?
+        .call(hold_line, (driver_port(),))
+        .await?;
     Ok(())
 }
 
@@ -130,11 +147,16 @@ async fn driven_unlinked() -> peer::Result {
 fn an_unlinked_peer_ends_with_its_origin() {
     let lifeline = Lifeline::new();
     let mut command = driven!("driven_unlinked");
-    command.arg("scope::survivors::driven_z_afterwards").env("PEER_TEST_PORT", lifeline.port().to_string());
+    command
+        .arg("scope::survivors::driven_z_afterwards")
+        .env("PEER_TEST_PORT", lifeline.port().to_string());
     let ran = thread::spawn(move || run(&mut command));
     let mut unlinked = lifeline.held();
     let afterwards = lifeline.held();
-    assert!(unlinked.is_held(Duration::from_millis(1)), "it ended with its test");
+    assert!(
+        unlinked.is_held(Duration::from_millis(1)),
+        "it ended with its test"
+    );
     drop(afterwards);
     unlinked.ended();
     within("the test", move || ran.join()).unwrap().passed();

@@ -13,7 +13,9 @@ inventory::submit!(Registered("here"));
 
 #[remote]
 fn registered() -> Vec<String> {
-    inventory::iter::<Registered>().map(|one| one.0.to_owned()).collect()
+    inventory::iter::<Registered>()
+        .map(|one| one.0.to_owned())
+        .collect()
 }
 
 /// A node without `main` serves from a constructor. All other constructors must run before that.
@@ -42,14 +44,20 @@ async fn never() {
 #[peer_test]
 async fn a_call_times_out_while_its_node_stops() -> peer::Result {
     for connection in [Connection::StandardIo, Connection::Tcp(0)] {
-        let node = ct_peer!({ connection: connection, shutdown: Shutdown::Graceful(peer::UNLIMITED) }).await?;
+        let node =
+            ct_peer!({ connection: connection, shutdown: Shutdown::Graceful(peer::UNLIMITED) })
+                .await?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        node.call(stop_when_closed, (listener.local_addr()?.port(),)).await?;
+        node.call(stop_when_closed, (listener.local_addr()?.port(),))
+            .await?;
         let stopping = {
             let node = node.clone();
             let mut call = Box::pin(node.call(never, ()).timeout(Duration::from_millis(500)));
             // The first poll sends the call, before the stop.
-            assert!(matches!(polled_once(&mut call).await, std::task::Poll::Pending));
+            assert!(matches!(
+                polled_once(&mut call).await,
+                std::task::Poll::Pending
+            ));
             let stopping = tokio::spawn(node.stop());
             let error = call.await.expect_err("it never ends");
             assert!(error.is_timeout(), "{error}");

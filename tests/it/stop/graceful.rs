@@ -9,7 +9,12 @@ use support::*;
 /// How often the main thread has given up its processor. `None` if the process has ended.
 fn waits_of_main(daemon: &Peer) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{}/status", daemon.os_pid()?)).ok()?;
-    status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok())
+    status.lines().find_map(|line| {
+        line.strip_prefix("voluntary_ctxt_switches:")?
+            .trim()
+            .parse()
+            .ok()
+    })
 }
 
 /// Stops the example while its `main` is busy, and asserts that the stop waits for it.
@@ -20,8 +25,15 @@ async fn stopped_while_busy(way: &str, connection: Connection) -> peer::Result<O
     let files = Folder::new();
     let file = files.path("plan");
     std::fs::write(&file, "")?;
-    let options = StartOptions::new().exec(example("daemon")).args([way.as_ref(), file.as_os_str()]);
-    let daemon = peer::start_link(options.connection(connection).shutdown(Shutdown::Graceful(DEADLINE))).await?;
+    let options = StartOptions::new()
+        .exec(example("daemon"))
+        .args([way.as_ref(), file.as_os_str()]);
+    let daemon = peer::start_link(
+        options
+            .connection(connection)
+            .shutdown(Shutdown::Graceful(DEADLINE)),
+    )
+    .await?;
     let (before, mut stop) = (waits_of_main(&daemon), daemon.stop());
     let mut has_waited = false;
     // Twice as long as that limited time.
@@ -40,12 +52,25 @@ async fn stopped_while_busy(way: &str, connection: Connection) -> peer::Result<O
 
 /// Stops the example before its `main` has prepared its end. Asserts that it prints `last`, and ends by `signal`, if
 /// any.
-async fn ends(way: &str, connection: Connection, last: &[&str], signal: Option<i32>) -> peer::Result {
+async fn ends(
+    way: &str,
+    connection: Connection,
+    last: &[&str],
+    signal: Option<i32>,
+) -> peer::Result {
     for _ in 0..5 {
-        let Some(daemon) = stopped_while_busy(way, connection).await? else { continue };
+        let Some(daemon) = stopped_while_busy(way, connection).await? else {
+            continue;
+        };
         assert_eq!(daemon.state(), PeerState::Down(Reason::Stopped));
         assert_eq!(&daemon.output()[1..], last, "{way}");
-        assert_eq!(daemon.exit_status().ok_or("it has no exit status")?.signal(), signal);
+        assert_eq!(
+            daemon
+                .exit_status()
+                .ok_or("it has no exit status")?
+                .signal(),
+            signal
+        );
         return Ok(());
     }
     panic!("{way}: `main` never stayed busy");

@@ -62,7 +62,10 @@ async fn frozen(connection: Connection, shutdown: Shutdown) -> peer::Result<Peer
     let peer = ct_peer!({ connection: connection, shutdown: shutdown }).await?;
     signal("STOP", peer.os_pid().unwrap());
     // The kernel stops one thread after the other.
-    until("all threads to stand still", async || all_stopped(peer.os_pid().unwrap()).unwrap()).await;
+    until("all threads to stand still", async || {
+        all_stopped(peer.os_pid().unwrap()).unwrap()
+    })
+    .await;
     Ok(peer)
 }
 
@@ -79,7 +82,10 @@ fn all_stopped(pid: u32) -> std::io::Result<bool> {
 /// Stops the peer, and asserts that its process is gone. Returns whether the keeper had to kill it.
 async fn is_killed_by_stop(peer: &Peer) -> peer::Result<bool> {
     soon("the stop", peer.stop()).await?;
-    assert!(is_gone(peer.os_pid().unwrap()), "the process is still there");
+    assert!(
+        is_gone(peer.os_pid().unwrap()),
+        "the process is still there"
+    );
     assert_eq!(peer.state(), PeerState::Down(Reason::Stopped));
     assert!(peer.exit_status().is_some());
     Ok(last_words(peer).await.contains(wording::KILLED_BY_STOP))
@@ -88,7 +94,9 @@ async fn is_killed_by_stop(peer: &Peer) -> peer::Result<bool> {
 async fn busy(connection: Connection) -> peer::Result {
     let peer = ct_peer!({ connection: connection }).await?;
     let arrived = mailbox::<u32>("arrived");
-    let call = peer.call(wait_at_gate, (Some(arrived.address()),)).timeout(Duration::from_secs(60));
+    let call = peer
+        .call(wait_at_gate, (Some(arrived.address()),))
+        .timeout(Duration::from_secs(60));
     let call = tokio::spawn(call);
     arrived.recv().await?;
     assert!(!is_killed_by_stop(&peer).await?);
@@ -132,7 +140,12 @@ async fn frozen_close(connection: Connection) -> peer::Result {
     // `Close` does not wait for the node, which is still frozen.
     peer.stop().await?;
     assert!(!is_gone(peer.os_pid().unwrap()));
-    assert!(peer.call(wait_at_gate, (None,)).await.unwrap_err().is_noconnection());
+    assert!(
+        peer.call(wait_at_gate, (None,))
+            .await
+            .unwrap_err()
+            .is_noconnection()
+    );
     // When the node runs again, it ends without being killed.
     signal("CONT", peer.os_pid().unwrap());
     assert_eq!(gone(&peer).await, Reason::Stopped);
@@ -141,10 +154,18 @@ async fn frozen_close(connection: Connection) -> peer::Result {
     Ok(())
 }
 
-async fn frozen_is_killed_after(limit: Duration, connection: Connection, shutdown: Shutdown) -> peer::Result {
+async fn frozen_is_killed_after(
+    limit: Duration,
+    connection: Connection,
+    shutdown: Shutdown,
+) -> peer::Result {
     let peer = frozen(connection, shutdown).await?;
     assert!(is_killed_by_stop(&peer).await?);
-    assert!(last_words(&peer).await.contains(&Escalation::Overdue(limit).to_string()));
+    assert!(
+        last_words(&peer)
+            .await
+            .contains(&Escalation::Overdue(limit).to_string())
+    );
     Ok(())
 }
 
@@ -164,7 +185,10 @@ async fn frozen_unlimited(connection: Connection) -> peer::Result {
     let peer = frozen(connection, Shutdown::HaltWithin(peer::UNLIMITED)).await?;
     let mut stop = peer.stop();
     let early = tokio::time::timeout(SECOND, &mut stop).await;
-    assert!(early.is_err() && !is_gone(peer.os_pid().unwrap()), "{early:?}");
+    assert!(
+        early.is_err() && !is_gone(peer.os_pid().unwrap()),
+        "{early:?}"
+    );
     signal("CONT", peer.os_pid().unwrap());
     soon("the stop", stop).await?;
     assert!(is_gone(peer.os_pid().unwrap()));
@@ -186,11 +210,18 @@ fn prepare(names: peer::Address<String>, blocks: bool) {
 }
 
 async fn names_of_hooks(names: &peer::Mailbox<String>) -> peer::Result<[String; 3]> {
-    Ok([names.recv().await?, names.recv().await?, names.recv().await?])
+    Ok([
+        names.recv().await?,
+        names.recv().await?,
+        names.recv().await?,
+    ])
 }
 
 async fn graceful_runs_the_hooks(connection: Connection) -> peer::Result {
-    for shutdown in [Shutdown::Graceful(10 * SECOND), Shutdown::Graceful(peer::UNLIMITED)] {
+    for shutdown in [
+        Shutdown::Graceful(10 * SECOND),
+        Shutdown::Graceful(peer::UNLIMITED),
+    ] {
         let peer = ct_peer!({ connection: connection, shutdown: shutdown }).await?;
         let names = mailbox::<String>("names");
         peer.call(prepare, (names.address(), false)).await?;
@@ -217,7 +248,9 @@ fn send_back(inbox: String, to: peer::Address<u32>, count: u32) {
     peer::node::on_stop(move || {
         let _entered = scope.enter();
         let inbox = mailbox::<u32>(&inbox);
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
         for _ in 0..count {
             to.send(runtime.block_on(inbox.recv()).unwrap());
         }
@@ -225,9 +258,11 @@ fn send_back(inbox: String, to: peer::Address<u32>, count: u32) {
 }
 
 async fn queued_messages_are_delivered(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection: connection, shutdown: Shutdown::Graceful(10 * SECOND) }).await?;
+    let peer =
+        ct_peer!({ connection: connection, shutdown: Shutdown::Graceful(10 * SECOND) }).await?;
     let back = mailbox::<u32>("back");
-    peer.call(send_back, ("inbox".to_owned(), back.address(), 1000)).await?;
+    peer.call(send_back, ("inbox".to_owned(), back.address(), 1000))
+        .await?;
     for number in 0..1000_u32 {
         peer.send("inbox", number);
     }

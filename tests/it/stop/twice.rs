@@ -27,7 +27,10 @@ async fn stopping_twice_is_an_error_that_says_why(nodes: Nodes) -> peer::Result 
             assert_eq!(peer.gone().await, Reason::Stopped);
             let error = peer.stop().await.unwrap_err();
             assert_eq!(error.down_reason(), Some(&Reason::Stopped), "{shutdown}");
-            says(&error, &[&peer.node(), "already down", &Reason::Stopped.to_string()]);
+            says(
+                &error,
+                &[&peer.node(), "already down", &Reason::Stopped.to_string()],
+            );
         }
     }
     goes_on(&nodes[0]).await;
@@ -83,7 +86,9 @@ async fn stopping_while_booting_ends_the_process(nodes: Nodes) -> peer::Result {
     for connection in CONNECTIONS {
         for shutdown in POLICIES {
             let mut notices = BootNotices::new();
-            let options = shell("exec sleep 1000").connection(connection).shutdown(shutdown);
+            let options = shell("exec sleep 1000")
+                .connection(connection)
+                .shutdown(shutdown);
             let peer = ct_peer!(options.wait_boot(notices.tagged("boot"))).await?;
             assert_eq!(peer.state(), PeerState::Booting);
             let mut stop = pin!(peer.stop());
@@ -97,7 +102,11 @@ async fn stopping_while_booting_ends_the_process(nodes: Nodes) -> peer::Result {
                 }
             }
             assert_eq!(peer.gone().await, Reason::Stopped);
-            assert!(!std::path::Path::new("/proc").join(peer.os_pid().unwrap().to_string()).exists());
+            assert!(
+                !std::path::Path::new("/proc")
+                    .join(peer.os_pid().unwrap().to_string())
+                    .exists()
+            );
             let error = notices.recv().await?.outcome.unwrap_err();
             assert!(error.is_boot_failed());
             assert_eq!(error.down_reason(), Some(&Reason::Stopped));

@@ -10,14 +10,23 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use peer::Result;
-use peer::history::{Checker, KeyValue, KeyValueInput, Model, RegisterInput, RegisterOutput, Registers, Verdict};
+use peer::history::{
+    Checker, KeyValue, KeyValueInput, Model, RegisterInput, RegisterOutput, Registers, Verdict,
+};
 use porcupine_rs::CheckResult;
 use second_opinion::{Event, Register, Simulated, Simulation, Text, for_peer, for_porcupine};
 
 /// For each checker and history.
 const LIMIT: Duration = Duration::from_secs(5);
-const LARGE: Simulation =
-    Simulation { seed: 1, operations: 100_000, clients: 10, keys: 100, values: 1 << 30, unknown: 0.0, wrong: 0.0 };
+const LARGE: Simulation = Simulation {
+    seed: 1,
+    operations: 100_000,
+    clients: 10,
+    keys: 100,
+    values: 1 << 30,
+    unknown: 0.0,
+    wrong: 0.0,
+};
 
 #[derive(Default)]
 struct Row {
@@ -33,9 +42,14 @@ impl Row {
         C: Checker<Input: Sync, Output: Sync>,
         M: Model<Input = C::Input, Output = C::Output> + Debug + Send + Sync,
     {
-        let (ours, theirs) = (for_peer::<C, M>(events).time_limit(LIMIT), for_porcupine(events));
+        let (ours, theirs) = (
+            for_peer::<C, M>(events).time_limit(LIMIT),
+            for_porcupine(events),
+        );
         let ours = timed(&mut self.ours, || ours.verdict());
-        let theirs = timed(&mut self.theirs, || porcupine_rs::check_operations_timeout(&theirs, LIMIT));
+        let theirs = timed(&mut self.theirs, || {
+            porcupine_rs::check_operations_timeout(&theirs, LIMIT)
+        });
         self.histories += 1;
         self.they_gave_up += usize::from(theirs == CheckResult::Unknown);
         match (is_linearizable, ours) {
@@ -45,7 +59,12 @@ impl Row {
     }
 
     fn print(&self, name: &str) {
-        let Self { histories, ours, theirs, they_gave_up } = self;
+        let Self {
+            histories,
+            ours,
+            theirs,
+            they_gave_up,
+        } = self;
         let ratio = theirs.div_duration_f64(*ours);
         println!(
             "{name}: {histories} right in {ours:.1?}; porcupine-rs {theirs:.1?} ({ratio:.1}x), gave up on {they_gave_up}"
@@ -67,22 +86,43 @@ fn main() -> Result {
     let mut row = Row::default();
     row.add::<Registers<u64>, Register>(&LARGE.run(), true)?;
     row.print("100,000 register operations, none unknown");
-    let mut directories = std::env::args().skip(1).filter(|argument| argument != "--bench");
+    let mut directories = std::env::args()
+        .skip(1)
+        .filter(|argument| argument != "--bench");
     // Cargo has changed the working directory.
-    directories.try_for_each(|directory| files(&Path::new(&std::env::var("PWD").unwrap_or_default()).join(directory)))
+    directories.try_for_each(|directory| {
+        files(&Path::new(&std::env::var("PWD").unwrap_or_default()).join(directory))
+    })
 }
 
 fn alone<C: Checker, M: Simulated<Input = C::Input, Output = C::Output>>(name: &str) {
-    let (history, mut took) = (for_peer::<C, M>(&Simulation { unknown: 0.01, ..LARGE }.run()), Duration::ZERO);
+    let (history, mut took) = (
+        for_peer::<C, M>(
+            &Simulation {
+                unknown: 0.01,
+                ..LARGE
+            }
+            .run(),
+        ),
+        Duration::ZERO,
+    );
     assert_eq!(timed(&mut took, || history.verdict()), Verdict::Valid);
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap_or("unknown").trim();
-    println!("100,000 operations, 2% unknown, {name}: {took:.1?}; peak memory of the process {peak}");
+    let peak = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))
+        .unwrap_or("unknown")
+        .trim();
+    println!(
+        "100,000 operations, 2% unknown, {name}: {took:.1?}; peak memory of the process {peak}"
+    );
 }
 
 fn files(directory: &Path) -> Result {
-    let read =
-        |file| fs::read_to_string(directory.join(file)).map_err(|error| format!("{file} in {directory:?}: {error}"));
+    let read = |file| {
+        fs::read_to_string(directory.join(file))
+            .map_err(|error| format!("{file} in {directory:?}: {error}"))
+    };
     let verdicts = fs::read_to_string(directory.join("verdicts.tsv"))
         .map_err(|error| format!("verdicts.tsv in {directory:?}: {error}"))?;
     let mut rows = BTreeMap::<_, Row>::new();
@@ -92,34 +132,49 @@ fn files(directory: &Path) -> Result {
         };
         let (row, text) = (rows.entry(model).or_default(), read(file)?);
         let added = match model {
-            "cas-register" => row.add::<Registers<u64>, _>(&events(&text, jepsen)?, verdict.parse()?),
+            "cas-register" => {
+                row.add::<Registers<u64>, _>(&events(&text, jepsen)?, verdict.parse()?)
+            }
             "kv" => row.add::<KeyValue, _>(&events(&text, key_value)?, verdict.parse()?),
             _ => Err(format!("unknown model `{model}`").into()),
         };
         added.map_err(|error| format!("{file}: {error}"))?;
     }
-    rows.iter().for_each(|(model, row)| row.print(&format!("{}, {model}", directory.display())));
+    rows.iter()
+        .for_each(|(model, row)| row.print(&format!("{}, {model}", directory.display())));
     Ok(())
 }
 
 fn events<M: Model>(text: &str, parse: fn(&str) -> Option<Event<M>>) -> Result<Vec<Event<M>>> {
     // `:info` leaves an operation unknown.
     let lines = text.lines().filter(|line| !line.contains(":info"));
-    lines.map(|line| Ok(parse(line).ok_or_else(|| format!("cannot read `{line}`"))?)).collect()
+    lines
+        .map(|line| Ok(parse(line).ok_or_else(|| format!("cannot read `{line}`"))?))
+        .collect()
 }
 
 /// `INFO  jepsen.util - 2 :invoke :cas [1 4]`
 fn jepsen(line: &str) -> Option<Event<Register>> {
-    let words: Vec<&str> = line.split_whitespace().skip(3).map(|word| word.trim_matches(['[', ']'])).collect();
+    let words: Vec<&str> = line
+        .split_whitespace()
+        .skip(3)
+        .map(|word| word.trim_matches(['[', ']']))
+        .collect();
     let client = words.first()?.parse().ok()?;
     let invoke = |input| Event::Invoke(client, String::new(), input);
     Some(match words[1..] {
         [":invoke", ":read", _] => invoke(RegisterInput::Read),
         [":invoke", ":write", value] => invoke(RegisterInput::Write(value.parse().ok()?)),
-        [":invoke", ":cas", old, new] => invoke(RegisterInput::CompareAndSet(old.parse().ok(), new.parse().ok()?)),
-        [":ok", ":read", value] => {
-            Event::Ok(client, value.parse().map_or(RegisterOutput::Empty, RegisterOutput::Value))
-        }
+        [":invoke", ":cas", old, new] => invoke(RegisterInput::CompareAndSet(
+            old.parse().ok(),
+            new.parse().ok()?,
+        )),
+        [":ok", ":read", value] => Event::Ok(
+            client,
+            value
+                .parse()
+                .map_or(RegisterOutput::Empty, RegisterOutput::Value),
+        ),
         [":ok", ..] => Event::Ok(client, RegisterOutput::Done),
         [":fail", ":cas", ..] => Event::Ok(client, RegisterOutput::Mismatch),
         [":fail", ..] => Event::Fail(client),
@@ -129,8 +184,12 @@ fn jepsen(line: &str) -> Option<Event<Register>> {
 
 /// `{:process 9, :type :invoke, :f :append, :key "0", :value "x 9 0 y"}`
 fn key_value(line: &str) -> Option<Event<Text>> {
-    let fields = line.splitn(5, ", ").filter_map(|field| Some(field.split_once(' ')?.1.trim_matches(['"', '}'])));
-    let [client, event, function, key, value] = fields.collect::<Vec<_>>()[..] else { return None };
+    let fields = line
+        .splitn(5, ", ")
+        .filter_map(|field| Some(field.split_once(' ')?.1.trim_matches(['"', '}'])));
+    let [client, event, function, key, value] = fields.collect::<Vec<_>>()[..] else {
+        return None;
+    };
     let (client, key, value) = (client.parse().ok()?, key.to_owned(), value.to_owned());
     Some(match (event, function) {
         (":invoke", ":get") => Event::Invoke(client, key, KeyValueInput::Get),

@@ -15,14 +15,19 @@ pub enum Event<M: Model> {
     Fail(usize),
 }
 
-pub fn for_peer<C: Checker, M: Model<Input = C::Input, Output = C::Output>>(events: &[Event<M>]) -> History<C> {
+pub fn for_peer<C: Checker, M: Model<Input = C::Input, Output = C::Output>>(
+    events: &[Event<M>],
+) -> History<C> {
     let (history, mut open) = (History::<C>::new(), HashMap::new());
     for event in events {
         match event {
             Event::Invoke(client, key, input) => {
                 drop(open.insert(client, history.client(*client).invoke(key, input.clone())))
             }
-            Event::Ok(client, output) => open.remove(client).expect("an invocation").ok(output.clone()),
+            Event::Ok(client, output) => open
+                .remove(client)
+                .expect("an invocation")
+                .ok(output.clone()),
             Event::Fail(client) => open.remove(client).expect("an invocation").fail("refused"),
         }
     }
@@ -32,7 +37,9 @@ pub fn for_peer<C: Checker, M: Model<Input = C::Input, Output = C::Output>>(even
 #[derive(Clone)]
 pub struct Porcupine<M>(PhantomData<M>);
 
-impl<M: Model<Input: Sync, Output: Sync> + Debug + Send + Sync> porcupine_rs::Model for Porcupine<M> {
+impl<M: Model<Input: Sync, Output: Sync> + Debug + Send + Sync> porcupine_rs::Model
+    for Porcupine<M>
+{
     type State = M;
     type Op = (M::Input, Option<M::Output>);
     /// The key.
@@ -40,7 +47,11 @@ impl<M: Model<Input: Sync, Output: Sync> + Debug + Send + Sync> porcupine_rs::Mo
 
     fn partition_operations(history: &[Operation<Self>]) -> Vec<Vec<Operation<Self>>> {
         let mut keys = BTreeMap::<_, Vec<_>>::new();
-        history.iter().for_each(|operation| keys.entry(&operation.metadata).or_default().push(operation.clone()));
+        history.iter().for_each(|operation| {
+            keys.entry(&operation.metadata)
+                .or_default()
+                .push(operation.clone())
+        });
         keys.into_values().collect()
     }
 
@@ -60,12 +71,28 @@ pub fn for_porcupine<M>(events: &[Event<M>]) -> Vec<Operation<Porcupine<M>>>
 where
     M: Model<Input: Sync, Output: Sync> + Debug + Send + Sync,
 {
-    let (mut all, mut open) = (BTreeMap::<i64, Operation<Porcupine<M>>>::new(), HashMap::new());
+    let (mut all, mut open) = (
+        BTreeMap::<i64, Operation<Porcupine<M>>>::new(),
+        HashMap::new(),
+    );
     for (time, event) in (0..).zip(events) {
         match event {
             Event::Invoke(client, key, input) => {
-                let (op, metadata, return_time) = ((input.clone(), None), Some(key.clone()), events.len() as i64);
-                all.insert(time, Operation { client_id: None, call_time: time, return_time, op, metadata });
+                let (op, metadata, return_time) = (
+                    (input.clone(), None),
+                    Some(key.clone()),
+                    events.len() as i64,
+                );
+                all.insert(
+                    time,
+                    Operation {
+                        client_id: None,
+                        call_time: time,
+                        return_time,
+                        op,
+                        metadata,
+                    },
+                );
                 open.insert(client, time);
             }
             Event::Ok(client, output) => {

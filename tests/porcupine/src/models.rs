@@ -11,7 +11,9 @@ impl Model for Register {
 
     fn apply(&mut self, input: &Self::Input) -> Self::Output {
         match *input {
-            RegisterInput::CompareAndSet(old, _) if old != self.0 => return RegisterOutput::Mismatch,
+            RegisterInput::CompareAndSet(old, _) if old != self.0 => {
+                return RegisterOutput::Mismatch;
+            }
             RegisterInput::CompareAndSet(_, new) | RegisterInput::Write(new) => self.0 = Some(new),
             RegisterInput::Delete => self.0 = None,
             _ => return self.0.map_or(RegisterOutput::Empty, RegisterOutput::Value),

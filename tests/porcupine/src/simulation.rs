@@ -58,18 +58,27 @@ enum Phase<M: Model> {
 impl Simulation {
     pub fn run<M: Simulated>(self) -> Vec<Event<M>> {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(self.seed);
-        let (mut store, mut phases) = (vec![M::default(); self.keys], vec![Phase::<M>::Idle; self.clients]);
+        let (mut store, mut phases) = (
+            vec![M::default(); self.keys],
+            vec![Phase::<M>::Idle; self.clients],
+        );
         let (mut events, mut late, mut invoked) = (Vec::new(), None::<(usize, M::Input)>, 0);
         while invoked < self.operations {
             if let Some((key, input)) = late.take_if(|_| random.random_bool(0.05)) {
                 store[key].apply(&input);
             }
             let client = random.random_range(0..self.clients);
-            let (gives_up, is_wrong) = (random.random_bool(self.unknown), random.random_bool(self.wrong));
+            let (gives_up, is_wrong) = (
+                random.random_bool(self.unknown),
+                random.random_bool(self.wrong),
+            );
             match std::mem::replace(&mut phases[client], Phase::Idle) {
                 Phase::Idle => {
                     let key = random.random_range(0..self.keys);
-                    let input = store[key].request(random.random_range(0..10), random.random_range(0..self.values));
+                    let input = store[key].request(
+                        random.random_range(0..10),
+                        random.random_range(0..self.values),
+                    );
                     events.push(Event::Invoke(client, key.to_string(), input.clone()));
                     (phases[client], invoked) = (Phase::Sent(key, input), invoked + 1);
                 }
@@ -77,7 +86,9 @@ impl Simulation {
                 Phase::Sent(key, input) if is_wrong => {
                     phases[client] = Phase::Executed(store[key].clone().apply(&input))
                 }
-                Phase::Sent(key, input) => phases[client] = Phase::Executed(store[key].apply(&input)),
+                Phase::Sent(key, input) => {
+                    phases[client] = Phase::Executed(store[key].apply(&input))
+                }
                 Phase::Executed(_) if gives_up => {}
                 Phase::Executed(_) if is_wrong => events.push(Event::Fail(client)),
                 Phase::Executed(output) => events.push(Event::Ok(client, output)),

@@ -23,13 +23,32 @@ where
     for seed in 0..count {
         let (clients, values) = (1 + seed as usize % 4, [2, 4, 1000][seed as usize % 3]);
         let unknown = (seed % 5) as f64 * 0.05;
-        let events = Simulation { seed, operations, clients, keys: 1, values, unknown, wrong: 0.15 }.run::<M>();
+        let events = Simulation {
+            seed,
+            operations,
+            clients,
+            keys: 1,
+            values,
+            unknown,
+            wrong: 0.15,
+        }
+        .run::<M>();
         let expected = porcupine_rs::check_operations(&for_porcupine(&events));
-        let verdicts = [for_peer::<C, M>(&events).verdict(), for_peer::<M, M>(&events).verdict()];
-        assert_eq!(verdicts.map(is_linearizable), [expected; 2], "seed {seed}: {events:?}");
+        let verdicts = [
+            for_peer::<C, M>(&events).verdict(),
+            for_peer::<M, M>(&events).verdict(),
+        ];
+        assert_eq!(
+            verdicts.map(is_linearizable),
+            [expected; 2],
+            "seed {seed}: {events:?}"
+        );
         invalid += u64::from(!expected);
     }
-    assert!((count / 5..count * 4 / 5).contains(&invalid), "{invalid} of {count} histories are invalid");
+    assert!(
+        (count / 5..count * 4 / 5).contains(&invalid),
+        "{invalid} of {count} histories are invalid"
+    );
 }
 
 #[test]
@@ -45,9 +64,24 @@ fn key_value_stores_agree() {
 #[test]
 fn long_correct_histories_with_many_unknown_outcomes_are_valid() {
     for seed in 0..10 {
-        let correct =
-            Simulation { seed, operations: 2000, clients: 10, keys: 5, values: u64::MAX, unknown: 0.1, wrong: 0.0 };
-        assert_eq!(for_peer::<Registers<u64>, Register>(&correct.run()).verdict(), Verdict::Valid, "seed {seed}");
-        assert_eq!(for_peer::<KeyValue, Text>(&correct.run()).verdict(), Verdict::Valid, "seed {seed}");
+        let correct = Simulation {
+            seed,
+            operations: 2000,
+            clients: 10,
+            keys: 5,
+            values: u64::MAX,
+            unknown: 0.1,
+            wrong: 0.0,
+        };
+        assert_eq!(
+            for_peer::<Registers<u64>, Register>(&correct.run()).verdict(),
+            Verdict::Valid,
+            "seed {seed}"
+        );
+        assert_eq!(
+            for_peer::<KeyValue, Text>(&correct.run()).verdict(),
+            Verdict::Valid,
+            "seed {seed}"
+        );
     }
 }

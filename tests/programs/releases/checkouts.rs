@@ -52,20 +52,31 @@ async fn driven() -> peer::Result {
 fn prepare(own: &str) -> peer::Result<Folder> {
     installed("git", "git");
     let folder = Folder::new();
-    run(command("sh").args(["-ec", REPOSITORY]).current_dir(folder.path(""))).passed();
+    run(command("sh")
+        .args(["-ec", REPOSITORY])
+        .current_dir(folder.path("")))
+    .passed();
     copy_program(&std::env::current_exe()?, &folder.path(own));
     Ok(folder)
 }
 
 fn start(folder: &Folder, own: &str, package: &str, release: &str) -> Command {
     let mut command = command(folder.path(own));
-    command.args(["--ignored", "--exact", "releases::checkouts::driven"]).env("TOY_RELEASE", release);
-    command.env("CARGO_MANIFEST_DIR", folder.path(package)).env("XDG_CACHE_HOME", folder.path("a cache"));
+    command
+        .args(["--ignored", "--exact", "releases::checkouts::driven"])
+        .env("TOY_RELEASE", release);
+    command
+        .env("CARGO_MANIFEST_DIR", folder.path(package))
+        .env("XDG_CACHE_HOME", folder.path("a cache"));
     command
 }
 
 fn status(repository: &Path) -> String {
-    run(command("git").args(["status", "--porcelain=2", "--branch", "-uno"]).current_dir(repository)).passed().stdout
+    run(command("git")
+        .args(["status", "--porcelain=2", "--branch", "-uno"])
+        .current_dir(repository))
+    .passed()
+    .stdout
 }
 
 #[peer_test(timetrap = "3m")]
@@ -74,15 +85,21 @@ async fn each_release_is_its_own_commit() -> peer::Result {
     let folder = prepare(own)?;
     let before = status(&folder.path("toy"));
     // As in a hook of git.
-    let hook = [("GIT_DIR", folder.path("toy/.git")), ("GIT_INDEX_FILE", folder.path("toy/.git/index"))];
+    let hook = [
+        ("GIT_DIR", folder.path("toy/.git")),
+        ("GIT_INDEX_FILE", folder.path("toy/.git/index")),
+    ];
     run(start(&folder, own, "toy/e2e", "v1").envs(hook)).says(&["built v1 one sibling"]);
     let platform = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
-    run(start(&folder, own, "toy/e2e", "v2").env("CARGO_BUILD_TARGET", platform)).says(&["built v2 two sibling"]);
+    run(start(&folder, own, "toy/e2e", "v2").env("CARGO_BUILD_TARGET", platform))
+        .says(&["built v2 two sibling"]);
     run(&mut start(&folder, own, "toy/e2e", "v2")).says(&["built v2 two sibling"]);
     run(start(&folder, own, "toy", "v1").env("CARGO_BUILD_BUILD_DIR", folder.path("mine")))
         .says(&["built v1 one sibling"]);
     assert!(!folder.path("mine").exists());
-    run(&mut start(&folder, own, "shallow", "v1")).failed().says(&["this clone is shallow", "`fetch-depth: 0`"]);
+    run(&mut start(&folder, own, "shallow", "v1"))
+        .failed()
+        .says(&["this clone is shallow", "`fetch-depth: 0`"]);
     assert_eq!(status(&folder.path("toy")), before);
     assert_eq!(
         std::fs::read_dir(folder.path("a cache/peer-releases"))?
@@ -97,9 +114,15 @@ async fn each_release_is_its_own_commit() -> peer::Result {
 #[peer_test(timetrap = "3m")]
 async fn without_a_target_directory_the_cache_is_private() -> peer::Result {
     let folder = prepare("moved")?;
-    run(&mut start(&folder, "moved", "toy", "v1")).says(&["built v1 one sibling", "a cache/peer-releases/"]);
-    std::fs::set_permissions(folder.path("a cache/peer-releases"), PermissionsExt::from_mode(0o777))?;
-    run(&mut start(&folder, "moved", "toy", "v1")).failed().says(&["is not a private directory", "XDG_CACHE_HOME"]);
+    run(&mut start(&folder, "moved", "toy", "v1"))
+        .says(&["built v1 one sibling", "a cache/peer-releases/"]);
+    std::fs::set_permissions(
+        folder.path("a cache/peer-releases"),
+        PermissionsExt::from_mode(0o777),
+    )?;
+    run(&mut start(&folder, "moved", "toy", "v1"))
+        .failed()
+        .says(&["is not a private directory", "XDG_CACHE_HOME"]);
     Ok(())
 }
 
@@ -111,7 +134,10 @@ async fn an_unreachable_submodule_that_the_build_does_not_need_is_left_out() -> 
         git update-index --add --cacheinfo "160000,$(git rev-parse v1),private" .gitmodules
         git -c user.name=toy -c user.email=toy@localhost commit --message private
         git tag v3"#;
-    run(command("sh").args(["-ec", script]).current_dir(folder.path("toy"))).passed();
+    run(command("sh")
+        .args(["-ec", script])
+        .current_dir(folder.path("toy")))
+    .passed();
     run(&mut start(&folder, "moved", "toy", "v3")).says(&["built v3 two sibling"]);
     Ok(())
 }
@@ -124,7 +150,14 @@ async fn a_safe_directory_of_another_user_is_built() -> peer::Result {
     let folder = prepare("moved")?;
     let (toy, config) = (folder.path("toy").canonicalize()?, folder.path("gitconfig"));
     run(command("chown").args(["-R", "1:1"]).arg(&toy)).passed();
-    std::fs::write(&config, format!("[safe]\ndirectory = {0}\ndirectory = {0}/schema\n", toy.display()))?;
-    run(start(&folder, "moved", "toy", "v1").env("GIT_CONFIG_GLOBAL", config)).says(&["built v1 one sibling"]);
+    std::fs::write(
+        &config,
+        format!(
+            "[safe]\ndirectory = {0}\ndirectory = {0}/schema\n",
+            toy.display()
+        ),
+    )?;
+    run(start(&folder, "moved", "toy", "v1").env("GIT_CONFIG_GLOBAL", config))
+        .says(&["built v1 one sibling"]);
     Ok(())
 }

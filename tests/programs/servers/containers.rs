@@ -34,7 +34,11 @@ async fn the_next_run_removes_the_directories_of_a_run_that_has_passed() -> peer
         skip("the target directory has no extended attributes");
     }
     let run = |name, keeps| {
-        whole_run(driven!("driven", unhurried).env("LINK", links.path(name)).env("PEER_KEEP_DIRS", keeps))
+        whole_run(
+            driven!("driven", unhurried)
+                .env("LINK", links.path(name))
+                .env("PEER_KEEP_DIRS", keeps),
+        )
     };
     run("failed", "0").failed();
     run("passed", "0").passed();

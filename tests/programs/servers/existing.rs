@@ -13,9 +13,26 @@ async fn driven() -> peer::Result {
     let db = schema().await?.database().await?;
     assert_eq!((db.user(), db.password()), ("ci", "hush/@"));
     assert!(db.url().ends_with("?application_name=shop"));
-    says(postgres().version(99).database().await.unwrap_err(), &["PEER_POSTGRES_URL", "version 99"]);
-    says(postgres().setting("work_mem", 64).database().await.unwrap_err(), &["`setting`", "PEER_POSTGRES_URL"]);
-    says(postgres().migrations(directory(&[("1.sql", "typo")])).database().await.unwrap_err(), &["1.sql"]);
+    says(
+        postgres().version(99).database().await.unwrap_err(),
+        &["PEER_POSTGRES_URL", "version 99"],
+    );
+    says(
+        postgres()
+            .setting("work_mem", 64)
+            .database()
+            .await
+            .unwrap_err(),
+        &["`setting`", "PEER_POSTGRES_URL"],
+    );
+    says(
+        postgres()
+            .migrations(directory(&[("1.sql", "typo")]))
+            .database()
+            .await
+            .unwrap_err(),
+        &["1.sql"],
+    );
     connect(&db).await?;
     db.sql(variable("SQL")).await?;
     Ok(())
@@ -24,55 +41,95 @@ async fn driven() -> peer::Result {
 #[peer_test(timetrap = "off")]
 async fn only_the_database_of_a_failed_test_is_added() -> peer::Result {
     let server = postgres().setting("fsync", "off").start().await?;
-    server.sql("CREATE USER ci CREATEDB PASSWORD 'hush/@'; CREATE DATABASE peer_foreign OWNER ci").await?;
+    server
+        .sql("CREATE USER ci CREATEDB PASSWORD 'hush/@'; CREATE DATABASE peer_foreign OWNER ci")
+        .await?;
     let start = |password: &str, sql: &str| {
-        let url = format!("postgres://ci:{password}@127.0.0.1:{}?application_name=shop", server.port("db"));
+        let url = format!(
+            "postgres://ci:{password}@127.0.0.1:{}?application_name=shop",
+            server.port("db")
+        );
         let mut tests = driven!("driven", unhurried);
         tests.env("PEER_POSTGRES_URL", url).env("SQL", sql);
         std::thread::spawn(move || whole_run(&mut tests))
     };
-    let runs = [start("hush%2F%40", "TABLE orders"), start("hush%2F%40", "TABLE missing"), start("hush", "")];
+    let runs = [
+        start("hush%2F%40", "TABLE orders"),
+        start("hush%2F%40", "TABLE missing"),
+        start("hush", ""),
+    ];
     let [passed, failed, refused] = runs.map(|run| run.join().unwrap());
     for ran in [&passed, &failed, &refused] {
         assert!(!ran.text().contains("hush"), "{}", ran.text());
     }
     passed.passed();
-    refused.failed().says(&["PEER_POSTGRES_URL", "password authentication failed"]);
-    let left = server.sql("SELECT datname FROM pg_database WHERE datname ~ '^peer_' ORDER BY 1").await?;
-    let ["peer_foreign", kept] = Vec::from_iter(left.lines())[..] else { panic!("{left}") };
+    refused
+        .failed()
+        .says(&["PEER_POSTGRES_URL", "password authentication failed"]);
+    let left = server
+        .sql("SELECT datname FROM pg_database WHERE datname ~ '^peer_' ORDER BY 1")
+        .await?;
+    let ["peer_foreign", kept] = Vec::from_iter(left.lines())[..] else {
+        panic!("{left}")
+    };
     failed.failed().says(&[kept, r#"relation "missing""#]);
     Ok(())
 }
 
-const QUERY: &str = "?schema=public&statement-cache-capacity=0&ssl-mode=disable&options=-c%20search_path=app";
+const QUERY: &str =
+    "?schema=public&statement-cache-capacity=0&ssl-mode=disable&options=-c%20search_path=app";
 
 #[peer_test]
 #[ignore = "run by another test"]
 async fn as_a_developer() -> peer::Result {
     let dump = directory(&[("1.sql", "DROP DATABASE precious;")]);
-    says(postgres().migrations(dump).database().await.unwrap_err(), &["line 1", "another database"]);
+    says(
+        postgres().migrations(dump).database().await.unwrap_err(),
+        &["line 1", "another database"],
+    );
     let db = postgres().database().await?;
     says(db.url(), &["//ci:hush@127.0.0.1:", QUERY]);
     assert_eq!(db.sql("SHOW search_path").await?, "app");
 
-    let until_the_drop = "DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM pg_stat_activity WHERE query ~ '^DROP') LOOP
+    let until_the_drop =
+        "DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM pg_stat_activity WHERE query ~ '^DROP') LOOP
         PERFORM pg_sleep(0.01), pg_stat_clear_snapshot(); END LOOP; END $$";
     let mut other = command(installed("psql", "postgresql"));
-    other.args(["-Xwc", until_the_drop, &format!("{}&dbname={}", variable("SUPERUSER"), db.name())]);
+    other.args([
+        "-Xwc",
+        until_the_drop,
+        &format!("{}&dbname={}", variable("SUPERUSER"), db.name()),
+    ]);
     std::thread::spawn(move || other.output());
     let query = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND usename = 'postgres'";
-    eventually(DEADLINE, || async { db.sql(query).await.map(|rows| rows == "1") }).await?;
+    eventually(DEADLINE, || async {
+        db.sql(query).await.map(|rows| rows == "1")
+    })
+    .await?;
     Ok(())
 }
 
 #[peer_test(timetrap = "off")]
 async fn the_server_of_a_developer_stays_as_it_was() -> peer::Result {
     let server = postgres().setting("fsync", "off").start().await?;
-    server.sql("CREATE USER ci CREATEDB PASSWORD 'hush'; CREATE DATABASE precious OWNER ci").await?;
+    server
+        .sql("CREATE USER ci CREATEDB PASSWORD 'hush'; CREATE DATABASE precious OWNER ci")
+        .await?;
     let mut tests = driven!("as_a_developer", unhurried);
-    tests.env("PEER_POSTGRES_URL", format!("postgres:///postgres{QUERY}")).env("SUPERUSER", server.url());
-    tests.envs([("PGHOST", "127.0.0.1"), ("PGUSER", "ci"), ("PGPASSWORD", "hush")]);
+    tests
+        .env("PEER_POSTGRES_URL", format!("postgres:///postgres{QUERY}"))
+        .env("SUPERUSER", server.url());
+    tests.envs([
+        ("PGHOST", "127.0.0.1"),
+        ("PGUSER", "ci"),
+        ("PGPASSWORD", "hush"),
+    ]);
     whole_run(tests.env("PGPORT", server.port("db").to_string())).passed();
-    assert_eq!(server.sql("SELECT datname FROM pg_database WHERE datdba = 'ci'::regrole").await?, "precious");
+    assert_eq!(
+        server
+            .sql("SELECT datname FROM pg_database WHERE datdba = 'ci'::regrole")
+            .await?,
+        "precious"
+    );
     Ok(())
 }

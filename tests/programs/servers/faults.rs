@@ -9,9 +9,13 @@ use super::postgres;
 #[peer_test(disks, strict, timetrap = "5m")]
 async fn a_power_loss_takes_only_what_was_not_synced() -> peer::Result {
     for (fsync, expected) in [("on", "1"), ("off", "0")] {
-        let builder = postgres().migrations(root().join("examples/tests/migrations")).setting("fsync", fsync);
+        let builder = postgres()
+            .migrations(root().join("examples/tests/migrations"))
+            .setting("fsync", fsync);
         let server = tokio::spawn(builder.start()).await??;
-        server.sql("INSERT INTO orders (item) VALUES ('tea')").await?;
+        server
+            .sql("INSERT INTO orders (item) VALUES ('tea')")
+            .await?;
         server.power_off().await?;
         server.restart().await?;
         assert_eq!(server.sql("SELECT count(*) FROM orders").await?, expected);
@@ -24,13 +28,31 @@ async fn servers_are_cut_off_paused_and_killed_in_a_network() -> peer::Result {
     installed("redis-server", "redis-server");
     network::require().await?;
     let net = peer::Net::create().await?;
-    let (server, cache) = (postgres().setting("fsync", "off").start().await?, peer::servers::redis().start().await?);
-    server.sql("CREATE TABLE t AS SELECT host(inet_server_addr())").await?;
+    let (server, cache) = (
+        postgres().setting("fsync", "off").start().await?,
+        peer::servers::redis().start().await?,
+    );
+    server
+        .sql("CREATE TABLE t AS SELECT host(inet_server_addr())")
+        .await?;
     net.cut(net.client(), &server).await?;
-    std::net::TcpStream::connect_timeout(&server.addr(server.port("db")), Duration::from_millis(200)).unwrap_err();
-    tokio::time::timeout(Duration::from_millis(300), server.sql("SELECT 1")).await.unwrap_err();
+    std::net::TcpStream::connect_timeout(
+        &server.addr(server.port("db")),
+        Duration::from_millis(200),
+    )
+    .unwrap_err();
+    tokio::time::timeout(Duration::from_millis(300), server.sql("SELECT 1"))
+        .await
+        .unwrap_err();
     assert_eq!(cache.command(["PING"]).await?, "PONG");
-    assert_eq!(postgres().database().await?.sql("SELECT host(inet_server_addr())").await?, "127.0.0.1");
+    assert_eq!(
+        postgres()
+            .database()
+            .await?
+            .sql("SELECT host(inet_server_addr())")
+            .await?,
+        "127.0.0.1"
+    );
     net.heal().await?;
     server.pause().await?;
     server.kill().await?;

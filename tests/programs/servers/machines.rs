@@ -30,13 +30,22 @@ static KEPT: OnceLock<Database> = OnceLock::new();
 #[ignore = "run by another test"]
 async fn driven_1_größe() -> peer::Result {
     let migrations = directory(&[
-        ("2_a.sql", "\u{feff}CREATE TABLE t (a text);\r\nLOCK t;\r\n-- migrate:down\r\nDROP TABLE t;"),
-        ("10_b.up.sql", "CREATE INDEX CONCURRENTLY ON t (a); INSERT INTO t VALUES ('É')"),
+        (
+            "2_a.sql",
+            "\u{feff}CREATE TABLE t (a text);\r\nLOCK t;\r\n-- migrate:down\r\nDROP TABLE t;",
+        ),
+        (
+            "10_b.up.sql",
+            "CREATE INDEX CONCURRENTLY ON t (a); INSERT INTO t VALUES ('É')",
+        ),
         ("10_b.down.sql", "DROP TABLE t"),
     ]);
     let db = postgres().migrations(migrations).database().await?;
     assert_eq!(db.sql("SELECT lower(a), length(a) FROM t").await?, "é|1");
-    says(db.sql("SELECT 1;\nTABLE typo").await.unwrap_err(), &["line 2", "typo"]);
+    says(
+        db.sql("SELECT 1;\nTABLE typo").await.unwrap_err(),
+        &["line 2", "typo"],
+    );
     println!("{}", db.sql("SELECT version()").await?);
     KEPT.set(schema().await?.database().await?).unwrap();
     connect(&db).await
@@ -46,15 +55,23 @@ async fn driven_1_größe() -> peer::Result {
 #[ignore = "run by another test"]
 async fn driven_2_after() -> peer::Result {
     let kept = KEPT.get().unwrap();
-    let left = kept.sql("TABLE orders; SELECT datname FROM pg_database WHERE datname ~ 'driven'").await?;
+    let left = kept
+        .sql("TABLE orders; SELECT datname FROM pg_database WHERE datname ~ 'driven'")
+        .await?;
     assert_eq!(left, kept.name());
     Ok(())
 }
 
 /// `env` is a command that ends with the program `env`.
 fn run_both(mut env: Command, executable: &Path) -> Ran {
-    env.args(MISLEADING).env("PSQLRC", directory(&[("rc", r"\timing on")]).join("rc"));
-    env.arg(executable).args(["--ignored", "--nocapture", "--test-threads=1", &test_name(module_path!(), "driven_")]);
+    env.args(MISLEADING)
+        .env("PSQLRC", directory(&[("rc", r"\timing on")]).join("rc"));
+    env.arg(executable).args([
+        "--ignored",
+        "--nocapture",
+        "--test-threads=1",
+        &test_name(module_path!(), "driven_"),
+    ]);
     whole_run(&mut env).passed()
 }
 
@@ -69,7 +86,10 @@ fn with_conda(version: &str) {
     let cache = cache.unwrap_or_else(|| std::env::home_dir().unwrap().join(".cache"));
     let bin = cache.join(format!("peer-postgresql-{version}/bin"));
     if !bin.exists() {
-        skip(format!("{} is not installed; see .ci/install.sh", bin.display()));
+        skip(format!(
+            "{} is not installed; see .ci/install.sh",
+            bin.display()
+        ));
     }
     let mut env = plain("env");
     env.env("PEER_POSTGRES_BIN", bin);
@@ -97,7 +117,8 @@ async fn the_installed_version_as_an_ordinary_user() -> peer::Result {
     std::fs::copy(own, folder.path("tests"))?;
     std::os::unix::fs::chown(folder.path(""), Some(65534), Some(65534))?;
     let mut env = plain("setpriv");
-    env.args(["--reuid=65534", "--regid=65534", "--clear-groups", "env"]).current_dir(folder.path(""));
+    env.args(["--reuid=65534", "--regid=65534", "--clear-groups", "env"])
+        .current_dir(folder.path(""));
     env.envs(["HOME", "TMPDIR", "XDG_RUNTIME_DIR"].map(|name| (name, folder.path(""))));
     run_both(env, &folder.path("tests"));
     Ok(())

@@ -13,12 +13,21 @@ fn redis() -> peer::servers::Redis {
 
 #[peer_test(strict)]
 async fn flushall_reaches_no_other_database() -> peer::Result {
-    let (one, other) = (tokio::spawn(redis().database()).await??, redis().setting("save", "60 5").database().await?);
+    let (one, other) = (
+        tokio::spawn(redis().database()).await??,
+        redis().setting("save", "60 5").database().await?,
+    );
     one.command(["RPUSH", "list", "a b", "é"]).await?;
     other.command(["FLUSHALL"]).await?;
     assert_eq!(one.command(["LRANGE", "list", "0", "-1"]).await?, "a b\né");
-    assert_eq!(other.command(["CONFIG", "GET", "save"]).await?, "save\n60 5");
-    says(one.command(["INCR", "list"]).await.unwrap_err(), &["WRONGTYPE"]);
+    assert_eq!(
+        other.command(["CONFIG", "GET", "save"]).await?,
+        "save\n60 5"
+    );
+    says(
+        one.command(["INCR", "list"]).await.unwrap_err(),
+        &["WRONGTYPE"],
+    );
     Ok(())
 }
 
@@ -35,10 +44,19 @@ async fn a_key_survives_a_power_loss() -> peer::Result {
 #[peer_test(repeat = 5)]
 #[ignore = "run by another test"]
 async fn driven() -> peer::Result {
-    says(redis().version(99).database().await.unwrap_err(), &["version 99"]);
-    says(redis().setting("hz", 1).database().await.unwrap_err(), &["`setting`"]);
+    says(
+        redis().version(99).database().await.unwrap_err(),
+        &["version 99"],
+    );
+    says(
+        redis().setting("hz", 1).database().await.unwrap_err(),
+        &["`setting`"],
+    );
     let db = redis().database().await?;
-    assert!(db.number() == 3 && !format!("{db:?}").contains("hush"), "{db:?}");
+    assert!(
+        db.number() == 3 && !format!("{db:?}").contains("hush"),
+        "{db:?}"
+    );
     for count in 1..20 {
         assert_eq!(db.command(["INCR", "count"]).await?, count.to_string());
     }
@@ -47,7 +65,11 @@ async fn driven() -> peer::Result {
 
 #[peer_test(timetrap = "off")]
 async fn runs_take_turns_with_the_only_free_database() -> peer::Result {
-    let server = redis().setting("databases", 5).setting("requirepass", "hush").database().await?;
+    let server = redis()
+        .setting("databases", 5)
+        .setting("requirepass", "hush")
+        .database()
+        .await?;
     server.command(["SET", "foreign", "1"]).await?;
     server.command(["MOVE", "foreign", "2"]).await?;
     let start = |()| {
@@ -63,22 +85,44 @@ async fn runs_take_turns_with_the_only_free_database() -> peer::Result {
         run.join().unwrap().passed();
     }
     let keys = server.command(["INFO", "keyspace"]).await?;
-    assert!(keys.contains("db2:keys=1,") && keys.matches("keys=").count() == 2, "{keys}");
+    assert!(
+        keys.contains("db2:keys=1,") && keys.matches("keys=").count() == 2,
+        "{keys}"
+    );
 
     server.command(["SET", "foreign", "1"]).await?;
     server.command(["MOVE", "foreign", "3"]).await?;
-    start(()).join().unwrap().failed().says(&["has no empty database"]);
+    start(())
+        .join()
+        .unwrap()
+        .failed()
+        .says(&["has no empty database"]);
     Ok(())
 }
 
 #[peer_test]
 async fn settings_repeat_and_stay_out_of_the_arguments() -> peer::Result {
-    let builder = redis().setting("requirepass", "hush \"'\\é").setting("set-proc-title", "no");
-    let db = builder.setting("rename-command", "PING A").setting("rename-command", "ECHO B").database().await?;
-    assert_eq!([db.command(["A"]).await?, db.command(["B", "b"]).await?], ["PONG", "b"]);
+    let builder = redis()
+        .setting("requirepass", "hush \"'\\é")
+        .setting("set-proc-title", "no");
+    let db = builder
+        .setting("rename-command", "PING A")
+        .setting("rename-command", "ECHO B")
+        .database()
+        .await?;
+    assert_eq!(
+        [db.command(["A"]).await?, db.command(["B", "b"]).await?],
+        ["PONG", "b"]
+    );
     let info = db.command(["INFO", "server"]).await?;
-    let pid = info.lines().find_map(|line| line.strip_prefix("process_id:")).unwrap();
+    let pid = info
+        .lines()
+        .find_map(|line| line.strip_prefix("process_id:"))
+        .unwrap();
     let arguments = std::fs::read_to_string(format!("/proc/{pid}/cmdline"))?;
-    assert!(arguments.contains("--bind") && !arguments.contains("hush"), "{arguments}");
+    assert!(
+        arguments.contains("--bind") && !arguments.contains("hush"),
+        "{arguments}"
+    );
     Ok(())
 }

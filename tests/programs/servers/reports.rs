@@ -15,11 +15,16 @@ use super::{postgres, whole_run};
 fn fail(name: &str, folder: &Folder) -> (PathBuf, Value) {
     installed("initdb", "postgresql");
     let mut command = dumping(command(std::env::current_exe().unwrap()), folder);
-    let ran =
-        whole_run(command.args(["--ignored", "--exact", &format!("servers::reports::{name}")]).env("NEXTEST", "1"));
+    let ran = whole_run(
+        command
+            .args(["--ignored", "--exact", &format!("servers::reports::{name}")])
+            .env("NEXTEST", "1"),
+    );
     let text = ran.failed().text();
-    let kept =
-        text.lines().filter_map(|line| line.split_once("its directory: ").or(line.split_once("shared servers: ")));
+    let kept = text.lines().filter_map(|line| {
+        line.split_once("its directory: ")
+            .or(line.split_once("shared servers: "))
+    });
     kept.for_each(|(_, directory)| drop(std::fs::remove_dir_all(directory)));
     let [bundle] = bundles(folder);
     bundle
@@ -31,7 +36,10 @@ fn cause(summary: &Value) -> Vec<&str> {
 
 /// Starts a client that runs `sql`, and keeps its connection.
 async fn client(url: &str, sql: &str) -> peer::Result<Peer> {
-    let program = (installed("psql", "postgresql"), ["-X", url, "-c", "\\echo connected", "-c", sql, "-f", "-"]);
+    let program = (
+        installed("psql", "postgresql"),
+        ["-X", url, "-c", "\\echo connected", "-c", sql, "-f", "-"],
+    );
     Ok(ct_peer!({ program: program, input: Input::Fed, ready: Ready::Line("connected") }).await?)
 }
 
@@ -43,7 +51,10 @@ async fn locked_row() -> peer::Result {
     for state in ["state = 'idle in transaction'", "wait_event_type = 'Lock'"] {
         client(db.url(), "BEGIN; UPDATE stock SET tea = 0").await?;
         let query = format!("SELECT count(*) FROM pg_stat_activity WHERE {state}");
-        eventually(Duration::from_secs(30), async || db.sql(&query).await.map(|count| count == "1")).await?;
+        eventually(Duration::from_secs(30), async || {
+            db.sql(&query).await.map(|count| count == "1")
+        })
+        .await?;
     }
     Err("the order is missing".into())
 }
@@ -51,16 +62,24 @@ async fn locked_row() -> peer::Result {
 #[peer_test]
 fn a_row_lock_of_a_shared_server_comes_first() {
     let (_, summary) = fail("locked_row", &Folder::new());
-    says(cause(&summary)[0], &["`postgres`: `UPDATE waiting`", "`idle in transaction`"]);
+    says(
+        cause(&summary)[0],
+        &["`postgres`: `UPDATE waiting`", "`idle in transaction`"],
+    );
     says(&summary["headline"], &["unproven", "`UPDATE waiting`"]);
-    assert_eq!([0, 1, 2].map(|at| &summary["nodes"][at]["label"]), ["psql#1", "psql#2", "postgres"]);
+    assert_eq!(
+        [0, 1, 2].map(|at| &summary["nodes"][at]["label"]),
+        ["psql#1", "psql#2", "postgres"]
+    );
 }
 
 #[peer_test]
 #[ignore = "run by the tests of this file"]
 async fn errors_in_two_databases() -> peer::Result {
     let db = postgres().database().await?;
-    db.sql("\\connect postgres\nSELECT * FROM of_a_neighbour").await.unwrap_err();
+    db.sql("\\connect postgres\nSELECT * FROM of_a_neighbour")
+        .await
+        .unwrap_err();
     db.sql("SELECT * FROM of_this_test").await.unwrap_err();
     Err("the order is missing".into())
 }
@@ -69,7 +88,10 @@ async fn errors_in_two_databases() -> peer::Result {
 fn the_error_in_the_database_of_the_test_comes_before_others() {
     let (_, summary) = fail("errors_in_two_databases", &Folder::new());
     says(cause(&summary)[0], &["`postgres` logged", "of_this_test"]);
-    says(cause(&summary)[1], &["perhaps for another test", "of_a_neighbour"]);
+    says(
+        cause(&summary)[1],
+        &["perhaps for another test", "of_a_neighbour"],
+    );
 }
 
 #[peer_test]
@@ -80,7 +102,8 @@ async fn healthy_service() -> peer::Result {
     let args = ["--bind", "127.0.0.1", "--port", &free_port()?.to_string()].map(str::to_owned);
     ct_peer!({ program: "redis-server", args: args, own_dir: true, ready: Ready::Line("Ready to accept") }).await?;
     let script = r#"echo '{"ts":1,"level":"warn","msg":"no <TLS>","port":7}'; exec cat"#;
-    ct_peer!({ program: ("sh", ["-c", script]), input: Input::Fed, ready: Ready::Line("TLS") }).await?;
+    ct_peer!({ program: ("sh", ["-c", script]), input: Input::Fed, ready: Ready::Line("TLS") })
+        .await?;
     Err("the test is wrong".into())
 }
 
@@ -95,11 +118,28 @@ fn a_wrong_test_has_no_facts_and_a_short_page() {
     let files = summary["files"].as_array().unwrap();
     let copied = Vec::from_iter(files.iter().filter_map(|file| file["path"].as_str()));
     let at = |name| copied.iter().position(|path| path.ends_with(name));
-    assert!(files.len() > 500 && copied.len() < 30 && at("/PG_VERSION").is_none(), "{copied:#?}");
-    assert!(at("/postmaster.pid").unwrap() < at("/pg_control").unwrap(), "{copied:#?}");
+    assert!(
+        files.len() > 500 && copied.len() < 30 && at("/PG_VERSION").is_none(),
+        "{copied:#?}"
+    );
+    assert!(
+        at("/postmaster.pid").unwrap() < at("/pg_control").unwrap(),
+        "{copied:#?}"
+    );
 
-    let page = Browser::DESKTOP.inspect(&bundle.join("index.html"), include_str!("../pages.js"), "service");
-    assert_eq!(page["lanes"], json!(["test", "postgres", "redis-server", "sh"]));
+    let page = Browser::DESKTOP.inspect(
+        &bundle.join("index.html"),
+        include_str!("../pages.js"),
+        "service",
+    );
+    assert_eq!(
+        page["lanes"],
+        json!(["test", "postgres", "redis-server", "sh"])
+    );
     says(&page["warnings"], &["WARN no <TLS> port=7"]);
-    assert!((1..10).contains(&page["rows"].as_u64().unwrap()), "{}", page["rows"]);
+    assert!(
+        (1..10).contains(&page["rows"].as_u64().unwrap()),
+        "{}",
+        page["rows"]
+    );
 }

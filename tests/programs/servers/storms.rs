@@ -28,22 +28,38 @@ const TEST: &str = ") EXPLAIN";
 #[ignore = "run by another test"]
 async fn driven() -> peer::Result {
     peer::servers::redis().database().await?;
-    postgres().migrations(variable("MIGRATIONS")).database().await?;
-    postgres().start().await?.sql("EXPLAIN ANALYZE SELECT pg_sleep(500)").await?;
+    postgres()
+        .migrations(variable("MIGRATIONS"))
+        .database()
+        .await?;
+    postgres()
+        .start()
+        .await?
+        .sql("EXPLAIN ANALYZE SELECT pg_sleep(500)")
+        .await?;
     Ok(())
 }
 
 fn read(pid: u32, file: &str) -> String {
-    String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default()).into_owned()
+    String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default())
+        .into_owned()
 }
 
 /// The processes of a run. The servers overwrite their environment, but descend from a keeper that has the mark.
 fn processes(mark: &str) -> Vec<u32> {
-    let all = fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let mut found = Vec::from_iter(all.filter(|pid| read(*pid, "environ").contains(&format!("MARK={mark}\0"))));
+    let all = fs::read_dir("/proc")
+        .unwrap()
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let mut found =
+        Vec::from_iter(all.filter(|pid| read(*pid, "environ").contains(&format!("MARK={mark}\0"))));
     let mut at = 0;
     while let Some(&pid) = found.get(at) {
-        let new = Vec::from_iter(children(pid).into_iter().filter(|child| !found.contains(child)));
+        let new = Vec::from_iter(
+            children(pid)
+                .into_iter()
+                .filter(|child| !found.contains(child)),
+        );
         found.extend(new);
         at += 1;
     }
@@ -51,42 +67,85 @@ fn processes(mark: &str) -> Vec<u32> {
 }
 
 fn children(pid: u32) -> Vec<u32> {
-    read(pid, &format!("task/{pid}/children")).split_whitespace().map(|pid| pid.parse().unwrap()).collect()
+    read(pid, &format!("task/{pid}/children"))
+        .split_whitespace()
+        .map(|pid| pid.parse().unwrap())
+        .collect()
 }
 
 fn segments(creators: &[u32]) -> Vec<String> {
-    let is_theirs = |line: &&str| creators.contains(&line.split_whitespace().nth(4).unwrap().parse().unwrap());
-    fs::read_to_string("/proc/sysvipc/shm").unwrap().lines().skip(1).filter(is_theirs).map(String::from).collect()
+    let is_theirs =
+        |line: &&str| creators.contains(&line.split_whitespace().nth(4).unwrap().parse().unwrap());
+    fs::read_to_string("/proc/sysvipc/shm")
+        .unwrap()
+        .lines()
+        .skip(1)
+        .filter(is_theirs)
+        .map(String::from)
+        .collect()
 }
 
 fn kill(pid: u32) {
     // An earlier kill may have ended the process.
-    let _ = kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), rustix::process::Signal::KILL);
+    let _ = kill_process(
+        Pid::from_raw(pid.cast_signed()).unwrap(),
+        rustix::process::Signal::KILL,
+    );
 }
 
 async fn storm(moment: &str, victim: Victim) -> peer::Result {
     installed("initdb", "postgresql");
     installed("redis-server", "redis-server");
     let (mark, temporary) = (peer::random_name("storm"), Folder::new());
-    let sql = if moment == MIGRATION { "COPY (SELECT pg_sleep(500)) TO STDOUT" } else { "SELECT 1" };
+    let sql = if moment == MIGRATION {
+        "COPY (SELECT pg_sleep(500)) TO STDOUT"
+    } else {
+        "SELECT 1"
+    };
     // A process whose first argument is `nextest` counts as that runner.
     let files = directory(&[("nextest", r#""$@"; exit"#), ("1.sql", sql)]);
     let (test, mut runner) = (driven!("driven", unhurried), Command::new("sh"));
-    without_harness(&mut runner).arg("nextest").arg(test.get_program()).args(test.get_args()).current_dir(&files);
-    runner.env("NEXTEST_RUN_ID", &mark).env("MARK", &mark).env("MIGRATIONS", &files).env("TMPDIR", temporary.path(""));
+    without_harness(&mut runner)
+        .arg("nextest")
+        .arg(test.get_program())
+        .args(test.get_args())
+        .current_dir(&files);
+    runner
+        .env("NEXTEST_RUN_ID", &mark)
+        .env("MARK", &mark)
+        .env("MIGRATIONS", &files)
+        .env("TMPDIR", temporary.path(""));
     let mut runner = runner.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
 
     let is_due = |all: &Vec<u32>| {
-        let mut named = all.iter().filter(|pid| read(**pid, "cmdline").contains(moment));
-        named.any(|pid| !segments(if moment == INITDB { std::slice::from_ref(pid) } else { all }).is_empty())
+        let mut named = all
+            .iter()
+            .filter(|pid| read(**pid, "cmdline").contains(moment));
+        named.any(|pid| {
+            !segments(if moment == INITDB {
+                std::slice::from_ref(pid)
+            } else {
+                all
+            })
+            .is_empty()
+        })
     };
-    let all = eventually(4 * DEADLINE, || async { Some(processes(&mark)).filter(is_due) }).await?;
-    let in_shm = all.iter().any(|pid| read(*pid, "maps").contains("/dev/shm/"));
+    let all = eventually(4 * DEADLINE, || async {
+        Some(processes(&mark)).filter(is_due)
+    })
+    .await?;
+    let in_shm = all
+        .iter()
+        .any(|pid| read(*pid, "maps").contains("/dev/shm/"));
     let test = children(runner.id())[0];
     let victims = match victim {
         Victim::Test => vec![test],
         Victim::Runner => vec![runner.id()],
-        Victim::Hosts => all.iter().copied().filter(|pid| read(*pid, "cmdline").contains("--peer-fixture")).collect(),
+        Victim::Hosts => all
+            .iter()
+            .copied()
+            .filter(|pid| read(*pid, "cmdline").contains("--peer-fixture"))
+            .collect(),
     };
     assert!(!victims.is_empty());
     victims.into_iter().for_each(kill);
@@ -96,8 +155,16 @@ async fn storm(moment: &str, victim: Victim) -> peer::Result {
     for pid in &all {
         ended(*pid).await;
     }
-    let files = run(command("find").arg(temporary.path("")).args(["-mindepth", "1"])).passed().stdout;
-    assert_eq!((segments(&all), in_shm, files.as_str()), (vec![], false, ""), "{victim:?}");
+    let files = run(command("find")
+        .arg(temporary.path(""))
+        .args(["-mindepth", "1"]))
+    .passed()
+    .stdout;
+    assert_eq!(
+        (segments(&all), in_shm, files.as_str()),
+        (vec![], false, ""),
+        "{victim:?}"
+    );
     Ok(())
 }
 

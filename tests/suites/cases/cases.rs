@@ -67,7 +67,9 @@ async fn fails_by_assertion(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 1)]
 #[ignore = "run by tests/harness/results.rs: fails at a question mark"]
 async fn fails_at_question_mark(nodes: Nodes) -> peer::Result {
-    nodes[0].call(hello, ("before the question mark".to_owned(),)).await?;
+    nodes[0]
+        .call(hello, ("before the question mark".to_owned(),))
+        .await?;
     let _: u32 = "seven".parse()?;
     Ok(())
 }
@@ -82,7 +84,9 @@ async fn fails_in_a_call(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 1)]
 #[ignore = "run by tests/harness/results.rs: a node with many options"]
 async fn fails_with_options(nodes: Nodes) -> peer::Result {
-    let options = StartOptions::new().args(["--shard", "a b"]).env([("SECRET", "hidden")]);
+    let options = StartOptions::new()
+        .args(["--shard", "a b"])
+        .env([("SECRET", "hidden")]);
     let tuned = ct_peer!(options.connection(Connection::Tcp(0)).frame_limit(9999)).await?;
     tuned.call(hello, ("tuned".to_owned(),)).await?;
     drop(nodes);
@@ -92,7 +96,9 @@ async fn fails_with_options(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 1)]
 #[ignore = "run by tests/harness/results.rs: prints control characters"]
 async fn says_commands(nodes: Nodes) -> peer::Result {
-    nodes[0].call(hello, ("\u{1b}[?1049h\u{1b}[1;31m10%\r20%".to_owned(),)).await?;
+    nodes[0]
+        .call(hello, ("\u{1b}[?1049h\u{1b}[1;31m10%\r20%".to_owned(),))
+        .await?;
     Err("as it \u{1b}[31mhas\u{9b}2J to")?
 }
 
@@ -132,7 +138,9 @@ async fn takes_too_long_to_panic() {
 #[peer_test(nodes = 1, timetrap = "3s")]
 #[ignore = "run by tests/harness/results.rs: takes too long"]
 async fn takes_too_long(nodes: Nodes) -> peer::Result {
-    nodes[0].call(hello, ("before the trap".to_owned(),)).await?;
+    nodes[0]
+        .call(hello, ("before the trap".to_owned(),))
+        .await?;
     std::future::pending().await
 }
 
@@ -163,8 +171,15 @@ async fn blocks_its_thread(nodes: Nodes) {
     RELEASE.1.lock().unwrap().recv().unwrap();
     // The harness has abandoned this test by now.
     let started = ct_peer!().await.unwrap_err();
-    let called = nodes[0].call(hello, ("nobody".to_owned(),)).await.unwrap_err();
-    eprintln!("abandoned: {}; {}", started.is_noscope(), called.is_noconnection());
+    let called = nodes[0]
+        .call(hello, ("nobody".to_owned(),))
+        .await
+        .unwrap_err();
+    eprintln!(
+        "abandoned: {}; {}",
+        started.is_noscope(),
+        called.is_noconnection()
+    );
     RELEASED.0.send(()).unwrap();
 }
 
@@ -172,7 +187,12 @@ async fn blocks_its_thread(nodes: Nodes) {
 #[ignore = "run by tests/harness/results.rs: runs after `blocks_its_thread`"]
 async fn blocks_no_longer() {
     RELEASE.0.send(()).unwrap();
-    RELEASED.1.lock().unwrap().recv_timeout(std::time::Duration::from_secs(10)).unwrap();
+    RELEASED
+        .1
+        .lock()
+        .unwrap()
+        .recv_timeout(std::time::Duration::from_secs(10))
+        .unwrap();
 }
 
 static MEETING: LazyLock<Barrier> = LazyLock::new(|| Barrier::new(2));

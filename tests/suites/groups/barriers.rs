@@ -21,7 +21,8 @@ async fn meet(name: String, parties: Option<usize>) -> Result<(), String> {
         None => barrier,
     };
     let mut barrier = std::pin::pin!(barrier);
-    let arrived = std::future::poll_fn(|cx| std::task::Poll::Ready(barrier.as_mut().poll(cx))).await;
+    let arrived =
+        std::future::poll_fn(|cx| std::task::Poll::Ready(barrier.as_mut().poll(cx))).await;
     // This arrives after the node's arrival at the barrier, since both use the same connection.
     peer::node::origin().unwrap().send("arrived", name);
     match arrived {
@@ -42,8 +43,11 @@ mod passing {
 
     #[peer_test]
     async fn nodes_of_a_group_wait_for_one_another(cluster: &Cluster) -> peer::Result {
-        let calls: Vec<_> =
-            cluster.0.iter().map(|node| tokio::spawn(node.call(meet, ("nodes".to_owned(), None)))).collect();
+        let calls: Vec<_> = cluster
+            .0
+            .iter()
+            .map(|node| tokio::spawn(node.call(meet, ("nodes".to_owned(), None))))
+            .collect();
         for call in calls {
             call.await??.unwrap();
         }
@@ -52,8 +56,11 @@ mod passing {
 
     #[peer_test]
     async fn a_test_is_one_of_the_parties(cluster: &Cluster) -> peer::Result {
-        let calls: Vec<_> =
-            cluster.0.iter().map(|node| tokio::spawn(node.call(meet, ("all".to_owned(), Some(3))))).collect();
+        let calls: Vec<_> = cluster
+            .0
+            .iter()
+            .map(|node| tokio::spawn(node.call(meet, ("all".to_owned(), Some(3)))))
+            .collect();
         cluster.0[1].barrier("all").parties(3).await?;
         for call in calls {
             call.await??.unwrap();
@@ -64,7 +71,10 @@ mod passing {
     #[peer_test(nodes = 1)]
     async fn its_own_nodes_have_other_barriers(cluster: &Cluster, nodes: Nodes) -> peer::Result {
         let error = cluster.0[0].barrier("own").await.unwrap_err();
-        assert!(error.is_barrier() && error.to_string().contains(".among_nodes()"), "{error}");
+        assert!(
+            error.is_barrier() && error.to_string().contains(".among_nodes()"),
+            "{error}"
+        );
         let call = tokio::spawn(nodes[0].call(meet, ("own".to_owned(), None)));
         peer::barrier("own").await?;
         call.await??.unwrap();
@@ -73,7 +83,10 @@ mod passing {
 }
 
 /// A cluster with one node that waits at a barrier for two others.
-struct Waiting(Cluster, Mutex<Option<JoinHandle<Result<Result<(), String>, peer::Error>>>>);
+struct Waiting(
+    Cluster,
+    Mutex<Option<JoinHandle<Result<Result<(), String>, peer::Error>>>>,
+);
 
 async fn waiting() -> peer::Result<Waiting> {
     let cluster = cluster().await?;
@@ -94,10 +107,17 @@ mod timing_out {
 
     #[peer_test]
     async fn says_who_is_there(Waiting(cluster, call): &Waiting) -> peer::Result {
-        let met = cluster.0[0].barrier("loaded").parties(3).timeout(Duration::from_millis(100)).await;
+        let met = cluster.0[0]
+            .barrier("loaded")
+            .parties(3)
+            .timeout(Duration::from_millis(100))
+            .await;
         let call = call.lock().unwrap().take().unwrap();
         // The node and the test get the same error.
-        assert_eq!(call.await??.unwrap_err(), met.as_ref().unwrap_err().to_string());
+        assert_eq!(
+            call.await??.unwrap_err(),
+            met.as_ref().unwrap_err().to_string()
+        );
         Ok(met?)
     }
 }

@@ -18,7 +18,11 @@ macro_rules! until {
             #[init_per_group]
             async fn init_per_group() {
                 let round = ROUND.fetch_add(1, Ordering::Relaxed) + 1;
-                trace(&format!("{}: {} in round {round}", stringify!($until), stringify!($name)));
+                trace(&format!(
+                    "{}: {} in round {round}",
+                    stringify!($until),
+                    stringify!($name)
+                ));
             }
 
             #[peer_test]
@@ -32,7 +36,10 @@ macro_rules! until {
 
                 #[peer_test]
                 async fn test() {
-                    assert!(!matches!(ROUND.load(Ordering::Relaxed), $nested), "no quorum");
+                    assert!(
+                        !matches!(ROUND.load(Ordering::Relaxed), $nested),
+                        "no quorum"
+                    );
                 }
             }
         }

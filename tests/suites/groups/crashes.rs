@@ -37,7 +37,10 @@ mod between_tests {
 
     #[end_per_group]
     async fn end_per_group(cluster: &Cluster) {
-        trace(&format!("between_tests: end_per_group, {:?}", cluster.0.state()));
+        trace(&format!(
+            "between_tests: end_per_group, {:?}",
+            cluster.0.state()
+        ));
     }
 
     #[peer_test]

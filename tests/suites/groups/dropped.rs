@@ -172,7 +172,10 @@ mod behind_a_crash {
     #[init_per_group]
     async fn init_per_group() -> peer::Result<([Peer; 2], Spawns)> {
         let crashes = || ct_peer!({ peer_down: PeerDown::Crash });
-        Ok(([crashes().await?, crashes().await?], Spawns("behind an end with a crash")))
+        Ok((
+            [crashes().await?, crashes().await?],
+            Spawns("behind an end with a crash"),
+        ))
     }
 
     #[end_per_group]

@@ -50,7 +50,10 @@ mod with_peers_alive {
     #[end_per_testcase]
     async fn end_per_testcase(last: &Last, status: peer::TestStatus) -> peer::Result {
         let node = last.0.lock().unwrap().take().unwrap();
-        trace(&format!("with_peers_alive: {status:?}: {}", node.call(alive, ()).await?));
+        trace(&format!(
+            "with_peers_alive: {status:?}: {}",
+            node.call(alive, ()).await?
+        ));
         Ok(())
     }
 
@@ -85,7 +88,10 @@ mod after_a_timetrap {
     #[end_per_testcase]
     async fn end_per_testcase(last: &Last, status: peer::TestStatus) -> peer::Result {
         let node = last.0.lock().unwrap().take().unwrap();
-        trace(&format!("after_a_timetrap: {status:?}: {}", node.call(alive, ()).await?));
+        trace(&format!(
+            "after_a_timetrap: {status:?}: {}",
+            node.call(alive, ()).await?
+        ));
         Ok(())
     }
 

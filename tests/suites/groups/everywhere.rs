@@ -98,7 +98,9 @@ async fn connection(rank: &Rank) -> peer::Result<Connection> {
         rank.send(1, "address", listener.local_addr()?);
         Ok(Connection(listener.accept()?.0))
     } else {
-        Ok(Connection(TcpStream::connect(rank.mailbox::<SocketAddr>("address").recv().await?)?))
+        Ok(Connection(TcpStream::connect(
+            rank.mailbox::<SocketAddr>("address").recv().await?,
+        )?))
     }
 }
 
@@ -188,7 +190,9 @@ async fn skips_in_one_rank(rank: Rank) {
 async fn waits_at_the_wrong_barrier(rank: Rank) -> peer::Result {
     if rank.rank() == 0 {
         others_have_arrived(&rank).await?;
-        rank.barrier("left").timeout(Duration::from_millis(100)).await?;
+        rank.barrier("left")
+            .timeout(Duration::from_millis(100))
+            .await?;
     }
     arrives_at(rank.barrier("right"), &rank, 0).await?;
     Ok(())
@@ -253,7 +257,10 @@ mod hooks {
 
     #[end_per_testcase]
     async fn end_per_testcase(status: peer::TestStatus) {
-        trace(&format!("end in a node: {}: {status:?}", peer::node::is_node()));
+        trace(&format!(
+            "end in a node: {}: {status:?}",
+            peer::node::is_node()
+        ));
     }
 
     #[peer_test(nodes = 2, everywhere)]

@@ -18,7 +18,10 @@ const DESCRIPTORS: u64 = 1000;
 struct Full(#[expect(dead_code, reason = "held")] Vec<File>);
 
 fn take_all() -> Full {
-    let limit = Rlimit { current: Some(DESCRIPTORS), ..getrlimit(Resource::Nofile) };
+    let limit = Rlimit {
+        current: Some(DESCRIPTORS),
+        ..getrlimit(Resource::Nofile)
+    };
     setrlimit(Resource::Nofile, limit).unwrap();
     Full(std::iter::from_fn(|| File::open("/dev/null").ok()).collect())
 }
@@ -29,7 +32,14 @@ struct NoMore(Rlimit);
 fn no_more() -> NoMore {
     let before = getrlimit(Resource::Nofile);
     // The three standard descriptors are open.
-    setrlimit(Resource::Nofile, Rlimit { current: Some(3), ..before }).unwrap();
+    setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: Some(3),
+            ..before
+        },
+    )
+    .unwrap();
     NoMore(before)
 }
 

@@ -109,7 +109,10 @@ mod fails_for_one {
     #[peer_test]
     async fn first() {
         let node = NODE.load(Ordering::Relaxed);
-        assert!(node > 0 && !std::path::Path::new(&format!("/proc/{node}")).exists(), "its scope has ended it");
+        assert!(
+            node > 0 && !std::path::Path::new(&format!("/proc/{node}")).exists(),
+            "its scope has ended it"
+        );
     }
 
     #[peer_test]
@@ -128,7 +131,10 @@ mod fails_for_a_retry {
     #[init_per_testcase]
     async fn init_per_testcase() {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        assert!(COUNT.fetch_add(1, Ordering::Relaxed) == 0, "the second one is not welcome");
+        assert!(
+            COUNT.fetch_add(1, Ordering::Relaxed) == 0,
+            "the second one is not welcome"
+        );
     }
 
     #[peer_test(retries = 1)]

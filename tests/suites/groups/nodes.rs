@@ -16,20 +16,28 @@ mod of_a_group {
     #[init_per_group]
     async fn init_per_group() -> peer::Result<Cluster> {
         let cluster = Cluster(vec![ct_peer!().await?, ct_peer!().await?]);
-        cluster.0[0].call(say, ("before the first test".to_owned(),)).await?;
+        cluster.0[0]
+            .call(say, ("before the first test".to_owned(),))
+            .await?;
         Ok(cluster)
     }
 
     #[peer_test]
     async fn passes(cluster: &Cluster) -> peer::Result {
-        cluster.0[0].call(say, ("in the test that passes".to_owned(),)).await?;
+        cluster.0[0]
+            .call(say, ("in the test that passes".to_owned(),))
+            .await?;
         Ok(())
     }
 
     #[peer_test(nodes = 1)]
     async fn fails(cluster: &Cluster, nodes: Nodes) -> peer::Result {
-        cluster.0[1].call(say, ("in the test that fails".to_owned(),)).await?;
-        nodes[0].call(say, ("and so does its own".to_owned(),)).await?;
+        cluster.0[1]
+            .call(say, ("in the test that fails".to_owned(),))
+            .await?;
+        nodes[0]
+            .call(say, ("and so does its own".to_owned(),))
+            .await?;
         cluster.0[0].kill().await?;
         panic!("no quorum");
     }
@@ -50,7 +58,9 @@ mod around_another_one {
 
         #[init_per_group]
         async fn init_per_group(cluster: &Cluster) -> peer::Result {
-            cluster.0[0].call(say, ("for the inner group".to_owned(),)).await?;
+            cluster.0[0]
+                .call(say, ("for the inner group".to_owned(),))
+                .await?;
             peer::comment("one cluster is there");
             panic!("no second cluster");
         }
@@ -119,6 +129,8 @@ async fn an_err_is_passed_on(nodes: Nodes) -> peer::Result {
 async fn fails_twice(nodes: Nodes) -> peer::Result {
     static ATTEMPTS: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(1);
     let attempt = ATTEMPTS.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-    nodes[0].call(say, (format!("attempt {attempt} has no disk"),)).await?;
+    nodes[0]
+        .call(say, (format!("attempt {attempt} has no disk"),))
+        .await?;
     panic!("no quorum");
 }

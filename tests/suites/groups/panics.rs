@@ -48,7 +48,11 @@ async fn fails_by_itself() {
 /// A thread that the initializer of a static has started belongs to no test, so its panic is printed at once.
 #[peer_test]
 async fn on_a_thread_of_its_own() {
-    let spawn = || std::thread::Builder::new().name("elsewhere".to_owned()).spawn(|| panic!("on another thread"));
+    let spawn = || {
+        std::thread::Builder::new()
+            .name("elsewhere".to_owned())
+            .spawn(|| panic!("on another thread"))
+    };
     std::sync::Once::new().call_once(|| drop(spawn().unwrap().join().unwrap_err()));
 }
 
@@ -65,7 +69,12 @@ async fn on_a_thread_that_has_entered() {
 #[peer_test(exclusive)]
 async fn has_a_hook_of_its_own() {
     let before = take_hook();
-    set_hook(Box::new(|info| trace(&format!("a hook of its own: {}", info.payload_as_str().unwrap()))));
+    set_hook(Box::new(|info| {
+        trace(&format!(
+            "a hook of its own: {}",
+            info.payload_as_str().unwrap()
+        ))
+    }));
     let panicked = catch_unwind(AssertUnwindSafe(|| panic!("no quorum here")));
     set_hook(before);
     assert!(panicked.is_err());
@@ -73,7 +82,12 @@ async fn has_a_hook_of_its_own() {
 
 #[peer_test(exclusive)]
 async fn fails_under_a_hook_of_its_own() {
-    set_hook(Box::new(|info| trace(&format!("a hook of its own: {}", info.payload_as_str().unwrap()))));
+    set_hook(Box::new(|info| {
+        trace(&format!(
+            "a hook of its own: {}",
+            info.payload_as_str().unwrap()
+        ))
+    }));
     panic!("no quorum there");
 }
 

@@ -34,7 +34,11 @@ mod around_a_group {
     /// Waits until the nested group runs, which starts while this test runs.
     #[peer_test]
     async fn before() {
-        NESTED_RUNS.subscribe().wait_for(|runs| *runs).await.unwrap();
+        NESTED_RUNS
+            .subscribe()
+            .wait_for(|runs| *runs)
+            .await
+            .unwrap();
     }
 
     #[peer_group(sequence)]
@@ -77,7 +81,11 @@ impl Drop for Running {
 /// Takes long enough for everything to start that may run concurrently.
 async fn take_a_while() {
     let never = std::future::pending::<()>();
-    assert!(tokio::time::timeout(std::time::Duration::from_millis(300), never).await.is_err());
+    assert!(
+        tokio::time::timeout(std::time::Duration::from_millis(300), never)
+            .await
+            .is_err()
+    );
 }
 
 #[peer_group(repeat = 2)]

@@ -148,13 +148,19 @@ mod is_broken_by_a_round {
     #[peer_test(retries = 1)]
     async fn is_flaky() {
         static ATTEMPT: std::sync::atomic::AtomicUsize = std::sync::atomic::AtomicUsize::new(0);
-        assert!(ATTEMPT.fetch_add(1, std::sync::atomic::Ordering::Relaxed) > 0, "no quorum yet");
+        assert!(
+            ATTEMPT.fetch_add(1, std::sync::atomic::Ordering::Relaxed) > 0,
+            "no quorum yet"
+        );
     }
 
     #[peer_test(repeat = 2)]
     async fn fails_in_one_round() {
         static ROUND: std::sync::atomic::AtomicUsize = std::sync::atomic::AtomicUsize::new(0);
-        assert!(ROUND.fetch_add(1, std::sync::atomic::Ordering::Relaxed) > 0, "no quorum in this round");
+        assert!(
+            ROUND.fetch_add(1, std::sync::atomic::Ordering::Relaxed) > 0,
+            "no quorum in this round"
+        );
     }
 
     #[peer_test]

@@ -18,7 +18,10 @@ macro_rules! group {
 
             #[end_per_group]
             async fn end_per_group() {
-                trace(&format!("{}: end_per_group, which must not run", stringify!($name)));
+                trace(&format!(
+                    "{}: end_per_group, which must not run",
+                    stringify!($name)
+                ));
             }
 
             #[peer_test]
@@ -43,7 +46,10 @@ macro_rules! case {
 
             #[end_per_testcase]
             async fn end_per_testcase() {
-                trace(&format!("{}: end_per_testcase, which must not run", stringify!($name)));
+                trace(&format!(
+                    "{}: end_per_testcase, which must not run",
+                    stringify!($name)
+                ));
             }
 
             #[peer_test(repeat = 3, retries = 2, timetrap = "500ms")]
@@ -53,7 +59,10 @@ macro_rules! case {
 
             #[peer_test]
             async fn is_skipped_too() {
-                trace(&format!("{}: is_skipped_too, which must not run", stringify!($name)));
+                trace(&format!(
+                    "{}: is_skipped_too, which must not run",
+                    stringify!($name)
+                ));
             }
         }
     };
@@ -131,7 +140,10 @@ mod a_case_that_fails_once {
     #[init_per_testcase]
     async fn init_per_testcase() {
         static COUNT: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
-        assert!(COUNT.fetch_add(1, std::sync::atomic::Ordering::Relaxed) != 1, "no quorum");
+        assert!(
+            COUNT.fetch_add(1, std::sync::atomic::Ordering::Relaxed) != 1,
+            "no quorum"
+        );
     }
 
     #[peer_test]

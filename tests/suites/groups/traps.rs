@@ -29,7 +29,11 @@ mod of_the_group {
     async fn has_time() -> peer::Result {
         // This takes longer than the limit of the group.
         let never = std::future::pending::<()>();
-        assert!(tokio::time::timeout(std::time::Duration::from_secs(1), never).await.is_err());
+        assert!(
+            tokio::time::timeout(std::time::Duration::from_secs(1), never)
+                .await
+                .is_err()
+        );
         Ok(())
     }
 
@@ -52,12 +56,20 @@ async fn in_a_call(nodes: Nodes) -> peer::Result {
 /// Takes two thirds of the limit of `one_clock`.
 async fn take_a_while() {
     let never = std::future::pending::<()>();
-    assert!(tokio::time::timeout(std::time::Duration::from_secs(2), never).await.is_err());
+    assert!(
+        tokio::time::timeout(std::time::Duration::from_secs(2), never)
+            .await
+            .is_err()
+    );
 }
 
 async fn take_an_hour() {
     let never = std::future::pending::<()>();
-    assert!(tokio::time::timeout(std::time::Duration::from_secs(3600), never).await.is_err());
+    assert!(
+        tokio::time::timeout(std::time::Duration::from_secs(3600), never)
+            .await
+            .is_err()
+    );
 }
 
 #[peer_test(timetrap = "500ms")]

@@ -31,7 +31,10 @@ mod of_a_test {
     #[peer_test(nodes = 1)]
     async fn prints(nodes: Nodes) -> peer::Result {
         trace(&format!("node {}", nodes[0].os_pid().unwrap()));
-        nodes[0].call(print, (20 << 6,)).timeout(peer::UNLIMITED).await?;
+        nodes[0]
+            .call(print, (20 << 6,))
+            .timeout(peer::UNLIMITED)
+            .await?;
         Ok(())
     }
 

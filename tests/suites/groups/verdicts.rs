@@ -8,7 +8,13 @@ use peer::prelude::*;
 fn leave_a_daemon_behind() {
     // The report names the daemon's command, so this waits until it has executed `sleep`.
     let daemon = "setsid sleep 1000 </dev/null >/dev/null 2>&1 & until grep -qa ^sleep /proc/$!/cmdline; do :; done";
-    assert!(std::process::Command::new("sh").args(["-c", daemon]).status().unwrap().success());
+    assert!(
+        std::process::Command::new("sh")
+            .args(["-c", daemon])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 #[peer_test]
@@ -34,7 +40,10 @@ async fn is_ignored() {}
 #[peer_test(retries = 3)]
 async fn is_flaky() {
     static ATTEMPT: AtomicUsize = AtomicUsize::new(0);
-    assert!(ATTEMPT.fetch_add(1, Ordering::Relaxed) == 2, "no quorum yet");
+    assert!(
+        ATTEMPT.fetch_add(1, Ordering::Relaxed) == 2,
+        "no quorum yet"
+    );
 }
 
 #[peer_test(retries = 1)]
@@ -45,7 +54,10 @@ async fn fails_all_the_same() {
 #[peer_test(retries = 1)]
 async fn fails_and_then_skips() {
     static ATTEMPT: AtomicUsize = AtomicUsize::new(0);
-    assert!(ATTEMPT.fetch_add(1, Ordering::Relaxed) == 1, "no quorum at first");
+    assert!(
+        ATTEMPT.fetch_add(1, Ordering::Relaxed) == 1,
+        "no quorum at first"
+    );
     peer::skip("not here");
 }
 

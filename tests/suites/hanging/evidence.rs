@@ -34,7 +34,8 @@ fn write_files(outside: PathBuf) {
 async fn leaves_files() -> peer::Result {
     let outside = PathBuf::from(std::env::var("OUTSIDE")?);
     fs::write(outside.join("input"), "only read")?;
-    let args = ["--log=@/named.log", "@/input", "--dir=@/data"].map(|arg| arg.replace('@', &outside.to_string_lossy()));
+    let args = ["--log=@/named.log", "@/input", "--dir=@/data"]
+        .map(|arg| arg.replace('@', &outside.to_string_lossy()));
     let shutdown = Shutdown::Graceful(std::time::Duration::from_secs(30));
     let node = ct_peer!({ own_dir: true, shutdown: shutdown, args: args }).await?;
     node.call(write_files, (outside,)).await?;
@@ -52,20 +53,33 @@ async fn leaves_too_many_files() -> peer::Result {
 #[remote]
 fn abort(with_core: bool) {
     let maximum = getrlimit(Resource::Core).maximum;
-    setrlimit(Resource::Core, Rlimit { current: if with_core { maximum } else { Some(0) }, maximum }).unwrap();
+    setrlimit(
+        Resource::Core,
+        Rlimit {
+            current: if with_core { maximum } else { Some(0) },
+            maximum,
+        },
+    )
+    .unwrap();
     std::process::abort(); // the bug
 }
 
 #[peer_test(nodes = 1, own_dirs)]
 async fn dumps_core(nodes: Nodes) -> peer::Result {
-    Ok(nodes[0].call(abort, (true,)).timeout(peer::UNLIMITED).await?)
+    Ok(nodes[0]
+        .call(abort, (true,))
+        .timeout(peer::UNLIMITED)
+        .await?)
 }
 
 #[peer_test(nodes = 1, retries = 1)]
 async fn is_flaky(nodes: Nodes) -> peer::Result {
     static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     if ATTEMPTS.fetch_add(1, Ordering::Relaxed) == 0 {
-        nodes[0].call(abort, (false,)).timeout(peer::UNLIMITED).await?;
+        nodes[0]
+            .call(abort, (false,))
+            .timeout(peer::UNLIMITED)
+            .await?;
     }
     Ok(())
 }
@@ -75,7 +89,8 @@ async fn needs_a_retry_of_nextest() {
     assert_eq!(std::env::var("NEXTEST_ATTEMPT").unwrap(), "2");
 }
 
-const MARKUP: &str = "\u{1b}[31m</script><!--<img id=injected> `Vec<u8>` *a* ##[error]b\n::error::c";
+const MARKUP: &str =
+    "\u{1b}[31m</script><!--<img id=injected> `Vec<u8>` *a* ##[error]b\n::error::c";
 
 #[remote]
 fn halt() {
@@ -121,7 +136,8 @@ fn lock_both(first: usize) {
 
 #[peer_test(nodes = 1, timetrap = "off")]
 async fn deadlocks(nodes: Nodes) -> peer::Result {
-    let [one, other] = [0, 1].map(|first| nodes[0].call(lock_both, (first,)).timeout(peer::UNLIMITED));
+    let [one, other] =
+        [0, 1].map(|first| nodes[0].call(lock_both, (first,)).timeout(peer::UNLIMITED));
     tokio::try_join!(one, other)?;
     Ok(())
 }
@@ -137,8 +153,16 @@ async fn handles_sigterm_itself() -> peer::Result {
 
 #[peer_test]
 async fn crashes_erlang() -> peer::Result {
-    let node = ct_peer!({ erlang: peer::erlang::Erlang::new(), connection: Connection::Distribution }).await?;
-    Ok(node.apply::<(), _>("erlang", "halt", ("no disk".chars().map(u32::from).collect::<Vec<_>>(),)).await?)
+    let node =
+        ct_peer!({ erlang: peer::erlang::Erlang::new(), connection: Connection::Distribution })
+            .await?;
+    Ok(node
+        .apply::<(), _>(
+            "erlang",
+            "halt",
+            ("no disk".chars().map(u32::from).collect::<Vec<_>>(),),
+        )
+        .await?)
 }
 
 #[peer_test]

@@ -8,7 +8,9 @@ use peer::prelude::*;
 
 /// Reports that a test has started, in one write, so that concurrent lines do not mix.
 pub(crate) fn begun(name: &str) {
-    let Some(path) = std::env::var_os("TRACE") else { return };
+    let Some(path) = std::env::var_os("TRACE") else {
+        return;
+    };
     let mut file = std::fs::File::options().append(true).open(path).unwrap();
     file.write_all(format!("{name}\n").as_bytes()).unwrap();
 }
@@ -37,7 +39,9 @@ async fn passes_too(nodes: Nodes) {
 
 async fn awaits(name: &str, node: &Peer) -> peer::Result {
     node.call(has_a_child, ()).await?;
-    node.call(never_answers, (name.to_owned(),)).timeout(peer::UNLIMITED).await?;
+    node.call(never_answers, (name.to_owned(),))
+        .timeout(peer::UNLIMITED)
+        .await?;
     Ok(())
 }
 

@@ -34,13 +34,29 @@ async fn prints_and_polls(cluster: Nodes) -> peer::Result {
     helper();
     cluster[1].kill().await?;
     cluster[1].restart().await?;
-    cluster[0].call(log, (std::env::var("ECHO").unwrap_or_else(|_| "idle".into()),)).await?;
-    cluster[1].call(log, ("2026-03-31T09:30:00.123456Z ERROR kv: no quorum".into(),)).await?;
+    cluster[0]
+        .call(
+            log,
+            (std::env::var("ECHO").unwrap_or_else(|_| "idle".into()),),
+        )
+        .await?;
+    cluster[1]
+        .call(
+            log,
+            ("2026-03-31T09:30:00.123456Z ERROR kv: no quorum".into(),),
+        )
+        .await?;
     extra.call(log_at_stop, ()).await?;
     let mut applied = [0, 0, 0, 1, 2].into_iter();
     eventually(peer::UNLIMITED, || {
         let applied = applied.next().unwrap();
-        async move { if applied == 2 { Ok(()) } else { Err(format!("applied {applied}")) } }
+        async move {
+            if applied == 2 {
+                Ok(())
+            } else {
+                Err(format!("applied {applied}"))
+            }
+        }
     })
     .await?;
     let error = cluster[1].call(leave, ()).await.unwrap_err();
@@ -52,5 +68,8 @@ async fn prints_and_polls(cluster: Nodes) -> peer::Result {
 async fn misses_a_barrier(nodes: Nodes) {
     nodes[0].call(log, ("idle".into(),)).await.unwrap();
     nodes[1].call(log, ("idle".into(),)).await.unwrap();
-    barrier("loaded").timeout(Duration::from_millis(1)).await.unwrap();
+    barrier("loaded")
+        .timeout(Duration::from_millis(1))
+        .await
+        .unwrap();
 }

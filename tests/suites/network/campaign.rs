@@ -35,9 +35,14 @@ async fn two_causes(nodes: Nodes) -> peer::Result {
     }
     priv_dir()?;
     if (2..5).contains(&round) {
-        nodes[round % 2].call(panic_in_a_thread, (round != 4,)).await?;
+        nodes[round % 2]
+            .call(panic_in_a_thread, (round != 4,))
+            .await?;
     }
-    brief(&nodes).role("leader", || ready(nodes.first())).run(Duration::ZERO, pending()).await?;
+    brief(&nodes)
+        .role("leader", || ready(nodes.first()))
+        .run(Duration::ZERO, pending())
+        .await?;
     if round < 2 {
         BOTH.wait().await;
     }
@@ -71,8 +76,12 @@ async fn stuck_after_a_finding(nodes: Nodes) -> peer::Result {
 #[ignore = "other tests run it"]
 async fn recovers() -> peer::Result {
     let script = "echo replaying 7 entries of the log; exec sleep 1000";
-    let node = ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("replaying") }).await?;
-    brief(&[node]).faults([Fault::kill()]).run(Duration::from_millis(20), pending()).await
+    let node =
+        ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("replaying") }).await?;
+    brief(&[node])
+        .faults([Fault::kill()])
+        .run(Duration::from_millis(20), pending())
+        .await
 }
 
 /// The first attempt fails before its nemesis. The history of the second round is vacuous, and the third round skips.
@@ -93,7 +102,10 @@ async fn unlucky(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 1)]
 #[ignore = "other tests run it"]
 async fn fixed(nodes: Nodes) -> peer::Result {
-    brief(&nodes).schedule("peer schedule 1\nkill 0 for 1ms\nend").run(Duration::ZERO, pending()).await
+    brief(&nodes)
+        .schedule("peer schedule 1\nkill 0 for 1ms\nend")
+        .run(Duration::ZERO, pending())
+        .await
 }
 
 #[peer_test(repeat = 2)]

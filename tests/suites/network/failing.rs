@@ -32,8 +32,13 @@ async fn after_faults(nodes: Nodes, net: Net) -> peer::Result {
 
 #[peer_test(nodes = 2, network)]
 async fn after_a_flood(nodes: Nodes, net: Net) -> peer::Result {
-    net.link(&nodes, &nodes).delay(Duration::from_secs(3600)).await?;
-    nodes[0].call(send, (nodes[1].addr(7000), 60_000)).timeout(peer::UNLIMITED).await?;
+    net.link(&nodes, &nodes)
+        .delay(Duration::from_secs(3600))
+        .await?;
+    nodes[0]
+        .call(send, (nodes[1].addr(7000), 60_000))
+        .timeout(peer::UNLIMITED)
+        .await?;
     panic!("too slow");
 }
 
@@ -49,7 +54,9 @@ mod idle_fault_of_a_group {
 
     #[init_per_group]
     async fn cut(net: Net) -> peer::Result {
-        net.cut(&ct_peer!().await?, &ct_peer!().await?).port(2830).await?;
+        net.cut(&ct_peer!().await?, &ct_peer!().await?)
+            .port(2830)
+            .await?;
         Ok(())
     }
 

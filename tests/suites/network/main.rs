@@ -1,5 +1,10 @@
 //! Tests with networks, under `peer::main!()`.
-#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "tests"
+)]
 
 mod campaign;
 mod failing;

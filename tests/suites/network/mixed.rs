@@ -15,29 +15,43 @@ fn serve(port: u16) -> SocketAddr {
     let listener = TcpListener::bind(peer::node::addr(port)).unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
-        listener.incoming().try_for_each(|stream| stream?.write_all(peer::node::name().as_bytes()))
+        listener
+            .incoming()
+            .try_for_each(|stream| stream?.write_all(peer::node::name().as_bytes()))
     });
     address
 }
 
 fn name_at(address: SocketAddr) -> String {
     let mut name = String::new();
-    TcpStream::connect(address).unwrap().read_to_string(&mut name).unwrap();
+    TcpStream::connect(address)
+        .unwrap()
+        .read_to_string(&mut name)
+        .unwrap();
     name
 }
 
 async fn is_reached_from_every_thread(node: &Peer, port: u16) -> peer::Result {
     let address = node.call(serve, (port,)).timeout(peer::UNLIMITED).await?;
     assert_eq!(name_at(address), node.node());
-    assert_eq!(SHARED.spawn(async move { name_at(address) }).await?, node.node());
-    assert_eq!(SHARED.spawn_blocking(move || name_at(address)).await?, node.node());
+    assert_eq!(
+        SHARED.spawn(async move { name_at(address) }).await?,
+        node.node()
+    );
+    assert_eq!(
+        SHARED.spawn_blocking(move || name_at(address)).await?,
+        node.node()
+    );
     Ok(())
 }
 
 /// How many seccomp filters a thread has.
 fn filters(thread: &str) -> Option<String> {
     let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap();
-    status.lines().find(|line| line.starts_with("Seccomp_filters")).map(str::to_owned)
+    status
+        .lines()
+        .find(|line| line.starts_with("Seccomp_filters"))
+        .map(str::to_owned)
 }
 
 macro_rules! pairs {

@@ -1,5 +1,11 @@
 //! Groups that reserve slots, under `peer::main!()`. `cargo test` does not run them; other tests do.
-#![allow(missing_docs, clippy::unwrap_used, clippy::unused_async, clippy::print_stderr, reason = "tests")]
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::unused_async,
+    clippy::print_stderr,
+    reason = "tests"
+)]
 
 mod weights;
 
@@ -21,7 +27,8 @@ mod interrupted {
     #[peer_test(weight = 2)]
     async fn interrupts() {
         if std::env::var_os("INTERRUPT").is_some() {
-            rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::INT).unwrap();
+            rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::INT)
+                .unwrap();
             std::future::pending::<()>().await;
         }
     }

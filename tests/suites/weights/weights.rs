@@ -18,8 +18,14 @@ pub(crate) fn works() {
     std::fs::create_dir_all(&nodes).unwrap();
     std::fs::write(nodes.join(std::process::id().to_string()), "").unwrap();
     let entries = std::fs::read_dir(&nodes).unwrap().flatten();
-    let alive = entries.filter(|entry| Path::new("/proc").join(entry.file_name()).exists()).count();
-    let mut counted = std::fs::File::options().append(true).create(true).open(folder.join("counted")).unwrap();
+    let alive = entries
+        .filter(|entry| Path::new("/proc").join(entry.file_name()).exists())
+        .count();
+    let mut counted = std::fs::File::options()
+        .append(true)
+        .create(true)
+        .open(folder.join("counted"))
+        .unwrap();
     counted.write_all(format!("{alive}\n").as_bytes()).unwrap();
     // busy: other nodes start during this time, if the budget allows it.
     std::thread::sleep(Duration::from_millis(100));

@@ -9,7 +9,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Adds a line to the trace, in one write, so that concurrent lines do not mix.
 fn trace(what: &str) {
-    let Some(path) = std::env::var_os("TRACE") else { return };
+    let Some(path) = std::env::var_os("TRACE") else {
+        return;
+    };
     let mut file = File::options().append(true).open(path).unwrap();
     file.write_all(format!("{what}\n").as_bytes()).unwrap();
 }
@@ -43,10 +45,14 @@ async fn act(what: &str) -> peer::Result {
 async fn boot_without_descriptors() -> peer::Result {
     static ATTEMPT: AtomicUsize = AtomicUsize::new(0);
     // No usual default, because `peer` may raise the limit that the process started with.
-    let limit = Rlimit { current: Some(1000), ..getrlimit(Resource::Nofile) };
+    let limit = Rlimit {
+        current: Some(1000),
+        ..getrlimit(Resource::Nofile)
+    };
     setrlimit(Resource::Nofile, limit)?;
     let is_first = ATTEMPT.fetch_add(1, Ordering::Relaxed) == 0;
-    let _all: Vec<File> = std::iter::from_fn(|| is_first.then(|| File::open("/dev/null").ok())?).collect();
+    let _all: Vec<File> =
+        std::iter::from_fn(|| is_first.then(|| File::open("/dev/null").ok())?).collect();
     ct_peer!().await?;
     Ok(())
 }

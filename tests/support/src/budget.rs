@@ -13,7 +13,9 @@ pub const RUNS: usize = 10;
 
 /// Makes a command use the budget in `folder`.
 pub fn budgeted<'a>(command: &'a mut Command, folder: &Path) -> &'a mut Command {
-    command.env("XDG_RUNTIME_DIR", folder).env("PEER_JOBS", BUDGET.to_string())
+    command
+        .env("XDG_RUNTIME_DIR", folder)
+        .env("PEER_JOBS", BUDGET.to_string())
 }
 
 /// Runs the commands until their nodes have used the budget, or all of it but one. Panics if they use more.
@@ -43,16 +45,33 @@ pub fn run_together(mut commands: Vec<Command>, folder: &Path) -> (usize, Vec<Ra
     for (number, command) in commands.iter_mut().enumerate() {
         let output = folder.join(format!("output-{number}"));
         let file = std::fs::File::create(&output).unwrap();
-        command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
+        command
+            .stdin(Stdio::null())
+            .stdout(file.try_clone().unwrap())
+            .stderr(file);
         running.push((budgeted(command, folder).spawn().unwrap(), output));
     }
     let mut outputs = Vec::new();
     for (mut child, output) in running {
         let code = child.wait().unwrap().code();
-        outputs.push(Ran { code, stdout: std::fs::read_to_string(output).unwrap(), stderr: String::new() }.passed());
+        outputs.push(
+            Ran {
+                code,
+                stdout: std::fs::read_to_string(output).unwrap(),
+                stderr: String::new(),
+            }
+            .passed(),
+        );
     }
     let counted = std::fs::read_to_string(folder.join("counted")).unwrap_or_default();
-    (counted.lines().map(|count| count.parse().unwrap()).max().expect("a node was counted"), outputs)
+    (
+        counted
+            .lines()
+            .map(|count| count.parse().unwrap())
+            .max()
+            .expect("a node was counted"),
+        outputs,
+    )
 }
 
 /// Returns a command that runs all tests of a target whose groups or suite reserve slots.

@@ -42,10 +42,24 @@ pub fn driven_unhurried(test: &str) -> Command {
 }
 
 fn select(mut tests: Command, test: &str) -> Command {
-    static IGNORED: LazyLock<String> =
-        LazyLock::new(|| run(command(std::env::current_exe().unwrap()).args(["--list", "--ignored"])).passed().stdout);
-    assert!(IGNORED.lines().any(|line| line.strip_suffix(": test") == Some(test)), "no ignored test is named `{test}`");
-    tests.args(["--ignored", "--exact", test, "--nocapture", "--test-threads=1"]);
+    static IGNORED: LazyLock<String> = LazyLock::new(|| {
+        run(command(std::env::current_exe().unwrap()).args(["--list", "--ignored"]))
+            .passed()
+            .stdout
+    });
+    assert!(
+        IGNORED
+            .lines()
+            .any(|line| line.strip_suffix(": test") == Some(test)),
+        "no ignored test is named `{test}`"
+    );
+    tests.args([
+        "--ignored",
+        "--exact",
+        test,
+        "--nocapture",
+        "--test-threads=1",
+    ]);
     tests
 }
 
@@ -62,21 +76,35 @@ pub fn driver_port() -> u16 {
 /// All processes of this machine, also those that are not reaped yet.
 pub fn processes() -> Vec<u32> {
     let entries = std::fs::read_dir("/proc").unwrap();
-    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect()
+    entries
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+        .collect()
 }
 
 /// The parent of a process, or `None` if the process does not exist.
 pub fn parent(pid: u32) -> Option<u32> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The parent follows the name, which may contain any character, and the state.
-    stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()
+    stat.rsplit_once(')')?
+        .1
+        .split_whitespace()
+        .nth(1)?
+        .parse()
+        .ok()
 }
 
 pub fn children(of: u32) -> Vec<u32> {
-    processes().into_iter().filter(|pid| parent(*pid) == Some(of)).collect()
+    processes()
+        .into_iter()
+        .filter(|pid| parent(*pid) == Some(of))
+        .collect()
 }
 
 pub fn descendants(of: u32) -> Vec<u32> {
     let children = children(of);
-    children.iter().copied().chain(children.iter().flat_map(|child| descendants(*child))).collect()
+    children
+        .iter()
+        .copied()
+        .chain(children.iter().flat_map(|child| descendants(*child)))
+        .collect()
 }

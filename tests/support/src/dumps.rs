@@ -13,14 +13,26 @@ pub const BOTH: [&str; 2] = ["suite_hanging", "suite_hanging_stock"];
 
 /// Makes a run write its bundles and its job summary into `folder`.
 pub fn dumping(mut command: Command, folder: &Folder) -> Command {
-    command.env("PEER_DUMP_DIR", folder.path("dumps")).env("GITHUB_STEP_SUMMARY", folder.path("summary.md"));
+    command
+        .env("PEER_DUMP_DIR", folder.path("dumps"))
+        .env("GITHUB_STEP_SUMMARY", folder.path("summary.md"));
     command
 }
 
 /// All files below a directory, sorted.
 pub fn below(directory: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let mut files: Vec<_> = paths.flat_map(|path| if path.is_dir() { below(&path) } else { vec![path] }).collect();
+    let paths = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let mut files: Vec<_> = paths
+        .flat_map(|path| {
+            if path.is_dir() {
+                below(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect();
     files.sort();
     files
 }
@@ -28,8 +40,15 @@ pub fn below(directory: &Path) -> Vec<PathBuf> {
 /// The directory and the summary of each bundle. There must be `N`.
 #[track_caller]
 pub fn bundles<const N: usize>(folder: &Folder) -> [(PathBuf, Value); N] {
-    let summaries = below(&folder.path("dumps")).into_iter().filter(|file| file.ends_with("summary.json"));
-    let all = summaries.map(|file| (file.parent().unwrap().to_owned(), serde_json::from_str(&text(file)).unwrap()));
+    let summaries = below(&folder.path("dumps"))
+        .into_iter()
+        .filter(|file| file.ends_with("summary.json"));
+    let all = summaries.map(|file| {
+        (
+            file.parent().unwrap().to_owned(),
+            serde_json::from_str(&text(file)).unwrap(),
+        )
+    });
     all.collect::<Vec<_>>().try_into().unwrap()
 }
 
@@ -49,7 +68,9 @@ pub fn location(code: &str) -> String {
 pub fn location_in(file: &str, code: &[&str]) -> String {
     let file = format!("tests/suites/{file}");
     let source = text(root().join(&file));
-    let end = code.iter().try_fold(0, |from, part| Some(from + source[from..].find(part)? + part.len()));
+    let end = code.iter().try_fold(0, |from, part| {
+        Some(from + source[from..].find(part)? + part.len())
+    });
     let end = end.unwrap_or_else(|| panic!("{file} lacks {code:?}"));
     format!("{file}:{}:", source[..end].lines().count())
 }

@@ -19,7 +19,8 @@ use crate::process::within;
 pub fn release(fifo: &Path) {
     let path = fifo.to_owned();
     let open = move || OpenOptions::new().write(true).open(path);
-    let mut writer = within("the reader of a fifo", open).expect("each fifo should be released only once");
+    let mut writer =
+        within("the reader of a fifo", open).expect("each fifo should be released only once");
     fs::remove_file(fifo).unwrap();
     writer.write_all(b"go\n").unwrap();
 }
@@ -28,14 +29,29 @@ pub fn release(fifo: &Path) {
 #[track_caller]
 pub fn write_program(path: &Path, content: &str) {
     let write = r#"printf %s "$1" > "$0" && chmod 755 "$0""#;
-    assert!(Command::new("sh").args(["-c", write]).arg(path).arg(content).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", write])
+            .arg(path)
+            .arg(content)
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 /// Copies an executable file in a child process, for the same reason as [`write_program`].
 #[track_caller]
 pub fn copy_program(from: &Path, to: &Path) {
     let copy = r#"cp "$0" "$1" && chmod 755 "$1""#;
-    assert!(Command::new("sh").args(["-c", copy]).args([from, to]).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", copy])
+            .args([from, to])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 /// Fails if a server could not bind this loopback port. It does not listen, so a copy of its socket blocks no server.

@@ -14,9 +14,15 @@ pub fn installed_by(program: &str, install: &str) -> PathBuf {
     // An ordinary user's `PATH` lacks the folder of daemons.
     folders.push("/usr/sbin".into());
     // Debian installs each version of PostgreSQL in a folder of its own, outside of `PATH`.
-    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let versions = std::fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten()
+        .flatten();
     folders.extend(versions.map(|entry| entry.path().join("bin")));
-    let found = folders.iter().map(|folder| folder.join(program)).find(|path| path.is_file());
+    let found = folders
+        .iter()
+        .map(|folder| folder.join(program))
+        .find(|path| path.is_file());
     found.unwrap_or_else(|| {
         let why = format!("{program} is not installed; {install}");
         assert!(std::env::var_os("CI").is_none(), "{why}");
@@ -33,7 +39,11 @@ pub fn working_in(folder: &Path) -> Vec<String> {
         // A process that has ended since then has no working directory.
         if std::fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd.starts_with(&folder)) {
             let command = std::fs::read(process.join("cmdline")).unwrap_or_default();
-            found.push(format!("{}: {}", process.display(), String::from_utf8_lossy(&command).replace('\0', " ")));
+            found.push(format!(
+                "{}: {}",
+                process.display(),
+                String::from_utf8_lossy(&command).replace('\0', " ")
+            ));
         }
     }
     found

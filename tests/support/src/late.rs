@@ -45,9 +45,19 @@ impl Late {
         let fifo = folder.fifo("fifo");
         let exec = [&["-c", script, fifo.to_str().unwrap()], args].concat();
         let (port, notices) = (peer::free_port().unwrap(), BootNotices::new());
-        let options = StartOptions::new().exec(("sh", exec)).connection(Connection::Tcp(port));
-        let peer = peer::start_link(options.wait_boot(wait_boot(&notices))).await.unwrap();
-        Self { peer, port, notices, fifo, _folder: folder }
+        let options = StartOptions::new()
+            .exec(("sh", exec))
+            .connection(Connection::Tcp(port));
+        let peer = peer::start_link(options.wait_boot(wait_boot(&notices)))
+            .await
+            .unwrap();
+        Self {
+            peer,
+            port,
+            notices,
+            fifo,
+            _folder: folder,
+        }
     }
 
     pub fn stranger(&self) -> TcpStream {

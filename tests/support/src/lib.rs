@@ -1,6 +1,16 @@
 //! Functions and types that the tests and benchmarks share.
-#![allow(missing_docs, missing_debug_implementations, clippy::new_without_default, reason = "no public interface")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
+#![allow(
+    missing_docs,
+    missing_debug_implementations,
+    clippy::new_without_default,
+    reason = "no public interface"
+)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "tests"
+)]
 
 pub mod bench;
 pub mod browser;

@@ -37,7 +37,10 @@ impl Lifeline {
         let mut stream = BufReader::new(stream);
         let mut line = String::new();
         stream.read_line(&mut line).unwrap();
-        Held { pid: line.trim().parse().unwrap(), stream }
+        Held {
+            pid: line.trim().parse().unwrap(),
+            stream,
+        }
     }
 }
 
@@ -56,7 +59,10 @@ impl Held {
 
     /// Whether a process still holds the connection after waiting `at_most` for its end.
     pub fn is_held(&mut self, at_most: Duration) -> bool {
-        self.stream.get_ref().set_read_timeout(Some(at_most)).unwrap();
+        self.stream
+            .get_ref()
+            .set_read_timeout(Some(at_most))
+            .unwrap();
         let read = loop {
             match self.stream.read(&mut [0]) {
                 // The signal that reports the end of another test's child interrupts this read.
@@ -64,7 +70,10 @@ impl Held {
                 read => break read,
             }
         };
-        self.stream.get_ref().set_read_timeout(Some(DEADLINE)).unwrap();
+        self.stream
+            .get_ref()
+            .set_read_timeout(Some(DEADLINE))
+            .unwrap();
         read.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut))
     }
 }
@@ -80,10 +89,17 @@ pub fn hold_as(port: u16, pid: u32) {
 }
 
 /// Starts a child that holds the connection until it is killed.
-#[expect(clippy::zombie_processes, reason = "the end of the node kills the child")]
+#[expect(
+    clippy::zombie_processes,
+    reason = "the end of the node kills the child"
+)]
 pub fn hold_by_child(port: u16) {
     let held = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
-    let child = Command::new("sleep").arg("1000").stdin(OwnedFd::from(held.try_clone().unwrap())).spawn().unwrap();
+    let child = Command::new("sleep")
+        .arg("1000")
+        .stdin(OwnedFd::from(held.try_clone().unwrap()))
+        .spawn()
+        .unwrap();
     writeln!(&held, "{}", child.id()).unwrap();
 }
 

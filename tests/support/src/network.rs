@@ -4,7 +4,11 @@ use peer::prelude::*;
 
 #[remote]
 async fn refusal() -> Option<String> {
-    peer::Net::create().await.err().filter(peer::Error::is_not_available).map(|error| error.to_string())
+    peer::Net::create()
+        .await
+        .err()
+        .filter(peer::Error::is_not_available)
+        .map(|error| error.to_string())
 }
 
 /// Skips the test or group if this machine has no networks; with `CI`, fails it.

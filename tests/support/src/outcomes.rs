@@ -25,15 +25,24 @@ pub fn failed_summary(test: &mut Command) -> Value {
 #[track_caller]
 pub fn failed_result(test: &mut Command) -> Value {
     let ran = run(test.args(["--format", "json"])).failed();
-    let mut events = ran.stdout.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    events.find(|event| event["event"] == "failed" && event["verdict"].is_string()).expect(&ran.stdout)
+    let mut events = ran
+        .stdout
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    events
+        .find(|event| event["event"] == "failed" && event["verdict"].is_string())
+        .expect(&ran.stdout)
 }
 
 /// Counts the lines that contain `pattern`, which is usually a typed value of the product. It may contain [`ANY`].
 pub fn lines_like(text: &str, pattern: impl ToString) -> usize {
     let pattern = pattern.to_string();
-    let is_like =
-        |line: &&str| pattern.split(ANY).try_fold(*line, |rest, part| Some(rest.split_once(part)?.1)).is_some();
+    let is_like = |line: &&str| {
+        pattern
+            .split(ANY)
+            .try_fold(*line, |rest, part| Some(rest.split_once(part)?.1))
+            .is_some()
+    };
     text.lines().filter(is_like).count()
 }
 
@@ -41,7 +50,10 @@ pub fn lines_like(text: &str, pattern: impl ToString) -> usize {
 #[track_caller]
 pub fn faults_in(schedule: impl AsRef<Path>) -> Vec<String> {
     let schedule = text(schedule);
-    let names = schedule.lines().skip(1).filter_map(|line| line.split_whitespace().find(|word| *word != "start"));
+    let names = schedule
+        .lines()
+        .skip(1)
+        .filter_map(|line| line.split_whitespace().find(|word| *word != "start"));
     names
         .filter(|name| !["wait", "end", "repeat", "client_patience", "client_pace"].contains(name))
         .map(str::to_owned)
@@ -51,13 +63,28 @@ pub fn faults_in(schedule: impl AsRef<Path>) -> Vec<String> {
 /// Asserts that a nemesis failed because `node` went down for `reason`.
 #[track_caller]
 pub fn is_crash_under_nemesis(failure: &Failure, node: &Peer, reason: &Reason) {
-    assert!(failure.error().downcast_ref().is_some_and(Error::is_returned), "{failure}");
-    says(failure.to_string().lines().next().unwrap(), &[&format!("`{}`", node.name()), &reason.to_string()]);
+    assert!(
+        failure
+            .error()
+            .downcast_ref()
+            .is_some_and(Error::is_returned),
+        "{failure}"
+    );
+    says(
+        failure.to_string().lines().next().unwrap(),
+        &[&format!("`{}`", node.name()), &reason.to_string()],
+    );
 }
 
 /// Asserts that a nemesis failed because the cluster did not recover, and that its error has all of `parts`.
 #[track_caller]
 pub fn is_stall(failure: &Failure, parts: &[&str]) {
-    assert!(failure.error().downcast_ref().is_some_and(Error::is_timeout), "{failure}");
+    assert!(
+        failure
+            .error()
+            .downcast_ref()
+            .is_some_and(Error::is_timeout),
+        "{failure}"
+    );
     says(failure, parts);
 }

@@ -45,7 +45,9 @@ macro_rules! for_each_connection {
 
 /// Options for a peer that runs `sh -c script` instead of a node. Its boot never times out.
 pub fn shell(script: &str) -> StartOptions {
-    StartOptions::new().exec(("sh", ["-c", script])).wait_boot(WaitBoot::For(peer::UNLIMITED))
+    StartOptions::new()
+        .exec(("sh", ["-c", script]))
+        .wait_boot(WaitBoot::For(peer::UNLIMITED))
 }
 
 /// Runs this executable as a node through a shell. `script` gets `zero` as `$0` and the node's command line as `"$@"`.
@@ -62,7 +64,11 @@ pub fn server() -> PathBuf {
 /// The path of an example of this package. `cargo test` builds the examples, too.
 pub fn example(name: &str) -> PathBuf {
     let example = crate::process::profile_dir().join("examples").join(name);
-    assert!(example.exists(), "run `cargo build --example {name}` first: no {}", example.display());
+    assert!(
+        example.exists(),
+        "run `cargo build --example {name}` first: no {}",
+        example.display()
+    );
     example
 }
 
@@ -81,7 +87,13 @@ pub fn refused(start: Start) -> impl Future<Output = Error> {
 
 /// Fails unless the peer answers a call.
 pub async fn goes_on(peer: &Peer) {
-    assert_eq!(peer.call(sum, (vec![1, 2],)).timeout(DEADLINE).await.unwrap(), 3);
+    assert_eq!(
+        peer.call(sum, (vec![1, 2],))
+            .timeout(DEADLINE)
+            .await
+            .unwrap(),
+        3
+    );
 }
 
 /// Waits for something that should happen at once. Tests assert no durations, since a busy machine may be slow.
@@ -109,7 +121,9 @@ pub const FOLLOWS_THREADS: bool = option_env!("PEER_BUILD_PORTABLE").is_none();
 pub fn is_gone(pid: u32) -> bool {
     if option_env!("PEER_BUILD_PORTABLE") == Some("1") {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        return stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']));
+        return stat
+            .rsplit_once(") ")
+            .is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']));
     }
     !Path::new(&format!("/proc/{pid}")).exists()
 }
@@ -117,20 +131,37 @@ pub fn is_gone(pid: u32) -> bool {
 /// Waits until the peer is down, and returns the reason.
 pub async fn gone(peer: &Peer) -> Reason {
     let reason = tokio::time::timeout(DEADLINE, peer.gone()).await;
-    reason.unwrap_or_else(|_| panic!("{} is not gone after {DEADLINE:?}: {:?}", peer.node(), peer.state()))
+    reason.unwrap_or_else(|_| {
+        panic!(
+            "{} is not gone after {DEADLINE:?}: {:?}",
+            peer.node(),
+            peer.state()
+        )
+    })
 }
 
 /// The last ten lines that the peer printed, taken from an error. They are complete once the peer is down.
 pub async fn last_words(peer: &Peer) -> String {
-    let error = peer.apply::<(), _>("no_such_module", "no_such_function", ()).await.unwrap_err().to_string();
+    let error = peer
+        .apply::<(), _>("no_such_module", "no_such_function", ())
+        .await
+        .unwrap_err()
+        .to_string();
     let lines = error.lines().filter_map(|line| line.strip_prefix("    | "));
     // `PEER_BOOT_DEBUG` adds such lines.
-    lines.filter(|line| !line.starts_with("[peer] boot ")).collect::<Vec<_>>().join("\n")
+    lines
+        .filter(|line| !line.starts_with("[peer] boot "))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Waits until the peer has printed `text`.
 pub async fn printed(peer: &Peer, text: &str) {
-    until(&format!("{text:?} on the console of {}", peer.node()), async || last_words(peer).await.contains(text)).await;
+    until(
+        &format!("{text:?} on the console of {}", peer.node()),
+        async || last_words(peer).await.contains(text),
+    )
+    .await;
 }
 
 /// Polls a call once, which sends it. A spawned call is sent only when the test awaits something, and another call may
@@ -158,15 +189,25 @@ impl Fifo {
         let path = self.0.clone();
         let read = tokio::task::spawn_blocking(move || std::fs::read(path));
         async move {
-            tokio::time::timeout(DEADLINE, read).await.expect("all writers of the fifo should end").unwrap().unwrap();
+            tokio::time::timeout(DEADLINE, read)
+                .await
+                .expect("all writers of the fifo should end")
+                .unwrap()
+                .unwrap();
         }
     }
 
     /// Waits for a reader, and unblocks it.
     pub async fn open(&self) {
         let path = self.0.clone();
-        let open = tokio::task::spawn_blocking(move || std::fs::OpenOptions::new().write(true).open(path).map(drop));
-        tokio::time::timeout(DEADLINE, open).await.expect("a process should read from the fifo").unwrap().unwrap();
+        let open = tokio::task::spawn_blocking(move || {
+            std::fs::OpenOptions::new().write(true).open(path).map(drop)
+        });
+        tokio::time::timeout(DEADLINE, open)
+            .await
+            .expect("a process should read from the fifo")
+            .unwrap()
+            .unwrap();
     }
 }
 

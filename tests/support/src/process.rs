@@ -9,7 +9,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::io::retry_on_intr;
-use rustix::process::{Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, pidfd_open, waitid};
+use rustix::process::{
+    Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, pidfd_open, waitid,
+};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -50,7 +52,11 @@ pub struct Ran {
 impl Ran {
     pub fn new(output: &Output) -> Self {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Self { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
+        Self {
+            code: output.status.code(),
+            stdout: text(&output.stdout),
+            stderr: text(&output.stderr),
+        }
     }
 
     /// Standard output, then standard error.
@@ -62,21 +68,35 @@ impl Ran {
     #[track_caller]
     pub fn passed(self) -> Self {
         assert_eq!(self.code, Some(0), "{}", self.text());
-        assert!(!self.is_empty_run(), "the run selected no test:\n{}", self.text());
+        assert!(
+            !self.is_empty_run(),
+            "the run selected no test:\n{}",
+            self.text()
+        );
         self
     }
 
     /// Asserts that a test run succeeded, and selected no test.
     #[track_caller]
     pub fn passed_without_tests(self) -> Self {
-        assert!(self.code == Some(0) && self.is_empty_run(), "{:?}: {}", self.code, self.text());
+        assert!(
+            self.code == Some(0) && self.is_empty_run(),
+            "{:?}: {}",
+            self.code,
+            self.text()
+        );
         self
     }
 
     /// Whether the output has summaries of test runs, and none of them counts a test.
     fn is_empty_run(&self) -> bool {
-        let mut results = self.stdout.lines().filter(|line| line.starts_with("test result: ")).peekable();
-        results.peek().is_some() && results.all(|line| line.contains(" 0 passed; 0 failed; 0 ignored"))
+        let mut results = self
+            .stdout
+            .lines()
+            .filter(|line| line.starts_with("test result: "))
+            .peekable();
+        results.peek().is_some()
+            && results.all(|line| line.contains(" 0 passed; 0 failed; 0 ignored"))
     }
 
     #[track_caller]
@@ -104,8 +124,14 @@ pub fn says(text: impl ToString, parts: &[&str]) {
 /// A command for [`run`]. It is killed after 60 s, or after 20 min if `LIMITS_FULL` is set; its status is then 124.
 pub fn command(program: impl AsRef<Path>) -> Command {
     let mut command = Command::new("timeout");
-    let seconds = if std::env::var_os("LIMITS_FULL").is_some() { "1200" } else { "60" };
-    command.args(["--kill-after=1", seconds]).arg(program.as_ref());
+    let seconds = if std::env::var_os("LIMITS_FULL").is_some() {
+        "1200"
+    } else {
+        "60"
+    };
+    command
+        .args(["--kill-after=1", seconds])
+        .arg(program.as_ref());
     without_harness(&mut command);
     command
 }
@@ -124,10 +150,14 @@ pub fn without_harness(command: &mut Command) -> &mut Command {
         command.env_remove(name);
     }
     // The command gets its own budget of nodes. In a shared one it could wait for slots that this test holds.
-    command.env("PEER_JOBS", "256").env("XDG_RUNTIME_DIR", scratch());
+    command
+        .env("PEER_JOBS", "256")
+        .env("XDG_RUNTIME_DIR", scratch());
     // Its failures are expected, so they leave no bundles.
     command.env("PEER_DUMP_DIR", "");
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"NEXTEST")) {
+    for (name, _) in
+        std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"NEXTEST"))
+    {
         command.env_remove(name);
     }
     command
@@ -138,7 +168,14 @@ pub fn without_harness(command: &mut Command) -> &mut Command {
 #[track_caller]
 pub fn run(command: &mut Command) -> Ran {
     let is_scaled = SCALES.iter().any(|name| std::env::var_os(name).is_some());
-    run_within(if is_scaled { SCALED_RUN_LIMIT } else { RUN_LIMIT }, command)
+    run_within(
+        if is_scaled {
+            SCALED_RUN_LIMIT
+        } else {
+            RUN_LIMIT
+        },
+        command,
+    )
 }
 
 /// Runs a command until it has exited and its output has ended. After `limit`, it kills the command and its
@@ -156,12 +193,19 @@ pub fn run_within(limit: Duration, command: &mut Command) -> Ran {
     let pid = Pid::from_child(&child);
     thread::spawn(move || {
         // Does not reap the child, so its pid stays valid for a kill. `Child::wait` below reports any error.
-        let _ = retry_on_intr(|| waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT));
+        let _ = retry_on_intr(|| {
+            waitid(
+                WaitId::Pid(pid),
+                WaitIdOptions::EXITED | WaitIdOptions::NOWAIT,
+            )
+        });
         drop(sender);
     });
     let mut streams = [Vec::new(), Vec::new()];
     let has_ended = loop {
-        let Some(left) = deadline.checked_duration_since(Instant::now()) else { break false };
+        let Some(left) = deadline.checked_duration_since(Instant::now()) else {
+            break false;
+        };
         match chunks.recv_timeout(left) {
             Ok((stream, chunk)) => streams[stream].extend(chunk),
             Err(error) => break error == RecvTimeoutError::Disconnected,
@@ -169,15 +213,25 @@ pub fn run_within(limit: Duration, command: &mut Command) -> Ran {
     };
     if !has_ended {
         // The child is often a wrapper, such as `timeout` or cargo.
-        let below = descendants(child.id()).into_iter().filter_map(|pid| Pid::from_raw(pid.try_into().ok()?));
+        let below = descendants(child.id())
+            .into_iter()
+            .filter_map(|pid| Pid::from_raw(pid.try_into().ok()?));
         for pid in std::iter::once(pid).chain(below) {
             // Fails if the process has just ended.
             let _ = kill_process(pid, Signal::KILL);
         }
     }
     let [stdout, stderr] = streams;
-    let ran = Ran::new(&Output { status: child.wait().unwrap(), stdout, stderr });
-    assert!(has_ended, "{command:?} did not finish within {limit:?}; its output so far:\n{}", ran.text());
+    let ran = Ran::new(&Output {
+        status: child.wait().unwrap(),
+        stdout,
+        stderr,
+    });
+    assert!(
+        has_ended,
+        "{command:?} did not finish within {limit:?}; its output so far:\n{}",
+        ran.text()
+    );
     ran
 }
 
@@ -199,7 +253,11 @@ fn with_default_streams(command: &mut Command) -> &mut Command {
 }
 
 /// Sends what arrives in a pipe to `chunks`, with the number of its stream, until the pipe ends.
-fn forward(pipe: Option<impl Read + Send + 'static>, stream: usize, chunks: Sender<(usize, Vec<u8>)>) {
+fn forward(
+    pipe: Option<impl Read + Send + 'static>,
+    stream: usize,
+    chunks: Sender<(usize, Vec<u8>)>,
+) {
     let Some(mut pipe) = pipe else { return };
     thread::spawn(move || {
         let mut buffer = [0; 8192];
@@ -250,7 +308,13 @@ impl Folder {
     /// Creates a fifo in this folder.
     pub fn fifo(&self, name: &str) -> PathBuf {
         let path = self.path(name);
-        assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
+        assert!(
+            Command::new("mkfifo")
+                .arg(&path)
+                .status()
+                .unwrap()
+                .success()
+        );
         path
     }
 }
@@ -287,7 +351,10 @@ pub async fn ended(pid: u32) {
         Err(rustix::io::Errno::NOSYS) => return ended_without_pidfd(pid).await,
         Err(_) => return,
     };
-    #[expect(deprecated, reason = "it is sound for an `OwnedFd`, and its replacement is unsafe")]
+    #[expect(
+        deprecated,
+        reason = "it is sound for an `OwnedFd`, and its replacement is unsafe"
+    )]
     let pidfd: AsyncFd<OwnedFd> = AsyncFd::with_interest(pidfd, Interest::READABLE).unwrap();
     let ended = tokio::time::timeout(DEADLINE, pidfd.readable()).await;
     assert!(ended.is_ok(), "process {pid} is still alive");
@@ -295,9 +362,17 @@ pub async fn ended(pid: u32) {
 
 /// `.ci/platforms` refuses pidfds, so no event reports the end.
 async fn ended_without_pidfd(pid: u32) {
-    let is_zombie = |status: String| status.contains("State:\tZ") && status.contains("Threads:\t1\n");
-    let has_ended = || std::fs::read_to_string(format!("/proc/{pid}/status")).ok().is_none_or(is_zombie);
-    let (begin, mut interval) = (Instant::now(), tokio::time::interval(Duration::from_millis(5)));
+    let is_zombie =
+        |status: String| status.contains("State:\tZ") && status.contains("Threads:\t1\n");
+    let has_ended = || {
+        std::fs::read_to_string(format!("/proc/{pid}/status"))
+            .ok()
+            .is_none_or(is_zombie)
+    };
+    let (begin, mut interval) = (
+        Instant::now(),
+        tokio::time::interval(Duration::from_millis(5)),
+    );
     while !has_ended() {
         assert!(begin.elapsed() < DEADLINE, "process {pid} is still alive");
         interval.tick().await;
@@ -306,14 +381,24 @@ async fn ended_without_pidfd(pid: u32) {
 
 /// The root of the repository.
 pub fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .unwrap()
 }
 
 /// The directory of the profile that contains this executable, such as `target/debug`, in either layout of cargo.
 pub fn profile_dir() -> PathBuf {
     let own = std::env::current_exe().unwrap();
-    let below = own.ancestors().take(5).find(|folder| folder.ends_with("deps") || folder.ends_with("build"));
-    below.unwrap_or(own.parent().unwrap()).parent().unwrap().to_owned()
+    let below = own
+        .ancestors()
+        .take(5)
+        .find(|folder| folder.ends_with("deps") || folder.ends_with("build"));
+    below
+        .unwrap_or(own.parent().unwrap())
+        .parent()
+        .unwrap()
+        .to_owned()
 }
 
 /// Cargo's temporary directory. Cargo names it only to test targets.

@@ -37,10 +37,20 @@ pub struct Run {
 pub fn start(mut run: Command, tests: &[&str], slots: Option<&Path>) -> Run {
     let folder = Folder::new();
     let trace = folder.fifo("trace");
-    let lines = std::fs::File::options().read(true).write(true).open(&trace).unwrap();
+    let lines = std::fs::File::options()
+        .read(true)
+        .write(true)
+        .open(&trace)
+        .unwrap();
     let mark = peer::random_name("runner");
-    run.args(tests).env("RUST_BACKTRACE", "0").env("MARK", &mark).env("TRACE", &trace);
-    run.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    run.args(tests)
+        .env("RUST_BACKTRACE", "0")
+        .env("MARK", &mark)
+        .env("TRACE", &trace);
+    run.process_group(0)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     if let Some(folder) = slots {
         run.env("XDG_RUNTIME_DIR", folder).env("PEER_JOBS", "1");
     }
@@ -50,10 +60,25 @@ pub fn start(mut run: Command, tests: &[&str], slots: Option<&Path>) -> Run {
     read(lines, move |line| say.send(line).is_ok());
     let (say, printed) = channel();
     let say_error = say.clone();
-    read(child.stdout.take().unwrap(), move |line| say.send((false, line)).is_ok());
-    read(child.stderr.take().unwrap(), move |line| say_error.send((true, line)).is_ok());
-    let ran = Ran { code: None, stdout: String::new(), stderr: String::new() };
-    let mut run = Run { child, begun, printed, ran, mark, _folder: folder };
+    read(child.stdout.take().unwrap(), move |line| {
+        say.send((false, line)).is_ok()
+    });
+    read(child.stderr.take().unwrap(), move |line| {
+        say_error.send((true, line)).is_ok()
+    });
+    let ran = Ran {
+        code: None,
+        stdout: String::new(),
+        stderr: String::new(),
+    };
+    let mut run = Run {
+        child,
+        begun,
+        printed,
+        ran,
+        mark,
+        _folder: folder,
+    };
     while builds && !run.ran.stderr.contains("Finished") && run.hear_within(BUILD_LIMIT) {}
     run
 }
@@ -82,14 +107,21 @@ pub fn own_with(slots: Option<&Path>, tests: &[&str]) -> Run {
 fn below_cargo(suite: &str, tests: &[&str], slots: Option<&Path>) -> Run {
     // Builds all suites at once.
     executable(suite);
-    start(cargo(&["test"], &[suite]), &[&["--"], tests].concat(), slots)
+    start(
+        cargo(&["test"], &[suite]),
+        &[&["--"], tests].concat(),
+        slots,
+    )
 }
 
 impl Run {
     /// Waits until this many tests hang.
     pub fn hangs(&self, tests: usize) {
         for at in 0..tests {
-            assert!(self.begun.recv_timeout(DEADLINE).is_ok(), "{at} of {tests} tests have begun");
+            assert!(
+                self.begun.recv_timeout(DEADLINE).is_ok(),
+                "{at} of {tests} tests have begun"
+            );
         }
     }
 
@@ -106,14 +138,21 @@ impl Run {
     /// Asks the test executable below cargo where its nodes are.
     pub fn quit(&self) {
         let cargo = self.child.id();
-        let below = std::fs::read_to_string(format!("/proc/{cargo}/task/{cargo}/children")).unwrap();
-        below.split_whitespace().for_each(|pid| signal("QUIT", pid.parse().unwrap()));
+        let below =
+            std::fs::read_to_string(format!("/proc/{cargo}/task/{cargo}/children")).unwrap();
+        below
+            .split_whitespace()
+            .for_each(|pid| signal("QUIT", pid.parse().unwrap()));
     }
 
     /// Waits until the run has printed `text`.
     pub fn says(&mut self, text: &str) {
         while !self.ran.text().contains(text) {
-            assert!(self.hear(), "`{text}` was not printed:\n{}", self.ran.text());
+            assert!(
+                self.hear(),
+                "`{text}` was not printed:\n{}",
+                self.ran.text()
+            );
         }
     }
 
@@ -126,9 +165,15 @@ impl Run {
         let (is_error, line) = match self.printed.recv_timeout(limit) {
             Ok(printed) => printed,
             Err(RecvTimeoutError::Disconnected) => return false,
-            Err(RecvTimeoutError::Timeout) => panic!("the run has not finished:\n{}", self.ran.text()),
+            Err(RecvTimeoutError::Timeout) => {
+                panic!("the run has not finished:\n{}", self.ran.text())
+            }
         };
-        let of = if is_error { &mut self.ran.stderr } else { &mut self.ran.stdout };
+        let of = if is_error {
+            &mut self.ran.stderr
+        } else {
+            &mut self.ran.stdout
+        };
         of.push_str(&line);
         of.push('\n');
         true
@@ -137,26 +182,42 @@ impl Run {
     /// Waits until all processes of the run have ended. Returns everything that they printed.
     pub fn ended(mut self) -> Ran {
         while self.hear() {}
-        let Self { mut child, mark, mut ran, .. } = self;
-        ran.code = within("the end of the runner", move || child.wait()).unwrap().code();
-        within("the end of all processes of the run", move || nothing_is_left(&mark));
+        let Self {
+            mut child,
+            mark,
+            mut ran,
+            ..
+        } = self;
+        ran.code = within("the end of the runner", move || child.wait())
+            .unwrap()
+            .code();
+        within("the end of all processes of the run", move || {
+            nothing_is_left(&mark)
+        });
         ran
     }
 }
 
 /// Waits until no process has the mark in its environment.
 pub fn nothing_is_left(mark: &str) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let entry = format!("MARK={mark}\0").into_bytes();
     let is_marked = |pid: &u32| {
         // The environment is unreadable if the process has ended or belongs to another user: it does not count.
         let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        environment.windows(entry.len()).any(|window| window == entry)
+        environment
+            .windows(entry.len())
+            .any(|window| window == entry)
     };
     loop {
         let all = std::fs::read_dir("/proc").unwrap().flatten();
-        let left: Vec<u32> =
-            all.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(is_marked).collect();
+        let left: Vec<u32> = all
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .filter(is_marked)
+            .collect();
         if left.is_empty() {
             return;
         }
@@ -170,21 +231,28 @@ pub fn nothing_is_left(mark: &str) {
 pub fn mentions(text: &str, part: &str) -> bool {
     let is_of_word = |c: char| c.is_alphanumeric() || c == '_';
     text.match_indices(part).any(|(at, _)| {
-        let begins_earlier = part.starts_with(is_of_word) && text[..at].ends_with(|c| is_of_word(c) || c == '.');
-        let ends_later = part.ends_with(is_of_word) && text[at + part.len()..].starts_with(is_of_word);
+        let begins_earlier =
+            part.starts_with(is_of_word) && text[..at].ends_with(|c| is_of_word(c) || c == '.');
+        let ends_later =
+            part.ends_with(is_of_word) && text[at + part.len()..].starts_with(is_of_word);
         !begins_earlier && !ends_later
     })
 }
 
 /// The lines of `text` that mention all of `parts`, in any order.
 pub fn lines_with<'a>(text: &'a str, parts: &[&str]) -> Vec<&'a str> {
-    text.lines().filter(|line| parts.iter().all(|part| mentions(line, part))).collect()
+    text.lines()
+        .filter(|line| parts.iter().all(|part| mentions(line, part)))
+        .collect()
 }
 
 /// Asserts that one line mentions all of `parts`. This finds a sentence by its data, whatever its wording is.
 #[track_caller]
 pub fn has_line(text: &str, parts: &[&str]) {
-    assert!(!lines_with(text, parts).is_empty(), "no line has {parts:?} in:\n{text}");
+    assert!(
+        !lines_with(text, parts).is_empty(),
+        "no line has {parts:?} in:\n{text}"
+    );
 }
 
 /// How a report says that the harness has abandoned the blocked thread of a test. No field tells that.
@@ -194,8 +262,18 @@ pub const ABANDONED_AFTER: &str = "1s and was abandoned";
 pub fn says_where_they_were(ran: &Ran, suite: &str) {
     let text = ran.text();
     for test in ["awaits", "blocks"] {
-        let line = location_in("hanging/hanging.rs", &["mod with_a_limit", &format!("async fn {test}(")]);
-        has_line(&text, &[&format!("hanging::with_a_limit::{test}"), &format!("{line}14"), "3s"]);
+        let line = location_in(
+            "hanging/hanging.rs",
+            &["mod with_a_limit", &format!("async fn {test}(")],
+        );
+        has_line(
+            &text,
+            &[
+                &format!("hanging::with_a_limit::{test}"),
+                &format!("{line}14"),
+                "3s",
+            ],
+        );
     }
     has_line(&text, &[&format!("{suite}::hanging::never_answers")]);
     has_line(&text, &[ABANDONED_AFTER]);

@@ -33,7 +33,14 @@ pub struct Sshd {
 
 /// Runs a command that cannot fail.
 fn sh(script: &str) {
-    assert!(Command::new("sh").args(["-ec", script]).status().unwrap().success(), "{script}");
+    assert!(
+        Command::new("sh")
+            .args(["-ec", script])
+            .status()
+            .unwrap()
+            .success(),
+        "{script}"
+    );
 }
 
 impl Sshd {
@@ -48,10 +55,16 @@ impl Sshd {
         // No other test has this port, and so none has this network.
         let [high, low] = peer::free_port()?.to_be_bytes();
         let (net, first) = (format!("10.{}.{high}", 216 + low / 64), low % 64 * 4);
-        let (here, there) = (format!("{net}.{}", first + 1), format!("{net}.{}", first + 2));
+        let (here, there) = (
+            format!("{net}.{}", first + 1),
+            format!("{net}.{}", first + 2),
+        );
         let cable = format!("peer{:08x}", rand::random::<u32>());
         let sshd = Self::start_at(&there, Some(cable.clone()))?;
-        let (of, inside) = (sshd.server.id(), format!("nsenter --net --target {}", sshd.server.id()));
+        let (of, inside) = (
+            sshd.server.id(),
+            format!("nsenter --net --target {}", sshd.server.id()),
+        );
         sh(&format!(
             "ip link add {cable} type veth peer name eth0 netns {of}
             ip address add {here}/30 dev {cable}
@@ -65,21 +78,34 @@ impl Sshd {
     /// Connects the networks of two servers by a cable of their own: this machine may not forward packets.
     pub fn connect_to(&self, other: &Self) {
         let (one, two) = (self.server.id(), other.server.id());
-        sh(&format!("nsenter --net --target {one} ip link add eth1 type veth peer name eth1 netns {two}"));
-        for (pid, from, to) in [(one, &self.address, &other.address), (two, &other.address, &self.address)] {
+        sh(&format!(
+            "nsenter --net --target {one} ip link add eth1 type veth peer name eth1 netns {two}"
+        ));
+        for (pid, from, to) in [
+            (one, &self.address, &other.address),
+            (two, &other.address, &self.address),
+        ] {
             let ip = format!("nsenter --net --target {pid} ip");
-            sh(&format!("{ip} link set eth1 up; {ip} route add {to} dev eth1 src {from}"));
+            sh(&format!(
+                "{ip} link set eth1 up; {ip} route add {to} dev eth1 src {from}"
+            ));
         }
     }
 
     /// The lines of an ssh configuration that reach this server as `name`.
     pub fn entry(&self, name: &str) -> String {
-        format!("Host {name}\nUser hu\n{}", fs::read_to_string(self.folder.join("ssh_config")).unwrap())
+        format!(
+            "Host {name}\nUser hu\n{}",
+            fs::read_to_string(self.folder.join("ssh_config")).unwrap()
+        )
     }
 
     /// Cuts the cable. Neither side learns of it.
     pub fn cut(&self) {
-        sh(&format!("ip link set {} down", self.cable.as_ref().unwrap()));
+        sh(&format!(
+            "ip link set {} down",
+            self.cable.as_ref().unwrap()
+        ));
     }
 
     fn start_at(address: &str, cable: Option<String>) -> peer::Result<Self> {
@@ -90,7 +116,9 @@ impl Sshd {
         fs::set_permissions(&folder, Permissions::from_mode(0o755))?;
         let key = |name: &str| {
             let mut command = Command::new("ssh-keygen");
-            command.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(folder.join(name));
+            command
+                .args(["-q", "-t", "ed25519", "-N", "", "-f"])
+                .arg(folder.join(name));
             assert!(command.status().unwrap().success());
         };
         key("host");
@@ -116,7 +144,10 @@ impl Sshd {
                  UserKnownHostsFile {at}/known_hosts\nStrictHostKeyChecking yes\n"
             ),
         )?;
-        let (mut passwd, mut shadow) = (fs::read_to_string("/etc/passwd")?, fs::read_to_string("/etc/shadow")?);
+        let (mut passwd, mut shadow) = (
+            fs::read_to_string("/etc/passwd")?,
+            fs::read_to_string("/etc/shadow")?,
+        );
         for (id, (user, shell)) in (4711..).zip(USERS) {
             let home = folder.join(user);
             fs::create_dir(&home)?;
@@ -126,16 +157,34 @@ impl Sshd {
         }
         write("passwd", passwd)?;
         write("shadow", shadow)?;
-        write("group", fs::read_to_string("/etc/group")? + "hu:x:4711:\nhd:x:4712:\n")?;
+        write(
+            "group",
+            fs::read_to_string("/etc/group")? + "hu:x:4711:\nhd:x:4712:\n",
+        )?;
         // Not a peer: the keeper of this test would end what a lost connection leaves there, and hide it.
         let mut command = Command::new("unshare");
-        command.args(["--mount", "--propagation", "private"]).args(cable.as_ref().map(|_| "--net"));
+        command
+            .args(["--mount", "--propagation", "private"])
+            .args(cable.as_ref().map(|_| "--net"));
         let interface = if cable.is_some() { "eth0" } else { "lo" };
-        command.args(["sh", "-c", IN_NAMESPACE]).arg(&folder).arg(program).arg(interface);
+        command
+            .args(["sh", "-c", IN_NAMESPACE])
+            .arg(&folder)
+            .arg(program)
+            .arg(interface);
         let mut server = command.stderr(Stdio::piped()).spawn()?;
         let mut words = BufReader::new(server.stderr.take().unwrap()).lines();
-        let sshd = Self { server, folder, address: address.to_owned(), port, cable };
-        let listens = words.by_ref().map_while(Result::ok).any(|line| line.contains("Server listening on"));
+        let sshd = Self {
+            server,
+            folder,
+            address: address.to_owned(),
+            port,
+            cable,
+        };
+        let listens = words
+            .by_ref()
+            .map_while(Result::ok)
+            .any(|line| line.contains("Server listening on"));
         assert!(listens, "sshd has ended");
         // It would end with a closed standard error.
         std::thread::spawn(move || words.for_each(drop));
@@ -144,15 +193,22 @@ impl Sshd {
 
     /// This server, for one of its users.
     pub fn host(&self, user: &str) -> Host {
-        let [destination, args @ ..] = &*self.parts(user) else { unreachable!() };
+        let [destination, args @ ..] = &*self.parts(user) else {
+            unreachable!()
+        };
         destination.parse::<Host>().unwrap().args(args)
     }
 
     /// The list of known hosts, with another key for this one.
     pub fn known_hosts_of_another(&self) -> std::io::Result<String> {
-        let (known, other) =
-            (fs::read_to_string(self.folder.join("known_hosts"))?, fs::read_to_string(self.folder.join("user.pub"))?);
-        Ok(format!("{} {other}", known.split_whitespace().next().unwrap_or_default()))
+        let (known, other) = (
+            fs::read_to_string(self.folder.join("known_hosts"))?,
+            fs::read_to_string(self.folder.join("user.pub"))?,
+        );
+        Ok(format!(
+            "{} {other}",
+            known.split_whitespace().next().unwrap_or_default()
+        ))
     }
 
     /// Makes `ssh` in the path of a command know this server, and the `other` one by the name `other`.
@@ -173,7 +229,11 @@ impl Sshd {
 
     /// The host, and the arguments of `ssh`.
     pub fn parts(&self, user: &str) -> Vec<String> {
-        vec![format!("ssh:{user}@sshd"), "-F".to_owned(), self.folder.join("ssh_config").display().to_string()]
+        vec![
+            format!("ssh:{user}@sshd"),
+            "-F".to_owned(),
+            self.folder.join("ssh_config").display().to_string(),
+        ]
     }
 }
 

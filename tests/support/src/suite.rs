@@ -30,13 +30,17 @@ const SUITES: [&str; 15] = [
 pub fn cargo(arguments: &[&str], targets: &[&str]) -> Command {
     // Restores the default action of interrupts: a shell that runs these tests in the background makes them ignored.
     let mut command = Command::new("env");
-    command.arg("--default-signal=INT,TERM").arg(std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()));
+    command
+        .arg("--default-signal=INT,TERM")
+        .arg(std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()));
     // Of the whole workspace, as the README runs the tests: for a part of it, cargo builds the dependencies again.
     command.args(arguments).args(["--workspace", "--locked"]);
     if !cfg!(debug_assertions) {
         command.arg("--release");
     }
-    command.args(targets.iter().flat_map(|target| ["--test", target])).current_dir(root());
+    command
+        .args(targets.iter().flat_map(|target| ["--test", target]))
+        .current_dir(root());
     without_harness(&mut command);
     command
 }
@@ -45,19 +49,32 @@ pub fn cargo(arguments: &[&str], targets: &[&str]) -> Command {
 pub fn executable(suite: &str) -> PathBuf {
     static BUILT: OnceLock<HashMap<String, PathBuf>> = OnceLock::new();
     let built = BUILT.get_or_init(|| {
-        let built = run(&mut cargo(&["test", "--no-run", "--message-format=json"], &SUITES)).passed();
+        let built = run(&mut cargo(
+            &["test", "--no-run", "--message-format=json"],
+            &SUITES,
+        ))
+        .passed();
         let executable = |line: &str| {
             let message: serde_json::Value = serde_json::from_str(line).ok()?;
-            Some((message["target"]["name"].as_str()?.to_owned(), message["executable"].as_str()?.into()))
+            Some((
+                message["target"]["name"].as_str()?.to_owned(),
+                message["executable"].as_str()?.into(),
+            ))
         };
         built.stdout.lines().filter_map(executable).collect()
     });
-    built.get(suite).unwrap_or_else(|| panic!("cargo built no `{suite}`")).clone()
+    built
+        .get(suite)
+        .unwrap_or_else(|| panic!("cargo built no `{suite}`"))
+        .clone()
 }
 
 /// Returns a command that runs a suite with these arguments, without backtraces.
 pub fn suite(name: &str, arguments: &[&str]) -> Command {
     let mut command = command(executable(name));
-    command.args(arguments).current_dir(root()).env("RUST_BACKTRACE", "0");
+    command
+        .args(arguments)
+        .current_dir(root())
+        .env("RUST_BACKTRACE", "0");
     command
 }

@@ -27,7 +27,11 @@ async fn cases(#[case] value: u32, #[case] doubled: u32, two: u32) {
 #[rstest]
 #[case(21, 42)]
 #[peer::test(nodes = 1)]
-async fn cases_with_nodes(#[case] value: u32, #[case] doubled: u32, #[ignore] nodes: Nodes) -> peer::Result {
+async fn cases_with_nodes(
+    #[case] value: u32,
+    #[case] doubled: u32,
+    #[ignore] nodes: Nodes,
+) -> peer::Result {
     assert_eq!(nodes[0].call(double, (value,)).await?, doubled);
     Ok(())
 }

@@ -13,8 +13,18 @@ fn ui() {
 #[test]
 fn a_second_test_attribute_is_named() {
     // With `--workspace`, cargo reuses the dependencies of this test.
-    let arguments = ["test", "--workspace", "--locked", "--no-run", "--test", "doubled"];
-    let output = std::process::Command::new(env!("CARGO")).args(arguments).output().unwrap();
+    let arguments = [
+        "test",
+        "--workspace",
+        "--locked",
+        "--no-run",
+        "--test",
+        "doubled",
+    ];
+    let output = std::process::Command::new(env!("CARGO"))
+        .args(arguments)
+        .output()
+        .unwrap();
     let text = String::from_utf8(output.stderr).unwrap();
     assert!(text.contains("write `#[peer::test]` below it"), "{text}");
 }

@@ -16,12 +16,23 @@ struct Redis {
 impl Redis {
     #[expect(clippy::disallowed_methods, reason = "such harnesses poll")]
     fn start() -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
         let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("redis-{port}"));
         std::fs::create_dir_all(&directory).unwrap();
         let mut command = Command::new("redis-server");
-        command.args(["--save", "", "--port", &port.to_string()]).current_dir(&directory).stdout(Stdio::null());
-        let redis = Self { child: command.spawn().unwrap(), directory, port };
+        command
+            .args(["--save", "", "--port", &port.to_string()])
+            .current_dir(&directory)
+            .stdout(Stdio::null());
+        let redis = Self {
+            child: command.spawn().unwrap(),
+            directory,
+            port,
+        };
         for _ in 0..10_000 {
             if TcpStream::connect(("127.0.0.1", port)).is_ok() {
                 return redis;

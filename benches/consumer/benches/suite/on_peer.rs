@@ -14,7 +14,10 @@ impl Redis {
     fn start() -> Self {
         let port = free_port().unwrap();
         let start = ct_peer!({ program: "redis-server", args: ["--save", "", "--port", port], own_dir: true, ready: Ready::Tcp(port) });
-        Self { peer: block_on(start).unwrap(), port }
+        Self {
+            peer: block_on(start).unwrap(),
+            port,
+        }
     }
 }
 

@@ -25,12 +25,17 @@ impl CrashReport {
     /// The report for a crash whose stack was copied, but not symbolized in time.
     pub fn overdue() -> Self {
         let place = "at an unknown line (reading the debug information took too long)".to_owned();
-        Self { place: Some(place), ..Self::default() }
+        Self {
+            place: Some(place),
+            ..Self::default()
+        }
     }
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
-fn unless_absent<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(deserializer: D) -> Result<T, D::Error> {
+fn unless_absent<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
     Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
@@ -42,16 +47,39 @@ mod tests {
 
     #[test]
     fn a_report_is_understood_with_and_without_its_location() {
-        let older: WithoutLocation = (Some("at src/kv.rs:7:5".to_owned()), "frames".to_owned(), true);
-        let ((place, details, is_overflow), location) = (older.clone(), Location::parse("src/kv.rs:7:5"));
-        let report = CrashReport { place, details, is_overflow, frames: location.iter().cloned().collect(), location };
+        let older: WithoutLocation = (
+            Some("at src/kv.rs:7:5".to_owned()),
+            "frames".to_owned(),
+            true,
+        );
+        let ((place, details, is_overflow), location) =
+            (older.clone(), Location::parse("src/kv.rs:7:5"));
+        let report = CrashReport {
+            place,
+            details,
+            is_overflow,
+            frames: location.iter().cloned().collect(),
+            location,
+        };
         let bytes = postcard::to_extend(&report, Vec::new()).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
-        assert_eq!(postcard::from_bytes::<WithoutLocation>(&bytes).unwrap(), older);
-        let report = CrashReport { frames: Vec::new(), ..report };
+        assert_eq!(
+            postcard::from_bytes::<WithoutLocation>(&bytes).unwrap(),
+            older
+        );
+        let report = CrashReport {
+            frames: Vec::new(),
+            ..report
+        };
         let bytes = postcard::to_extend(&(&older, &report.location), Vec::new()).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
         let bytes = postcard::to_extend(&older, Vec::new()).unwrap();
-        assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), CrashReport { location: None, ..report });
+        assert_eq!(
+            postcard::from_bytes::<CrashReport>(&bytes).unwrap(),
+            CrashReport {
+                location: None,
+                ..report
+            }
+        );
     }
 }

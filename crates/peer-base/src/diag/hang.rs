@@ -260,7 +260,9 @@ impl Activity {
             Self::Waits(Some(WaitKind::FullChannel)) => "waits to send on a full channel",
             Self::Waits(Some(WaitKind::Permit)) => "waits for a semaphore",
             Self::Waits(Some(WaitKind::Reply)) => "waits for a reply",
-            Self::Waits(Some(WaitKind::Join | WaitKind::JoinAny)) => "waits for another thread or task to end",
+            Self::Waits(Some(WaitKind::Join | WaitKind::JoinAny)) => {
+                "waits for another thread or task to end"
+            }
             Self::Waits(Some(WaitKind::Event)) => "waits for a notification",
             Self::Waits(Some(WaitKind::Message)) => "waits for a message",
             Self::Waits(Some(WaitKind::Io)) => "waits for I/O",

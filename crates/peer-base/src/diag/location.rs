@@ -21,8 +21,16 @@ impl Location {
         };
         let (rest, last) = number(text)?;
         Some(match number(&rest) {
-            Some((file, line)) => Self { file, line, column: Some(last) },
-            None => Self { file: rest, line: last, column: None },
+            Some((file, line)) => Self {
+                file,
+                line,
+                column: Some(last),
+            },
+            None => Self {
+                file: rest,
+                line: last,
+                column: None,
+            },
         })
     }
 
@@ -33,7 +41,11 @@ impl Location {
 
 impl From<&std::panic::Location<'_>> for Location {
     fn from(location: &std::panic::Location<'_>) -> Self {
-        Self { file: location.file().to_owned(), line: location.line(), column: Some(location.column()) }
+        Self {
+            file: location.file().to_owned(),
+            line: location.line(),
+            column: Some(location.column()),
+        }
     }
 }
 
@@ -53,7 +65,13 @@ mod tests {
         for text in ["src/kv.rs:7:5", "src/kv.rs:7", "<anon>:1:13", "a:b/kv.rs:7"] {
             assert_eq!(Location::parse(text).unwrap().to_string(), text);
         }
-        assert_eq!(Location::parse("src/kv.rs:7").map(|it| (it.line, it.column)), Some((7, None)));
-        assert_eq!([Location::parse("src/kv.rs"), Location::parse("src/kv.rs:x")], [None, None]);
+        assert_eq!(
+            Location::parse("src/kv.rs:7").map(|it| (it.line, it.column)),
+            Some((7, None))
+        );
+        assert_eq!(
+            [Location::parse("src/kv.rs"), Location::parse("src/kv.rs:x")],
+            [None, None]
+        );
     }
 }

@@ -17,7 +17,10 @@ pub struct NodeId {
 impl NodeId {
     /// Creates an id with a name and no label.
     pub fn named(name: &str) -> Self {
-        Self { name: name.into(), label: None }
+        Self {
+            name: name.into(),
+            label: None,
+        }
     }
 
     /// The label, or else the name.
@@ -36,7 +39,10 @@ impl Serialize for NodeId {
 impl<'de> Deserialize<'de> for NodeId {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let (name, label) = <(String, Option<String>)>::deserialize(from)?;
-        Ok(Self { name: name.into(), label: label.map(Into::into) })
+        Ok(Self {
+            name: name.into(),
+            label: label.map(Into::into),
+        })
     }
 }
 

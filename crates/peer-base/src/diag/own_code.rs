@@ -15,7 +15,10 @@ const CRATES: &[(&str, &[&str])] = &[
     ("peer_history", &[]),
     ("peer_inspect", &[]),
     ("peer_keeper", &[]),
-    ("peer_node", &["api", "diag", "distribution", "node", "protocol", "term"]),
+    (
+        "peer_node",
+        &["api", "diag", "distribution", "node", "protocol", "term"],
+    ),
     ("peer_report", &[]),
     ("peer_harness", &[]),
     ("peer_faults", &[]),
@@ -27,25 +30,38 @@ const CRATES: &[(&str, &[&str])] = &[
 /// Whether `rest`, a path within the crate `name`, is in a module of this library.
 fn is_own(name: &str, rest: &str) -> bool {
     let module = rest.split([':', '/', '.']).next().unwrap_or_default();
-    CRATES.iter().any(|(own, modules)| *own == name && (modules.is_empty() || modules.contains(&module)))
+    CRATES
+        .iter()
+        .any(|(own, modules)| *own == name && (modules.is_empty() || modules.contains(&module)))
 }
 
 /// Whether a source file belongs to this library.
 pub(crate) fn is_own_file(path: &str) -> bool {
-    path.rsplit_once("/src/")
-        .is_some_and(|(folder, rest)| is_own(&folder.rsplit('/').next().unwrap_or_default().replace('-', "_"), rest))
+    path.rsplit_once("/src/").is_some_and(|(folder, rest)| {
+        is_own(
+            &folder
+                .rsplit('/')
+                .next()
+                .unwrap_or_default()
+                .replace('-', "_"),
+            rest,
+        )
+    })
 }
 
 /// Whether `path` begins with one of this library's crates, followed by `module`. An empty `module` matches the whole
 /// crate.
 pub fn starts_with(path: &str, module: &str) -> bool {
-    path.split_once("::").is_some_and(|(name, rest)| is_own(name, rest) && rest.starts_with(module))
+    path.split_once("::")
+        .is_some_and(|(name, rest)| is_own(name, rest) && rest.starts_with(module))
 }
 
 /// Like [`starts_with`], but at any position, such as in a generic argument or in `<T as Trait>::method`.
 pub fn mentions(path: &str, module: &str) -> bool {
-    let begins_word = |at: usize| !path[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':');
-    path.match_indices("peer_").any(|(at, _)| begins_word(at) && starts_with(&path[at..], module))
+    let begins_word =
+        |at: usize| !path[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':');
+    path.match_indices("peer_")
+        .any(|(at, _)| begins_word(at) && starts_with(&path[at..], module))
 }
 
 #[cfg(test)]
@@ -55,17 +71,26 @@ mod tests {
     #[test]
     fn a_module_is_found_in_the_crates_of_all_releases() {
         assert!(mentions("peer_node::node::lead::Lead::wait", "node::lead"));
-        assert!(mentions("<peer_runtime::node::lead::Lead as core::ops::Drop>::drop", "node::lead"));
+        assert!(mentions(
+            "<peer_runtime::node::lead::Lead as core::ops::Drop>::drop",
+            "node::lead"
+        ));
         assert!(!mentions("peer_node::node::serve::serve", "node::lead"));
     }
 
     #[test]
     fn similar_names_of_a_user_are_not_ours() {
-        for path in
-            ["my_peer_node::node::lead", "p2p::peer_node::node::lead", "peer_nodes::node::lead", "peer_node::main"]
-        {
+        for path in [
+            "my_peer_node::node::lead",
+            "p2p::peer_node::node::lead",
+            "peer_nodes::node::lead",
+            "peer_node::main",
+        ] {
             assert!(!mentions(path, ""), "{path}");
         }
-        assert!(!is_own_file("/p2p/peer-node/src/main.rs") && is_own_file("/peer/peer-node/src/node/serve.rs"));
+        assert!(
+            !is_own_file("/p2p/peer-node/src/main.rs")
+                && is_own_file("/peer/peer-node/src/node/serve.rs")
+        );
     }
 }

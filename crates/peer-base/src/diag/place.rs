@@ -23,14 +23,27 @@ pub fn trace(frames: &[StackFrame]) -> Option<Trace> {
             .filter(|name| !["", "poll"].contains(&name.as_str()) && !name.starts_with('{'))
     };
     let of_user = |frame: &StackFrame| match frame.location.clone() {
-        None => UserFrame { function: frame.function.clone(), location: None },
-        location => UserFrame { function: name(frame).unwrap_or_default(), location },
+        None => UserFrame {
+            function: frame.function.clone(),
+            location: None,
+        },
+        location => UserFrame {
+            function: name(frame).unwrap_or_default(),
+            location,
+        },
     };
-    let mut users: Vec<_> = frames[at..].iter().filter(|frame| frame.is_of_user()).map(of_user).collect();
+    let mut users: Vec<_> = frames[at..]
+        .iter()
+        .filter(|frame| frame.is_of_user())
+        .map(of_user)
+        .collect();
     // Remove duplicates: an attribute such as `#[instrument]` adds a wrapper function with the same source line.
     users.dedup();
     users.truncate(1 + CALLERS);
-    Some(Trace { callee: frames[..at].last().and_then(name), frames: users })
+    Some(Trace {
+        callee: frames[..at].last().and_then(name),
+        frames: users,
+    })
 }
 
 /// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
@@ -48,12 +61,19 @@ pub fn short_name<'a>(function: &'a str) -> String {
     // Returns the text before the first `mark` that is outside generic arguments. Generic arguments may contain the
     // same marks, as in `block_on<kv::main::{async_block_env#0}>`.
     let before = |function: &'a str, mark| {
-        let is_open = |text: &str| text.matches('<').count() + text.matches("->").count() > text.matches('>').count();
-        function.match_indices(mark).map(|(at, _)| &function[..at]).find(|text| !is_open(text))
+        let is_open = |text: &str| {
+            text.matches('<').count() + text.matches("->").count() > text.matches('>').count()
+        };
+        function
+            .match_indices(mark)
+            .map(|(at, _)| &function[..at])
+            .find(|text| !is_open(text))
     };
     let function = before(function, "::{").unwrap_or(function);
     // With `v0` mangling, the name includes generic arguments, as in `sleep::<u8>`.
-    let function = before(function, "::<").filter(|_| function.ends_with('>')).unwrap_or(function);
+    let function = before(function, "::<")
+        .filter(|_| function.ends_with('>'))
+        .unwrap_or(function);
     let mut depth = 0_u32;
     let at = function.char_indices().rev().find(|(at, c)| {
         depth += u32::from(*c == '>' && !function[..*at].ends_with('-'));
@@ -66,7 +86,9 @@ pub fn short_name<'a>(function: &'a str) -> String {
     let path = path.trim_end_matches("::").trim_start_matches('<');
     let path = path.split([' ', '<', '>']).next().unwrap_or_default();
     match path.rsplit("::").next() {
-        Some(owner) if owner.starts_with(|c: char| c.is_ascii_uppercase()) => format!("{owner}::{name}"),
+        Some(owner) if owner.starts_with(|c: char| c.is_ascii_uppercase()) => {
+            format!("{owner}::{name}")
+        }
         _ => name.to_owned(),
     }
 }
@@ -83,11 +105,26 @@ mod tests {
     #[test]
     fn functions_have_short_names() {
         let short = short_name;
-        assert_eq!(short("std::sync::poison::mutex::Mutex<alloc::vec::Vec<u8>>::lock"), "Mutex::lock");
-        assert_eq!(short("tokio::sync::mutex::Mutex<T>::lock::{{closure}}::{{closure}}"), "Mutex::lock");
+        assert_eq!(
+            short("std::sync::poison::mutex::Mutex<alloc::vec::Vec<u8>>::lock"),
+            "Mutex::lock"
+        );
+        assert_eq!(
+            short("tokio::sync::mutex::Mutex<T>::lock::{{closure}}::{{closure}}"),
+            "Mutex::lock"
+        );
         assert_eq!(short("<std::process::Child>::wait"), "Child::wait");
-        assert_eq!(short("<std::net::TcpStream as std::io::Read>::read"), "TcpStream::read");
-        assert_eq!([short("std::thread::functions::park"), short("poll<kv::Row>")], ["park", "poll"]);
+        assert_eq!(
+            short("<std::net::TcpStream as std::io::Read>::read"),
+            "TcpStream::read"
+        );
+        assert_eq!(
+            [
+                short("std::thread::functions::park"),
+                short("poll<kv::Row>")
+            ],
+            ["park", "poll"]
+        );
         for function in [
             "block_on<depot::catalog::{async_block_env#0}>",
             "block_on<depot::catalog::refresh::{closure_env#0}, fn() -> u8>",
@@ -99,11 +136,20 @@ mod tests {
 
     #[test]
     fn the_place_is_that_of_the_users_code() {
-        let lock = frame("std::sync::Mutex<T>::lock", "/rustc/1/library/std/src/sync/mutex.rs:1:1");
-        let own = frame("peer_runtime::node::call::run", "peer-runtime/src/node/call.rs:7:7");
+        let lock = frame(
+            "std::sync::Mutex<T>::lock",
+            "/rustc/1/library/std/src/sync/mutex.rs:1:1",
+        );
+        let own = frame(
+            "peer_runtime::node::call::run",
+            "peer-runtime/src/node/call.rs:7:7",
+        );
         let inner = frame("kv::sum", "src/kv.rs:2:3");
         let outer = frame("kv::sum", "src/kv.rs:4:5");
-        assert_eq!(place(&[lock.clone(), inner.clone(), own.clone()]).unwrap(), "at src/kv.rs:2:3 in `Mutex::lock`");
+        assert_eq!(
+            place(&[lock.clone(), inner.clone(), own.clone()]).unwrap(),
+            "at src/kv.rs:2:3 in `Mutex::lock`"
+        );
         let nested = [inner, outer.clone(), outer, own.clone()];
         assert_eq!(place(&nested).unwrap(), "at src/kv.rs:2:3");
         assert_eq!(place(recursion(&nested)).unwrap(), "at src/kv.rs:4:5");

@@ -64,7 +64,8 @@ impl Reason {
     /// Whether this is a crash signal, or the status with which a shell reports one: 128 plus the signal's number.
     #[doc(hidden)]
     pub fn shows_crash_signal(&self) -> bool {
-        self.is_crash_signal() || matches!(self, Self::Exited(status @ 129..) if os::is_crash_signal(status - 128))
+        self.is_crash_signal()
+            || matches!(self, Self::Exited(status @ 129..) if os::is_crash_signal(status - 128))
     }
 
     /// Whether this is an exit status that does not stand for a crash signal.
@@ -90,7 +91,10 @@ impl fmt::Display for Reason {
             Self::Protocol(what) => write!(f, "broke the protocol: {what}"),
             Self::KeeperLost => f.write_str("killed with the keeper"),
             Self::HostLost(why) => write!(f, "lost the connection to host {why}"),
-            Self::Unheard(why) => write!(f, "the origin could not read from this peer: {why}; see `ulimit -n`"),
+            Self::Unheard(why) => write!(
+                f,
+                "the origin could not read from this peer: {why}; see `ulimit -n`"
+            ),
             Self::NoNode => f.write_str("the peer's executable does not use the crate `peer-node`"),
             Self::BootTimeout => f.write_str("did not start in time"),
         }

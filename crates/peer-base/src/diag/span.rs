@@ -20,10 +20,19 @@ impl Violation {
     /// are needed, because a successful write does not show that the state was still right.
     pub fn period(&self) -> Option<RangeInclusive<Duration>> {
         let wrong = self.rows.iter().find(|row| row.kind == SpanKind::Wrong)?;
-        let mut good =
-            Vec::from_iter(self.rows.iter().filter(|row| row.kind == SpanKind::Ok && row.begin <= wrong.begin));
+        let mut good = Vec::from_iter(
+            self.rows
+                .iter()
+                .filter(|row| row.kind == SpanKind::Ok && row.begin <= wrong.begin),
+        );
         good.sort_by_key(|row| std::cmp::Reverse(row.end));
-        Some(good.iter().take(2).map(|row| row.begin).min().unwrap_or_default()..=wrong.end)
+        Some(
+            good.iter()
+                .take(2)
+                .map(|row| row.begin)
+                .min()
+                .unwrap_or_default()..=wrong.end,
+        )
     }
 }
 

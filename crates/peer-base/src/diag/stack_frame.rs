@@ -50,7 +50,10 @@ pub struct StackFrame {
 impl StackFrame {
     /// The frame's lines in a listing of a stack.
     pub fn listed(&self) -> String {
-        let at = self.location.as_ref().map(|location| format!("      at {location}\n"));
+        let at = self
+            .location
+            .as_ref()
+            .map(|location| format!("      at {location}\n"));
         format!("    {}\n{}", self.function, at.unwrap_or_default())
     }
 
@@ -61,26 +64,44 @@ impl StackFrame {
         if let Some(relative) = below(&location.file, root).filter(|_| is_users) {
             location.file = relative.to_owned();
         }
-        Self { is_user: is_users && !is_generated(&function), function, location: Some(location) }
+        Self {
+            is_user: is_users && !is_generated(&function),
+            function,
+            location: Some(location),
+        }
     }
 
     /// Creates a frame for an executable without line tables. The function's crate decides whether the frame is user
     /// code.
     pub fn named(function: String, is_dependency: impl Fn(&str) -> bool) -> Self {
-        let path = function.trim_start_matches(['<', '&']).trim_start_matches("mut ");
+        let path = function
+            .trim_start_matches(['<', '&'])
+            .trim_start_matches("mut ");
         // In `<T as kv::Store>::put`, the crate name comes from the trait's path.
-        let name = path.split_once("::").and_then(|(first, _)| first.rsplit([' ', '[', '(']).next());
+        let name = path
+            .split_once("::")
+            .and_then(|(first, _)| first.rsplit([' ', '[', '(']).next());
         let is_user = name.is_some_and(|name| {
             !LIBRARIES.contains(&name)
-                && !path.find(name).is_some_and(|at| own_code::starts_with(&path[at..], ""))
+                && !path
+                    .find(name)
+                    .is_some_and(|at| own_code::starts_with(&path[at..], ""))
                 && !is_dependency(name)
         });
-        Self { is_user: is_user && !is_generated(&function), function, location: None }
+        Self {
+            is_user: is_user && !is_generated(&function),
+            function,
+            location: None,
+        }
     }
 
     /// Creates a frame that is not user code.
     pub fn of_library(function: String) -> Self {
-        Self { function, location: None, is_user: false }
+        Self {
+            function,
+            location: None,
+            is_user: false,
+        }
     }
 
     pub fn is_of_user(&self) -> bool {
@@ -90,9 +111,13 @@ impl StackFrame {
     /// Whether this frame belongs to the function with the path `name`, or to a closure inside that function.
     pub fn is_part_of(&self, name: &str) -> bool {
         // If the debug information has only line tables, an inlined function has a bare name without a module path.
-        let is_inlined = !self.function.contains("::") && name.rsplit("::").next() == Some(&self.function);
+        let is_inlined =
+            !self.function.contains("::") && name.rsplit("::").next() == Some(&self.function);
         self.is_user && is_inlined
-            || self.function.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+            || self
+                .function
+                .strip_prefix(name)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
     }
 }
 
@@ -108,18 +133,30 @@ fn is_generated(function: &str) -> bool {
 /// Whether `file` is user code: a Rust source file that is not downloaded, vendored or generated. The package in `root`
 /// counts as user code even if cargo downloaded it.
 pub fn is_users_file(file: &str, root: &str) -> bool {
-    let path = format!("/{}", below(file, root).unwrap_or(file).trim_start_matches('/'));
-    let is_outside = below(file, root).is_none() && (file.starts_with('/') || file.starts_with("library/"));
+    let path = format!(
+        "/{}",
+        below(file, root).unwrap_or(file).trim_start_matches('/')
+    );
+    let is_outside =
+        below(file, root).is_none() && (file.starts_with('/') || file.starts_with("library/"));
     let is_vendored = || {
-        let mut folders = Path::new(file).ancestors().skip(1).take_while(|folder| *folder != Path::new(root));
-        path.starts_with("/vendor/") || folders.any(|folder| folder.join(".cargo-checksum.json").exists())
+        let mut folders = Path::new(file)
+            .ancestors()
+            .skip(1)
+            .take_while(|folder| *folder != Path::new(root));
+        path.starts_with("/vendor/")
+            || folders.any(|folder| folder.join(".cargo-checksum.json").exists())
     };
     path.ends_with(".rs")
         && !path.starts_with("/rustc/")
         && !path.contains(CHECKOUTS)
         && !own_code::is_own_file(&path)
-        && !path.match_indices("/src/").any(|(at, _)| released_package(&path[..at]).is_some())
-        && !FOLDERS_OUTSIDE.iter().any(|folder| is_outside && path.contains(folder))
+        && !path
+            .match_indices("/src/")
+            .any(|(at, _)| released_package(&path[..at]).is_some())
+        && !FOLDERS_OUTSIDE
+            .iter()
+            .any(|folder| is_outside && path.contains(folder))
         && !is_in_out_dir(&path)
         && !is_vendored()
 }
@@ -127,10 +164,14 @@ pub fn is_users_file(file: &str, root: &str) -> bool {
 /// Whether `path` is in the output directory of a build script. That is `build/PACKAGE-HASH/out` before Cargo 1.100, and
 /// `build/PACKAGE/HASH/out` since. Only the compiler sees the variable `OUT_DIR`, so the path has to decide.
 fn is_in_out_dir(path: &str) -> bool {
-    let is_hash = |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_hash =
+        |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_hexdigit());
     path.match_indices("/out/").any(|(end, _)| {
-        let unit = path[..end].rsplit_once(['/', '-']).filter(|(_, hash)| is_hash(hash));
-        unit.and_then(|(package, _)| package.rsplit_once('/')).is_some_and(|(units, _)| units.ends_with("/build"))
+        let unit = path[..end]
+            .rsplit_once(['/', '-'])
+            .filter(|(_, hash)| is_hash(hash));
+        unit.and_then(|(package, _)| package.rsplit_once('/'))
+            .is_some_and(|(units, _)| units.ends_with("/build"))
     })
 }
 
@@ -138,13 +179,22 @@ fn is_in_out_dir(path: &str) -> bool {
 /// `--remap-path-prefix`.
 pub fn released_package(folder: &str) -> Option<&str> {
     let folder = folder.rsplit('/').next()?;
-    let is_version =
-        |text: &str| text.splitn(3, '.').take_while(|part| part.starts_with(|c: char| c.is_ascii_digit())).count() == 3;
-    folder.match_indices('-').find(|(at, _)| is_version(&folder[at + 1..])).map(|(at, _)| &folder[..at])
+    let is_version = |text: &str| {
+        text.splitn(3, '.')
+            .take_while(|part| part.starts_with(|c: char| c.is_ascii_digit()))
+            .count()
+            == 3
+    };
+    folder
+        .match_indices('-')
+        .find(|(at, _)| is_version(&folder[at + 1..]))
+        .map(|(at, _)| &folder[..at])
 }
 
 fn below<'a>(path: &'a str, root: &str) -> Option<&'a str> {
-    path.strip_prefix(root).filter(|_| !root.is_empty())?.strip_prefix('/')
+    path.strip_prefix(root)
+        .filter(|_| !root.is_empty())?
+        .strip_prefix('/')
 }
 
 #[cfg(test)]
@@ -187,16 +237,28 @@ mod tests {
     #[test]
     fn an_installed_program_is_the_users() {
         let root = "/cargo/registry/src/index/mini-redis-0.4.1";
-        let location = Location { file: format!("{root}/src/db.rs"), line: 170, column: Some(24) };
+        let location = Location {
+            file: format!("{root}/src/db.rs"),
+            line: 170,
+            column: Some(24),
+        };
         let frame = StackFrame::at("mini_redis::db::Db::set".to_owned(), location, root);
-        assert_eq!((frame.is_of_user(), frame.location), (true, Location::parse("src/db.rs:170:24")));
+        assert_eq!(
+            (frame.is_of_user(), frame.location),
+            (true, Location::parse("src/db.rs:170:24"))
+        );
     }
 
     #[test]
     fn a_vendored_package_is_recognised_by_its_checksums() {
         let root = std::env::temp_dir().join(format!("peer-vendored-{}", std::process::id()));
         std::fs::create_dir_all(root.join("third/axum")).unwrap();
-        let is_users = || is_users_file(root.join("third/axum/src/lib.rs").to_str().unwrap(), root.to_str().unwrap());
+        let is_users = || {
+            is_users_file(
+                root.join("third/axum/src/lib.rs").to_str().unwrap(),
+                root.to_str().unwrap(),
+            )
+        };
         assert!(is_users());
         std::fs::write(root.join("third/axum/.cargo-checksum.json"), "{}").unwrap();
         assert!(!is_users());

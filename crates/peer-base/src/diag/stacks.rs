@@ -29,7 +29,12 @@ impl NodeStacks {
     /// Returns `notes`, `unrecognised` and `copied` as text.
     pub fn all_notes(&self) -> Vec<String> {
         let unrecognised = self.unrecognised.iter().map(ToString::to_string);
-        self.notes.iter().cloned().chain(unrecognised).chain(self.copied.clone()).collect()
+        self.notes
+            .iter()
+            .cloned()
+            .chain(unrecognised)
+            .chain(self.copied.clone())
+            .collect()
     }
 }
 

@@ -29,19 +29,30 @@ impl Trace {
     /// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
     pub fn place(&self) -> String {
         let at = match self.frames.first() {
-            Some(UserFrame { location: Some(location), .. }) => format!("at {location}"),
+            Some(UserFrame {
+                location: Some(location),
+                ..
+            }) => format!("at {location}"),
             Some(UserFrame { function, .. }) => format!("at `{function}`"),
             None => "in a library".to_owned(),
         };
-        self.callee.iter().fold(at, |at, callee| format!("{at} in `{callee}`"))
+        self.callee
+            .iter()
+            .fold(at, |at, callee| format!("{at} in `{callee}`"))
     }
 
     /// Like [`place`](Self::place), with a further line for each caller.
     pub fn path(&self) -> String {
-        self.frames.iter().skip(1).fold(self.place(), |text, UserFrame { function, location }| match location {
-            Some(location) if function.is_empty() => format!("{text}\n  from {location}"),
-            Some(location) => format!("{text}\n  from {location} (`{function}`)"),
-            None => format!("{text}\n  from `{function}`"),
-        })
+        self.frames
+            .iter()
+            .skip(1)
+            .fold(
+                self.place(),
+                |text, UserFrame { function, location }| match location {
+                    Some(location) if function.is_empty() => format!("{text}\n  from {location}"),
+                    Some(location) => format!("{text}\n  from {location} (`{function}`)"),
+                    None => format!("{text}\n  from `{function}`"),
+                },
+            )
     }
 }

@@ -31,7 +31,8 @@ pub fn bytes<I>(items: &I) -> Option<&[u8]> {
 /// lost.
 pub fn is_visitor<V>() -> bool {
     let name = std::any::type_name::<V>();
-    name.ends_with("::VecVisitor<u8>") && (name.starts_with("serde_core::") || name.starts_with("serde::"))
+    name.ends_with("::VecVisitor<u8>")
+        && (name.starts_with("serde_core::") || name.starts_with("serde::"))
 }
 
 /// Builds the value that visitor `V` would return for `bytes`. [`is_visitor`] must be true for `V`.
@@ -58,7 +59,11 @@ mod tests {
         type Error = value::Error;
 
         fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
-            if is_visitor::<V>() { visit::<V, _>(b"abc") } else { Err(Error::custom("other")) }
+            if is_visitor::<V>() {
+                visit::<V, _>(b"abc")
+            } else {
+                Err(Error::custom("other"))
+            }
         }
 
         serde::forward_to_deserialize_any! {
@@ -73,6 +78,9 @@ mod tests {
         assert_eq!(bytes(&b"a".as_slice()), Some(&b"a"[..]));
         assert_eq!(bytes(&&vec![1_i8]), None);
         assert_eq!(Vec::<u8>::deserialize(Probe).unwrap(), b"abc");
-        assert_eq!(Vec::<i8>::deserialize(Probe).unwrap_err().to_string(), "other");
+        assert_eq!(
+            Vec::<i8>::deserialize(Probe).unwrap_err().to_string(),
+            "other"
+        );
     }
 }

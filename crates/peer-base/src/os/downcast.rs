@@ -7,7 +7,8 @@ use std::ptr;
 pub fn ok_bool<T, E: 'static>(value: &T) -> Option<bool> {
     // SAFETY: the type ids show that `T` is `Result<bool, E>`, apart from the lifetimes in `E`. Lifetimes do not affect
     // the layout, and the error is never read.
-    let result = is::<T, Result<bool, E>>().then(|| unsafe { &*ptr::from_ref(value).cast::<Result<bool, E>>() })?;
+    let result = is::<T, Result<bool, E>>()
+        .then(|| unsafe { &*ptr::from_ref(value).cast::<Result<bool, E>>() })?;
     result.as_ref().ok().copied()
 }
 

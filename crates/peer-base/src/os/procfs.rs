@@ -43,7 +43,11 @@ pub enum Proc {
 impl Proc {
     /// Selects a process that may be this one. In a pid namespace, `/proc` may know this process by another number.
     pub fn of(pid: u32) -> Self {
-        if pid == std::process::id() { Self::Own } else { Self::Id(pid) }
+        if pid == std::process::id() {
+            Self::Own
+        } else {
+            Self::Id(pid)
+        }
     }
 
     /// Selects a thread of the same process.
@@ -75,7 +79,10 @@ impl Proc {
     /// Reads a file of NUL-terminated strings: `cmdline` or `environ`.
     pub fn strings(self, name: &str) -> io::Result<Vec<Vec<u8>>> {
         let bytes = bytes(&self.path(name))?;
-        Ok(bytes.split_inclusive(|byte| *byte == 0).map(|it| it.strip_suffix(b"\0").unwrap_or(it).to_vec()).collect())
+        Ok(bytes
+            .split_inclusive(|byte| *byte == 0)
+            .map(|it| it.strip_suffix(b"\0").unwrap_or(it).to_vec())
+            .collect())
     }
 
     pub fn stat(self) -> io::Result<Stat> {
@@ -107,7 +114,9 @@ impl Proc {
 
     /// Returns the path of the executable, in the form in which it appears in the mappings.
     pub fn executable_name(self) -> io::Result<String> {
-        Ok(fs::read_link(self.path("exe"))?.to_string_lossy().into_owned())
+        Ok(fs::read_link(self.path("exe"))?
+            .to_string_lossy()
+            .into_owned())
     }
 
     pub fn network_namespace(self) -> io::Result<PathBuf> {
@@ -116,13 +125,19 @@ impl Proc {
 
     /// Lists the TCP sockets of the network namespace. The kernel takes milliseconds for each address family.
     pub fn tcp_table(self) -> Vec<TcpRow> {
-        [true, false].map(|is_ipv4| self.tcp_table_of_family(is_ipv4)).concat()
+        [true, false]
+            .map(|is_ipv4| self.tcp_table_of_family(is_ipv4))
+            .concat()
     }
 
     pub fn tcp_table_of_family(self, is_ipv4: bool) -> Vec<TcpRow> {
         // A kernel without IPv6 lacks the second table.
         let table = self.text(if is_ipv4 { "net/tcp" } else { "net/tcp6" });
-        table.unwrap_or_default().lines().filter_map(tcp::row).collect()
+        table
+            .unwrap_or_default()
+            .lines()
+            .filter_map(tcp::row)
+            .collect()
     }
 
     /// Lists the TCP connections of the network namespace that were closed in the last minute, each with a time after
@@ -145,12 +160,18 @@ impl Proc {
 
     /// Lists the children that this one thread has started or adopted. Some kernels do not list children.
     pub fn children(self) -> io::Result<Vec<u32>> {
-        Ok(self.text("children")?.split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect())
+        Ok(self
+            .text("children")?
+            .split_ascii_whitespace()
+            .filter_map(|pid| pid.parse().ok())
+            .collect())
     }
 
     /// Lists the open descriptors. A process that is gone or belongs to another user has none.
     pub fn descriptors(self) -> impl Iterator<Item = RawFd> {
-        numbers_in(&self.path("fd")).into_iter().map(u32::cast_signed)
+        numbers_in(&self.path("fd"))
+            .into_iter()
+            .map(u32::cast_signed)
     }
 
     /// Returns the link to the file of a descriptor. It can be opened even after the file is deleted.
@@ -164,12 +185,20 @@ impl Proc {
 
     /// Returns the inode number of the socket that `fd` refers to.
     pub fn socket(self, fd: RawFd) -> Option<u64> {
-        fs::read_link(self.descriptor(fd)).ok()?.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+        fs::read_link(self.descriptor(fd))
+            .ok()?
+            .to_str()?
+            .strip_prefix("socket:[")?
+            .strip_suffix(']')?
+            .parse()
+            .ok()
     }
 
     /// Lists the sockets as pairs of descriptor and inode number. Duplicated descriptors share an inode.
     pub fn sockets(self) -> Vec<(RawFd, u64)> {
-        self.descriptors().filter_map(|fd| Some((fd, self.socket(fd)?))).collect()
+        self.descriptors()
+            .filter_map(|fd| Some((fd, self.socket(fd)?)))
+            .collect()
     }
 }
 
@@ -189,7 +218,9 @@ pub fn shared_memory() -> io::Result<String> {
 
 /// Reads a kernel parameter, such as `kernel/core_pattern`.
 pub fn sysctl(name: &str) -> io::Result<String> {
-    Ok(text(format!("/proc/sys/{name}").as_ref())?.trim_end().to_owned())
+    Ok(text(format!("/proc/sys/{name}").as_ref())?
+        .trim_end()
+        .to_owned())
 }
 
 pub fn set_sysctl(name: &str, value: &str) -> io::Result<()> {
@@ -204,12 +235,17 @@ fn bytes(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 fn text(path: &Path) -> io::Result<String> {
-    Ok(String::from_utf8(bytes(path)?).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+    Ok(String::from_utf8(bytes(path)?)
+        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
 }
 
 fn numbers_in(directory: &Path) -> Vec<u32> {
-    let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
-    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect()
+    let Ok(entries) = fs::read_dir(directory) else {
+        return Vec::new();
+    };
+    entries
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+        .collect()
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -220,9 +256,18 @@ mod tests {
     fn no_name_of_a_thread_breaks_a_parser() {
         let read = || {
             rustix::thread::set_name(c"\xff) Z\nState: Z").unwrap();
-            let (stat, status) = (Proc::OwnThread.stat().unwrap(), Proc::OwnThread.status().unwrap());
-            assert_eq!([stat.state(), status.state()], [Some(RunState::Runnable); 2]);
-            assert_eq!(stat.number(Stat::PARENT), Some(std::os::unix::process::parent_id().into()));
+            let (stat, status) = (
+                Proc::OwnThread.stat().unwrap(),
+                Proc::OwnThread.status().unwrap(),
+            );
+            assert_eq!(
+                [stat.state(), status.state()],
+                [Some(RunState::Runnable); 2]
+            );
+            assert_eq!(
+                stat.number(Stat::PARENT),
+                Some(std::os::unix::process::parent_id().into())
+            );
         };
         std::thread::spawn(read).join().unwrap();
     }

@@ -11,10 +11,14 @@ pub fn true_time() -> SystemTime {
     {
         // The kernel ignores the high bits of a clock id.
         let clock = u64::from(UNINTERCEPTED) << 32 | libc::CLOCK_REALTIME as u64;
-        let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        let mut now = libc::timespec {
+            tv_sec: 0,
+            tv_nsec: 0,
+        };
         // SAFETY: the kernel writes one `timespec` to `now`.
         if unsafe { libc::syscall(libc::SYS_clock_gettime, clock, &raw mut now) } == 0 {
-            return SystemTime::UNIX_EPOCH + std::time::Duration::new(now.tv_sec as u64, now.tv_nsec as u32);
+            return SystemTime::UNIX_EPOCH
+                + std::time::Duration::new(now.tv_sec as u64, now.tv_nsec as u32);
         }
     }
     SystemTime::now()

@@ -33,12 +33,19 @@ struct Pool {
 }
 
 impl Pool {
-    const EMPTY: Self = Self { buffers: Vec::new(), was_used: false, is_watched: false };
+    const EMPTY: Self = Self {
+        buffers: Vec::new(),
+        was_used: false,
+        is_watched: false,
+    };
 
     /// Removes the largest suitable buffer from the pool. Larger is better, since the message may keep growing.
     fn take(&mut self, needed: usize) -> Option<Vec<u8>> {
         let fitting = needed..=needed.saturating_mul(OVERSIZE);
-        let index = self.buffers.iter().rposition(|buffer| fitting.contains(&buffer.capacity()))?;
+        let index = self
+            .buffers
+            .iter()
+            .rposition(|buffer| fitting.contains(&buffer.capacity()))?;
         Some(self.buffers.remove(index))
     }
 
@@ -46,7 +53,9 @@ impl Pool {
         self.was_used = true;
         if self.buffers.iter().map(Vec::capacity).sum::<usize>() + buffer.capacity() <= POOLED {
             buffer.clear();
-            let index = self.buffers.partition_point(|other| other.capacity() <= buffer.capacity());
+            let index = self
+                .buffers
+                .partition_point(|other| other.capacity() <= buffer.capacity());
             self.buffers.insert(index, buffer);
         }
     }

@@ -27,8 +27,11 @@ pub fn has_happened() -> bool {
 /// Waits for `future`, with a `limit` that would not fit into the grace period of an interrupt. An interrupt before or
 /// during the wait lowers the limit to `HURRIED`.
 pub async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
-    io_thread::within(Deadline::after(limit), hurried(INTERRUPTED.subscribe(), Deadline::after(HURRIED), future))
-        .await?
+    io_thread::within(
+        Deadline::after(limit),
+        hurried(INTERRUPTED.subscribe(), Deadline::after(HURRIED), future),
+    )
+    .await?
 }
 
 /// Waits for `future`, with a `deadline` that applies only once `interrupted` is set.
@@ -65,7 +68,11 @@ mod tests {
                 }
             };
             io_thread::handle()
-                .block_on(io_thread::run(hurried(interrupted, Deadline::after(limit), work)))
+                .block_on(io_thread::run(hurried(
+                    interrupted,
+                    Deadline::after(limit),
+                    work,
+                )))
                 .unwrap()
                 .is_none()
         };

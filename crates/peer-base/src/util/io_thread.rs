@@ -28,10 +28,13 @@ pub fn handle() -> &'static Handle {
             // The runtime polls I/O and timers often, so that one busy peer does not delay the others.
             .event_interval(7)
             .build()
-            .unwrap_or_else(|error| panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -n`"));
+            .unwrap_or_else(|error| {
+                panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -n`")
+            });
         let handle = runtime.handle().clone();
-        threads::spawn(NAME, move || runtime.block_on(timeouts::keep_clock()))
-            .unwrap_or_else(|error| panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`"));
+        threads::spawn(NAME, move || runtime.block_on(timeouts::keep_clock())).unwrap_or_else(
+            |error| panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`"),
+        );
         handle
     })
 }
@@ -56,7 +59,9 @@ pub fn abort(task: &AbortHandle) {
 
 /// Runs `task` on the I/O thread. The task continues if the returned future is dropped. The result is `None` if the
 /// task did not finish.
-pub fn run<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> impl Future<Output = Option<T>> {
+pub fn run<T: Send + 'static>(
+    task: impl Future<Output = T> + Send + 'static,
+) -> impl Future<Output = Option<T>> {
     let (done, result) = oneshot::channel();
     spawn(async move {
         // The send fails if the caller has dropped the returned future. The result is not needed in that case.
@@ -91,7 +96,11 @@ pub async fn next<F: Future + ?Sized>(pending: &mut Vec<Pin<Box<F>>>) -> Option<
                 return Poll::Ready(Some(value));
             }
         }
-        if pending.is_empty() { Poll::Ready(None) } else { Poll::Pending }
+        if pending.is_empty() {
+            Poll::Ready(None)
+        } else {
+            Poll::Pending
+        }
     })
     .await
 }

@@ -56,7 +56,10 @@ impl Condvar {
         limit: Duration,
         condition: impl FnMut(&mut T) -> bool,
     ) -> bool {
-        let waited = self.0.wait_timeout_while(guard, limit, condition).unwrap_or_else(PoisonError::into_inner);
+        let waited = self
+            .0
+            .wait_timeout_while(guard, limit, condition)
+            .unwrap_or_else(PoisonError::into_inner);
         !waited.1.timed_out()
     }
 }

@@ -35,13 +35,17 @@ struct Prefix {
 /// assert!(peer::random_name(None).starts_with("peer-"));
 /// ```
 pub fn random_name<'a>(prefix: impl Into<Option<&'a str>>) -> String {
-    prefix.into().map_or_else(|| numbered("peer", false), |prefix| numbered(prefix, true))
+    prefix
+        .into()
+        .map_or_else(|| numbered("peer", false), |prefix| numbered(prefix, true))
 }
 
 /// Returns the part of a node name that the user has chosen: the whole name, or the prefix of a [`random_name`]. A name
 /// that was derived from a test has no such part.
 pub fn chosen_part(name: &str) -> Option<&str> {
-    let unique = name.strip_suffix(&format!("-{}", std::process::id())).and_then(|rest| rest.rsplit_once('-'));
+    let unique = name
+        .strip_suffix(&format!("-{}", std::process::id()))
+        .and_then(|rest| rest.rsplit_once('-'));
     match unique.and_then(|(prefix, _)| Some((prefix, PREFIXES.lock().get(prefix)?.is_chosen))) {
         Some((prefix, is_chosen)) => is_chosen.then_some(prefix),
         None => Some(name),
@@ -51,7 +55,8 @@ pub fn chosen_part(name: &str) -> Option<&str> {
 /// Returns the name of a program, without the hash that Cargo appends to the names of test executables.
 pub fn of_program(path: &Path) -> String {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
-    let is_hash = |hash: &str| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_hash =
+        |hash: &str| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
     match name.rsplit_once('-') {
         Some((name, hash)) if is_hash(hash) => name.to_owned(),
         _ => name.into_owned(),
@@ -62,7 +67,10 @@ pub fn of_program(path: &Path) -> String {
 /// this prefix.
 fn numbered(prefix: &str, is_chosen: bool) -> String {
     let mut prefixes = PREFIXES.lock();
-    let known = prefixes.entry(prefix.to_owned()).or_insert(Prefix { names: 0, is_chosen });
+    let known = prefixes.entry(prefix.to_owned()).or_insert(Prefix {
+        names: 0,
+        is_chosen,
+    });
     known.names += 1;
     format!("{prefix}-{}-{}", known.names, std::process::id())
 }
@@ -78,7 +86,10 @@ pub fn from_function(path: &str) -> String {
         .filter(|part| !part.is_empty() && *part != "_" && !part.starts_with('{'))
         .map(|part| part.chars().filter(|c| is_of_word(*c)).collect())
         .collect();
-    numbered(truncate::start(&parts.join("-"), LONGEST_DERIVED - UNIQUE), false)
+    numbered(
+        truncate::start(&parts.join("-"), LONGEST_DERIVED - UNIQUE),
+        false,
+    )
 }
 
 /// Whether this character is kept in a name that is derived from a function. Letters of all scripts are kept.
@@ -88,7 +99,11 @@ pub(crate) fn is_of_word(c: char) -> bool {
 
 /// A file name for the path of a test, such as `suite-quick-boots` for `suite::quick::boots`. Has at most `longest` bytes.
 pub fn for_file(path: &str, longest: usize) -> String {
-    let name: String = path.replace("::", "-").chars().filter(|c| is_of_word(*c)).collect();
+    let name: String = path
+        .replace("::", "-")
+        .chars()
+        .filter(|c| is_of_word(*c))
+        .collect();
     truncate::start(&name, longest).to_owned()
 }
 
@@ -114,12 +129,20 @@ pub fn full_host() -> String {
     // Use `uname` instead of reading a file, which would need a free descriptor.
     let kernel = rustix::system::uname();
     let name = kernel.nodename().to_string_lossy();
-    if name.is_empty() { "localhost".to_owned() } else { name.into_owned() }
+    if name.is_empty() {
+        "localhost".to_owned()
+    } else {
+        name.into_owned()
+    }
 }
 
 pub fn short_host() -> String {
     let host = full_host();
-    host.split('.').next().filter(|label| !label.is_empty()).unwrap_or("localhost").to_owned()
+    host.split('.')
+        .next()
+        .filter(|label| !label.is_empty())
+        .unwrap_or("localhost")
+        .to_owned()
 }
 
 /// The full name that an origin gave this process.
@@ -132,19 +155,27 @@ pub fn give(name: &str) {
 
 /// Returns the full name of this process: its node name if it is a node, and otherwise `<package>-<ospid>@<host>`.
 pub fn own() -> String {
-    GIVEN.get().cloned().unwrap_or_else(|| format!("{}@{}", origin_name(), short_host()))
+    GIVEN
+        .get()
+        .cloned()
+        .unwrap_or_else(|| format!("{}@{}", origin_name(), short_host()))
 }
 
 /// Returns the part of [`own`] before the `@`.
 pub fn own_name() -> String {
     let own = own();
-    own.split_once('@').map_or(own.clone(), |(name, _)| name.to_owned())
+    own.split_once('@')
+        .map_or(own.clone(), |(name, _)| name.to_owned())
 }
 
 pub fn own_path() -> PathBuf {
-    let path = std::env::current_exe().unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into());
+    let path = std::env::current_exe()
+        .unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into());
     // The kernel appends " (deleted)" to the path once the executable has been replaced.
-    path.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map(PathBuf::from).unwrap_or(path)
+    path.to_str()
+        .and_then(|path| path.strip_suffix(" (deleted)"))
+        .map(PathBuf::from)
+        .unwrap_or(path)
 }
 
 fn origin_name() -> String {
@@ -153,7 +184,9 @@ fn origin_name() -> String {
         let exe = std::env::current_exe().ok()?;
         Some(exe.file_stem()?.to_string_lossy().into_owned())
     });
-    let package = package.filter(|name| problem(name).is_none()).unwrap_or_else(|| "origin".to_owned());
+    let package = package
+        .filter(|name| problem(name).is_none())
+        .unwrap_or_else(|| "origin".to_owned());
     format!("{package}-{}", std::process::id())
 }
 
@@ -174,7 +207,9 @@ impl Reservation {
         if !reserved().insert(name.to_owned()) {
             return Err(io::ErrorKind::AddrInUse.into());
         }
-        Ok(Self { name: name.to_owned() })
+        Ok(Self {
+            name: name.to_owned(),
+        })
     }
 }
 
@@ -186,8 +221,13 @@ impl Drop for Reservation {
 
 /// Whether the error means that this process or the whole system has run out of file descriptors.
 pub fn is_short(error: &io::Error) -> bool {
-    let code = error.raw_os_error().map(rustix::io::Errno::from_raw_os_error);
-    matches!(code, Some(rustix::io::Errno::MFILE | rustix::io::Errno::NFILE))
+    let code = error
+        .raw_os_error()
+        .map(rustix::io::Errno::from_raw_os_error);
+    matches!(
+        code,
+        Some(rustix::io::Errno::MFILE | rustix::io::Errno::NFILE)
+    )
 }
 
 /// Returns the name of the socket that reserves a node name, in at most 107 bytes. A long node name is shortened to a
@@ -197,9 +237,12 @@ pub fn socket_name(name: &str) -> Vec<u8> {
     if name.len() <= LONGEST_DERIVED {
         socket.extend_from_slice(name.as_bytes());
     } else {
-        let hash = name.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d_u128, |hash, byte| {
-            (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
-        });
+        let hash = name.bytes().fold(
+            0x6c62_272e_07bb_0142_62b8_2175_6295_c58d_u128,
+            |hash, byte| {
+                (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
+            },
+        );
         socket.extend_from_slice(&name.as_bytes()[..LONGEST_DERIVED]);
         socket.extend_from_slice(format!("{hash:032x}").as_bytes());
     }
@@ -220,17 +263,26 @@ mod tests {
             ("suite::a\u{1b}[b \u{202e}c::here", "suite-abc-"),
         ] {
             let name = from_function(path);
-            assert!(name.starts_with(prefix) && problem(&name).is_none(), "{name}");
+            assert!(
+                name.starts_with(prefix) && problem(&name).is_none(),
+                "{name}"
+            );
         }
         let long = from_function(&format!("suite::x{}::here", "測".repeat(64)));
-        assert!(long.len() <= 64 && long.ends_with(&format!("-{}", std::process::id())), "{long}");
+        assert!(
+            long.len() <= 64 && long.ends_with(&format!("-{}", std::process::id())),
+            "{long}"
+        );
     }
 
     #[test]
     fn a_name_is_held_once_and_can_be_taken_again() {
         for name in [random_name("held"), "x".repeat(255)] {
             let reserved = Reservation::take(&name).unwrap();
-            assert_eq!(Reservation::take(&name).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            assert_eq!(
+                Reservation::take(&name).unwrap_err().kind(),
+                io::ErrorKind::AddrInUse
+            );
             drop(reserved);
             Reservation::take(&name).unwrap();
 
@@ -241,7 +293,15 @@ mod tests {
 
     #[test]
     fn only_a_given_name_or_prefix_is_chosen() {
-        let names = ["db-1".to_owned(), random_name("my-db"), random_name(None), from_function("suite::chosen")];
-        assert_eq!(names.each_ref().map(|it| chosen_part(it)), [Some("db-1"), Some("my-db"), None, None]);
+        let names = [
+            "db-1".to_owned(),
+            random_name("my-db"),
+            random_name(None),
+            from_function("suite::chosen"),
+        ];
+        assert_eq!(
+            names.each_ref().map(|it| chosen_part(it)),
+            [Some("db-1"), Some("my-db"), None, None]
+        );
     }
 }

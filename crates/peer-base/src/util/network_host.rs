@@ -4,5 +4,9 @@
 pub const CLIENT: u8 = 254;
 
 pub fn host_name(host: u8) -> String {
-    if host == CLIENT { "test".to_owned() } else { format!("n{host}") }
+    if host == CLIENT {
+        "test".to_owned()
+    } else {
+        format!("n{host}")
+    }
 }

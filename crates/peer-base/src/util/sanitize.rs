@@ -26,8 +26,12 @@ pub fn for_job(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
     let broken = |line: &str| {
-        let is_command = line.trim_start().strip_prefix("::").is_some_and(|rest| rest.contains("::"));
-        line.replacen("::", ": :", is_command.into()).replace("##[", "## [")
+        let is_command = line
+            .trim_start()
+            .strip_prefix("::")
+            .is_some_and(|rest| rest.contains("::"));
+        line.replacen("::", ": :", is_command.into())
+            .replace("##[", "## [")
     };
     text.split_inclusive('\n').map(broken).collect()
 }
@@ -105,18 +109,26 @@ mod tests {
 
     #[test]
     fn harmless_text_is_unchanged() {
-        for text in ["", "put k\n\tand get it\n", "größe 測試 \u{301} [31m \\u{1b}"] {
-            assert!(matches!(plain(text), Cow::Borrowed(shown) if shown == text), "{text}");
-            assert!(matches!(colored(text), Cow::Borrowed(shown) if shown == text), "{text}");
+        for text in [
+            "",
+            "put k\n\tand get it\n",
+            "größe 測試 \u{301} [31m \\u{1b}",
+        ] {
+            assert!(
+                matches!(plain(text), Cow::Borrowed(shown) if shown == text),
+                "{text}"
+            );
+            assert!(
+                matches!(colored(text), Cow::Borrowed(shown) if shown == text),
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn control_characters_are_escaped() {
-        let text =
-            "\u{1b}[?1049h\u{1b}]0;title\u{7}10%\r20%\u{8}\u{0}\u{7f}\u{9b}2J\u{1b}[2J\u{1b}c\u{1b}[31\u{202e}\u{2066}";
-        let shown =
-            r"\u{1b}[?1049h\u{1b}]0;title\u{7}10%\r20%\u{8}\0\u{7f}\u{9b}2J\u{1b}[2J\u{1b}c\u{1b}[31\u{202e}\u{2066}";
+        let text = "\u{1b}[?1049h\u{1b}]0;title\u{7}10%\r20%\u{8}\u{0}\u{7f}\u{9b}2J\u{1b}[2J\u{1b}c\u{1b}[31\u{202e}\u{2066}";
+        let shown = r"\u{1b}[?1049h\u{1b}]0;title\u{7}10%\r20%\u{8}\0\u{7f}\u{9b}2J\u{1b}[2J\u{1b}c\u{1b}[31\u{202e}\u{2066}";
         assert_eq!((&*plain(text), &*colored(text)), (shown, shown));
     }
 
@@ -135,7 +147,9 @@ mod tests {
 
     /// Generates every text that is a concatenation of `parts` elements of `PARTS`.
     fn texts(parts: usize) -> impl Iterator<Item = String> {
-        const PARTS: [&str; 10] = ["\u{1b}", "[", "0", "31", "m", "h", "\n", "\r", "日", "\u{9b}"];
+        const PARTS: [&str; 10] = [
+            "\u{1b}", "[", "0", "31", "m", "h", "\n", "\r", "日", "\u{9b}",
+        ];
         let all = PARTS.len().pow(u32::try_from(parts).expect("it is small"));
         (0..all).map(move |number| {
             let mut rest = number;
@@ -156,9 +170,17 @@ mod tests {
             assert!(!without.contains(is_control), "{text:?}: {without:?}");
             // Sanitizing `with` again would change it if it still had a control character, or a color that is not
             // reset.
-            assert_eq!((plain(&with), colored(&with)), (without.clone(), with.clone()), "{text:?}");
+            assert_eq!(
+                (plain(&with), colored(&with)),
+                (without.clone(), with.clone()),
+                "{text:?}"
+            );
             let count = |text: &str| text.matches(['\n', '日']).count();
-            assert_eq!((count(&text), count(&text)), (count(&without), count(&with)), "{text:?}");
+            assert_eq!(
+                (count(&text), count(&text)),
+                (count(&without), count(&with)),
+                "{text:?}"
+            );
         }
     }
 }

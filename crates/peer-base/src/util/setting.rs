@@ -47,7 +47,11 @@ pub struct InvalidVariable {
 
 impl Display for InvalidVariable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} is `{}`; set it to {}, or unset it", self.name, self.value, self.expected)
+        write!(
+            f,
+            "{} is `{}`; set it to {}, or unset it",
+            self.name, self.value, self.expected
+        )
     }
 }
 
@@ -55,7 +59,8 @@ impl std::error::Error for InvalidVariable {}
 
 /// The trimmed value of a variable, unless it is unset or empty.
 pub fn text(name: &str) -> Option<String> {
-    Some(std::env::var_os(name)?.to_string_lossy().trim().to_owned()).filter(|text| !text.is_empty())
+    Some(std::env::var_os(name)?.to_string_lossy().trim().to_owned())
+        .filter(|text| !text.is_empty())
 }
 
 /// Returns the file that a variable names. If the variable names a directory, returns the file `default` in it.
@@ -64,8 +69,14 @@ pub fn file(name: &str, default: &str) -> Option<PathBuf> {
     // Cargo runs a test in its package directory, but the user typed the path in the shell's directory. So try the path
     // relative to `PWD` first.
     let of_shell = std::env::var_os("PWD").map(|directory| Path::new(&directory).join(&typed));
-    let path = of_shell.filter(|path| path.exists()).unwrap_or_else(|| typed.into());
-    Some(if path.is_dir() { path.join(default) } else { path })
+    let path = of_shell
+        .filter(|path| path.exists())
+        .unwrap_or_else(|| typed.into());
+    Some(if path.is_dir() {
+        path.join(default)
+    } else {
+        path
+    })
 }
 
 /// Returns the seed that `PEER_SEED` sets, which then counts as used.
@@ -90,8 +101,14 @@ pub fn variable<T, E: Display>(
     name: &str,
     parse: impl FnOnce(&str) -> Result<T, E>,
 ) -> Result<Option<T>, InvalidVariable> {
-    let Some(value) = text(name) else { return Ok(None) };
-    parse(&value).map(Some).map_err(|valid| InvalidVariable { name: name.into(), value, expected: valid.to_string() })
+    let Some(value) = text(name) else {
+        return Ok(None);
+    };
+    parse(&value).map(Some).map_err(|valid| InvalidVariable {
+        name: name.into(),
+        value,
+        expected: valid.to_string(),
+    })
 }
 
 /// Whether a variable is set to any value that does not mean "off". [`invalid_switches`] reports misspelled values of
@@ -120,19 +137,37 @@ pub fn switch(text: &str) -> Result<bool, Expected> {
     }
 }
 
-pub fn number<N: FromStr + PartialOrd + Display>(text: &str, range: RangeInclusive<N>) -> Result<N, Expected> {
-    let number = text.trim().parse().ok().filter(|number| range.contains(number));
-    number.ok_or_else(|| Expected::Number { least: range.start().to_string(), most: range.end().to_string() })
+pub fn number<N: FromStr + PartialOrd + Display>(
+    text: &str,
+    range: RangeInclusive<N>,
+) -> Result<N, Expected> {
+    let number = text
+        .trim()
+        .parse()
+        .ok()
+        .filter(|number| range.contains(number));
+    number.ok_or_else(|| Expected::Number {
+        least: range.start().to_string(),
+        most: range.end().to_string(),
+    })
 }
 
 pub fn factor(text: &str) -> Result<f64, Expected> {
-    let factor = text.trim().parse().ok().filter(|factor: &f64| factor.is_finite() && *factor > 0.0);
+    let factor = text
+        .trim()
+        .parse()
+        .ok()
+        .filter(|factor: &f64| factor.is_finite() && *factor > 0.0);
     factor.ok_or(Expected::Factor)
 }
 
 pub fn one_of<T: Copy>(text: &str, choices: &[(&'static str, T)]) -> Result<T, Expected> {
-    let chosen = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
-    chosen.map(|(_, value)| *value).ok_or_else(|| Expected::OneOf(choices.iter().map(|(name, _)| *name).collect()))
+    let chosen = choices
+        .iter()
+        .find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
+    chosen
+        .map(|(_, value)| *value)
+        .ok_or_else(|| Expected::OneOf(choices.iter().map(|(name, _)| *name).collect()))
 }
 
 /// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros accept the same
@@ -146,12 +181,17 @@ pub fn duration(text: &str) -> Result<Duration, Expected> {
         // Convert to lower case first, since humantime reads an upper-case `M` as months.
         Err(_) => time_with_units(&text.to_lowercase()),
     };
-    duration.filter(|duration| !duration.is_zero()).ok_or(Expected::Time)
+    duration
+        .filter(|duration| !duration.is_zero())
+        .ok_or(Expected::Time)
 }
 
 /// Parses a time such as `1m 30s`. It adds the terms itself, because humantime can panic if their sum overflows.
 pub fn time_with_units(text: &str) -> Option<Duration> {
-    let terms = text.trim_end().as_bytes().chunk_by(|a, b| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic());
+    let terms = text
+        .trim_end()
+        .as_bytes()
+        .chunk_by(|a, b| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic());
     let times = terms.map(|term| humantime::parse_duration(str::from_utf8(term).ok()?).ok());
     times.reduce(|sum, time| sum?.checked_add(time?))?
 }
@@ -162,11 +202,30 @@ mod tests {
 
     #[test]
     fn values_are_read_as_people_type_them() {
-        assert!(["0", "False", " NO ", "off"].iter().all(|text| switch(text) == Ok(false)));
-        assert!(["1", "TRUE", "yes\r", "On"].iter().all(|text| switch(text) == Ok(true)));
-        assert_eq!([" 1.5", "2.0", "4"].map(factor), [Ok(1.5), Ok(2.0), Ok(4.0)]);
+        assert!(
+            ["0", "False", " NO ", "off"]
+                .iter()
+                .all(|text| switch(text) == Ok(false))
+        );
+        assert!(
+            ["1", "TRUE", "yes\r", "On"]
+                .iter()
+                .all(|text| switch(text) == Ok(true))
+        );
+        assert_eq!(
+            [" 1.5", "2.0", "4"].map(factor),
+            [Ok(1.5), Ok(2.0), Ok(4.0)]
+        );
         assert_eq!(one_of(" JSON", &[("terse", 1), ("json", 2)]), Ok(2));
-        for text in ["90", "90 s", "1m30s", "1M 30S", "1.5min", "90000ms", " 90 seconds "] {
+        for text in [
+            "90",
+            "90 s",
+            "1m30s",
+            "1M 30S",
+            "1.5min",
+            "90000ms",
+            " 90 seconds ",
+        ] {
             assert_eq!(duration(text), Ok(Duration::from_secs(90)), "{text}");
         }
         assert_eq!(duration("OFF"), Ok(Duration::MAX));
@@ -174,11 +233,25 @@ mod tests {
 
     #[test]
     fn other_values_are_refused() {
-        for text in
-            ["maybe", "-1", "nan", "inf", "1,5", "0.0", "0s", "99999999999999999h", "18446744073709551615s 1000ms"]
-        {
-            assert!(switch(text).is_err() && factor(text).is_err() && duration(text).is_err(), "{text}");
+        for text in [
+            "maybe",
+            "-1",
+            "nan",
+            "inf",
+            "1,5",
+            "0.0",
+            "0s",
+            "99999999999999999h",
+            "18446744073709551615s 1000ms",
+        ] {
+            assert!(
+                switch(text).is_err() && factor(text).is_err() && duration(text).is_err(),
+                "{text}"
+            );
         }
-        assert_eq!(number("9", 1..=8).unwrap_err().to_string(), "a whole number from 1 to 8");
+        assert_eq!(
+            number("9", 1..=8).unwrap_err().to_string(),
+            "a whole number from 1 to 8"
+        );
     }
 }

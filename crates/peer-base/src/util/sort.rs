@@ -8,7 +8,9 @@ use std::cmp::Ordering;
 /// Like [`slice::sort_by_key`].
 pub fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     if items.len() > 1 {
-        let swaps = swaps(items.len(), &|one, other| key(&items[one]).cmp(&key(&items[other])));
+        let swaps = swaps(items.len(), &|one, other| {
+            key(&items[one]).cmp(&key(&items[other]))
+        });
         for (one, other) in swaps {
             items.swap(one, other);
         }

@@ -39,14 +39,24 @@ pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> 
 
 /// Runs `run` on a new thread, and waits for its result. Use it when the current thread is panicking or its
 /// thread-locals are destroyed. Returns `None` if no thread can be started, or if `run` panics.
-pub fn run_apart<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    own(|| Builder::new().name(name.to_owned()).spawn(run)).ok()?.join().ok()
+pub fn run_apart<T: Send + 'static>(
+    name: &str,
+    run: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    own(|| Builder::new().name(name.to_owned()).spawn(run))
+        .ok()?
+        .join()
+        .ok()
 }
 
 /// Like [`spawn`], but with the larger stack that a thread needs to execute remote calls.
 pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
-    Builder::new().name(name.to_owned()).stack_size(CALL_STACK).spawn(run).map(drop)
+    Builder::new()
+        .name(name.to_owned())
+        .stack_size(CALL_STACK)
+        .spawn(run)
+        .map(drop)
 }
 
 /// Blocks the calling thread until `future` completes. Unlike tokio's `block_on`, this also works on a thread that

@@ -62,7 +62,8 @@ pub fn interrupt_grace(at: Instant) -> Duration {
 /// Rounds a duration down to tenths of a second, as reports show it.
 pub fn whole_tenths(duration: Duration) -> Duration {
     const TENTH: Duration = Duration::from_millis(100);
-    TENTH.saturating_mul(u32::try_from(duration.as_millis() / TENTH.as_millis()).unwrap_or(u32::MAX))
+    TENTH
+        .saturating_mul(u32::try_from(duration.as_millis() / TENTH.as_millis()).unwrap_or(u32::MAX))
 }
 /// The delay between the orderly exit of a process and the moment when the keeper kills its idle descendants.
 pub const LEAVE: Duration = Duration::from_millis(100);
@@ -112,7 +113,11 @@ const HEARTBEAT_MS: &str = "PEER_INTERNAL_HEARTBEAT_MS";
 /// How many heartbeats may be missed before the link counts as lost.
 pub const HEARTBEATS_MISSED: u32 = 3;
 /// The running times at which the harness prints its first three notices that a test is still running.
-pub(crate) const LONG_TEST: [Duration; 3] = [Duration::from_secs(10), Duration::from_secs(30), Duration::from_secs(60)];
+pub(crate) const LONG_TEST: [Duration; 3] = [
+    Duration::from_secs(10),
+    Duration::from_secs(30),
+    Duration::from_secs(60),
+];
 /// The interval between further notices, after the last one in `LONG_TEST`.
 pub(crate) const LONG_TEST_EACH: Duration = Duration::from_secs(60);
 /// Returns the running time at which the next notice about a long test is due. `reports` is the number of notices so
@@ -145,7 +150,10 @@ struct Clock {
     stood_still: Duration,
 }
 
-static CLOCK: Mutex<Clock> = Mutex::new(Clock { looked: None, stood_still: Duration::ZERO });
+static CLOCK: Mutex<Clock> = Mutex::new(Clock {
+    looked: None,
+    stood_still: Duration::ZERO,
+});
 
 /// Returns the current time on the deadline clock.
 pub fn now() -> Instant {
@@ -182,13 +190,21 @@ impl Deadline {
     /// Returns the deadline that is `timeout` from now. The deadline never passes if `timeout` is [`UNLIMITED`], or if
     /// it would overflow the clock.
     pub fn after(timeout: Duration) -> Self {
-        if timeout == UNLIMITED { Self(None) } else { Self(now().checked_add(timeout)) }
+        if timeout == UNLIMITED {
+            Self(None)
+        } else {
+            Self(now().checked_add(timeout))
+        }
     }
 
     /// Returns the deadline for a time limit that a test can configure. The deadline never passes if `PEER_DEBUG`
     /// selects a node for debugging.
     pub fn of_user(limit: Duration) -> Self {
-        Self::after(if debugged().is_some() { UNLIMITED } else { limit })
+        Self::after(if debugged().is_some() {
+            UNLIMITED
+        } else {
+            limit
+        })
     }
 
     pub fn at(instant: Option<Instant>) -> Self {
@@ -201,7 +217,8 @@ impl Deadline {
 
     /// The remaining time; [`UNLIMITED`] if there is no deadline.
     pub fn left(self) -> Duration {
-        self.0.map_or(UNLIMITED, |at| at.saturating_duration_since(now()))
+        self.0
+            .map_or(UNLIMITED, |at| at.saturating_duration_since(now()))
     }
 
     /// Completes when the deadline has passed; needs the I/O thread's timer.
@@ -241,23 +258,39 @@ pub fn keeper_answer() -> Duration {
 
 /// Returns the time between two heartbeats. This is `HEARTBEAT`, unless a test overrides it or `PEER_DEBUG` is set.
 pub fn heartbeat() -> Duration {
-    if debugged().is_some() { HEARTBEAT_DEBUGGED } else { beat() }
+    if debugged().is_some() {
+        HEARTBEAT_DEBUGGED
+    } else {
+        beat()
+    }
 }
 
 /// Returns the default `net_ticktime`. This is `TICKTIME`, or a much longer time if `PEER_DEBUG` is set, since a
 /// debugger may then pause a node.
 pub fn ticktime() -> Duration {
-    if debugged().is_some() { HEARTBEAT_DEBUGGED } else { TICKTIME }
+    if debugged().is_some() {
+        HEARTBEAT_DEBUGGED
+    } else {
+        TICKTIME
+    }
 }
 
 /// Returns the heartbeat interval, ignoring `PEER_DEBUG`. It is used by an end of a connection that sends heartbeats
 /// but does not wait for any.
 pub fn beat() -> Duration {
-    let asked = std::env::var(HEARTBEAT_MS).ok().and_then(|text| text.parse().ok());
-    asked.filter(|millis| *millis > 0).map_or(HEARTBEAT, Duration::from_millis)
+    let asked = std::env::var(HEARTBEAT_MS)
+        .ok()
+        .and_then(|text| text.parse().ok());
+    asked
+        .filter(|millis| *millis > 0)
+        .map_or(HEARTBEAT, Duration::from_millis)
 }
 
 /// Formats a duration for display: `5s`, `250ms`, `unlimited`.
 pub fn display(duration: Duration) -> String {
-    if duration == UNLIMITED { "unlimited".to_owned() } else { format!("{duration:?}") }
+    if duration == UNLIMITED {
+        "unlimited".to_owned()
+    } else {
+        format!("{duration:?}")
+    }
 }

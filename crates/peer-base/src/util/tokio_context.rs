@@ -24,17 +24,24 @@ pub(super) fn with(act: &mut (dyn FnMut() + Send)) {
 
 fn on_new_thread(act: &mut (dyn FnMut() + Send)) -> io::Result<()> {
     // Join the thread here. The scope would wait by parking, and so consume a wake that is meant for a `block_on`.
-    let joined = thread::scope(|scope| thread::Builder::new().spawn_scoped(scope, act).map(|thread| thread.join()))?;
+    let joined = thread::scope(|scope| {
+        thread::Builder::new()
+            .spawn_scoped(scope, act)
+            .map(|thread| thread.join())
+    })?;
     joined.map_err(|payload| panic::resume_unwind(payload))
 }
 
 /// Wraps the future of a task, so that any thread can wake the task. A wake can come from any destructor, such as that
 /// of a channel's sender.
-pub(super) fn wakeable(mut task: Pin<Box<dyn Future<Output = ()> + Send>>) -> impl Future<Output = ()> + Send {
+pub(super) fn wakeable(
+    mut task: Pin<Box<dyn Future<Output = ()> + Send>>,
+) -> impl Future<Output = ()> + Send {
     let mut waker = None;
     poll_fn(move |cx| {
         // The waker of a tokio task is the same in every poll.
-        let waker = waker.get_or_insert_with(|| Waker::from(Arc::new(TaskWaker(cx.waker().clone()))));
+        let waker =
+            waker.get_or_insert_with(|| Waker::from(Arc::new(TaskWaker(cx.waker().clone()))));
         task.as_mut().poll(&mut Context::from_waker(waker))
     })
 }

@@ -12,14 +12,22 @@ pub fn text(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
     let head = start(text, LIMIT / 2);
-    let tail = (text.len() - LIMIT / 2..).find(|at| text.is_char_boundary(*at)).unwrap_or(text.len());
-    Cow::Owned(format!("{head}\n[{} bytes are left out here]\n{}", tail - head.len(), &text[tail..]))
+    let tail = (text.len() - LIMIT / 2..)
+        .find(|at| text.is_char_boundary(*at))
+        .unwrap_or(text.len());
+    Cow::Owned(format!(
+        "{head}\n[{} bytes are left out here]\n{}",
+        tail - head.len(),
+        &text[tail..]
+    ))
 }
 
 /// Returns the longest prefix of `text` that has at most `longest` bytes and ends at a character boundary.
 pub fn start(text: &str, longest: usize) -> &str {
     // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
-    let end = (0..=longest.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
+    let end = (0..=longest.min(text.len()))
+        .rev()
+        .find(|at| text.is_char_boundary(*at));
     &text[..end.unwrap_or_default()]
 }
 
@@ -33,8 +41,11 @@ mod tests {
         assert_eq!(truncate(&short), short);
         let long = format!("begin{}end", "x".repeat(LIMIT));
         let half = LIMIT / 2;
-        let expected =
-            format!("begin{}\n[8 bytes are left out here]\n{}end", "x".repeat(half - 5), "x".repeat(half - 3));
+        let expected = format!(
+            "begin{}\n[8 bytes are left out here]\n{}end",
+            "x".repeat(half - 5),
+            "x".repeat(half - 3)
+        );
         assert_eq!(truncate(&long), expected);
         let wide = format!("x{}", "日".repeat(LIMIT));
         assert!(truncate(&wide).chars().all(|c| c.is_ascii() || c == '日'));

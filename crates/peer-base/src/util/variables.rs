@@ -24,11 +24,19 @@ pub struct Variable {
 }
 
 const fn switch(name: &'static str, needs: &'static [Need]) -> Variable {
-    Variable { name, is_switch: true, needs }
+    Variable {
+        name,
+        is_switch: true,
+        needs,
+    }
 }
 
 const fn value(name: &'static str, needs: &'static [Need]) -> Variable {
-    Variable { name, is_switch: false, needs }
+    Variable {
+        name,
+        is_switch: false,
+        needs,
+    }
 }
 
 const FAULTS: Need = Need::Feature("faults");
@@ -40,8 +48,19 @@ pub const KNOWN: &[Variable] = &[
     switch("PEER_BOOT_DEBUG", &[]),
     value("PEER_BUILD_PORTABLE", &[]),
     value("PEER_CAMPAIGN", &[FAULTS, NEMESIS]),
-    value("PEER_CRASH_STATE", &[FAULTS, Need::Test("reaches the exploration that saved the state")]),
-    value("PEER_DEBUG", &[Need::Test("starts a node whose name contains it (time limits are lifted anyway)")]),
+    value(
+        "PEER_CRASH_STATE",
+        &[
+            FAULTS,
+            Need::Test("reaches the exploration that saved the state"),
+        ],
+    ),
+    value(
+        "PEER_DEBUG",
+        &[Need::Test(
+            "starts a node whose name contains it (time limits are lifted anyway)",
+        )],
+    ),
     switch("PEER_DUMP_CORES", &[HARNESS]),
     value("PEER_DUMP_DIR", &[HARNESS]),
     switch("PEER_FAIL_ON_SKIP", &[]),
@@ -54,14 +73,23 @@ pub const KNOWN: &[Variable] = &[
     value("PEER_NEMESIS", &[FAULTS, NEMESIS]),
     switch("PEER_NET_FILTER", &[FAULTS]),
     switch("PEER_OTP", &[]),
-    value("PEER_PLACEMENT", &[Need::Test("starts a node that is free to run on any host")]),
+    value(
+        "PEER_PLACEMENT",
+        &[Need::Test("starts a node that is free to run on any host")],
+    ),
     value("PEER_PLACEMENT_ARGS", &[Need::Other("PEER_PLACEMENT")]),
     value("PEER_POSTGRES_BIN", &[SERVERS]),
     value("PEER_POSTGRES_URL", &[SERVERS]),
     value("PEER_REDIS_BIN", &[SERVERS]),
     value("PEER_REDIS_URL", &[SERVERS]),
-    value("PEER_SEED", &[Need::Test("is shuffled, or has random faults or clients")]),
-    value("PEER_SHRINK", &[FAULTS, Need::Test("has `#[peer_test]` and runs a nemesis")]),
+    value(
+        "PEER_SEED",
+        &[Need::Test("is shuffled, or has random faults or clients")],
+    ),
+    value(
+        "PEER_SHRINK",
+        &[FAULTS, Need::Test("has `#[peer_test]` and runs a nemesis")],
+    ),
     switch("PEER_STRICT", &[]),
     value("PEER_TIMETRAP_FACTOR", &[]),
     switch("PEER_TRACE", &[]),

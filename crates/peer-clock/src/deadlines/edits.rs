@@ -32,18 +32,30 @@ pub(crate) struct Shorten {
 
 impl Editor for Shorten {
     fn begin(&mut self, attached: io::Result<()>) {
-        self.errand.check(&attached, escapes::closed_wait(self.timed.is_wall()));
+        self.errand
+            .check(&attached, escapes::closed_wait(self.timed.is_wall()));
     }
 
     fn edit(&mut self, call: &mut SystemCall, _: Moment) -> bool {
-        let (timed, Some(ticket)) = (self.timed, self.ticket.upgrade()) else { return false };
+        let (timed, Some(ticket)) = (self.timed, self.ticket.upgrade()) else {
+            return false;
+        };
         // A call that was still suspended comes to the clock again.
-        if timed.is(call.number, call.arguments) && call.is_interrupted() && call.result != RESTART_BY_ACTION {
+        if timed.is(call.number, call.arguments)
+            && call.is_interrupted()
+            && call.result != RESTART_BY_ACTION
+        {
             let left = (self.due - time::monotonic()).max(0);
             match timed.limit {
                 // Only the kernel can clear the descriptor sets of `select`.
                 Limit::Countdown(unit) if left > 0 || !timed.is_sleep() => {
-                    if caller::write(self.errand.tid, timed.operand, &[left / SECOND, left % SECOND / unit]).is_ok() {
+                    if caller::write(
+                        self.errand.tid,
+                        timed.operand,
+                        &[left / SECOND, left % SECOND / unit],
+                    )
+                    .is_ok()
+                    {
                         ticket.restarted_with.store(left / unit * unit, SeqCst);
                         (call.number, call.result) = (timed.number, RESTART);
                     }
@@ -68,21 +80,38 @@ impl Editor for Prolong {
     fn begin(&mut self, attached: io::Result<()>) {
         if let Some(errand) = &mut self.errand {
             errand.check(&attached, escapes::closed_wait(true));
-            errand.answer(if attached.is_ok() { Answer::Value(RESTART) } else { Answer::Continue });
+            errand.answer(if attached.is_ok() {
+                Answer::Value(RESTART)
+            } else {
+                Answer::Continue
+            });
         }
     }
 
     fn edit(&mut self, call: &mut SystemCall, moment: Moment) -> bool {
-        let is_current = self.ticket.upgrade().is_some_and(|ticket| !ticket.is_ending.load(SeqCst));
+        let is_current = self
+            .ticket
+            .upgrade()
+            .is_some_and(|ticket| !ticket.is_ending.load(SeqCst));
         self.errand = None;
         if self.is_replaced {
-            let result = if call.is_interrupted() { RESTART } else { call.result };
-            *call = SystemCall { number: self.timed.number, arguments: self.timed.args, result };
+            let result = if call.is_interrupted() {
+                RESTART
+            } else {
+                call.result
+            };
+            *call = SystemCall {
+                number: self.timed.number,
+                arguments: self.timed.args,
+                result,
+            };
             return false;
         }
         match moment {
             _ if !is_current || !self.timed.is(call.number, call.arguments) => return false,
-            Moment::Entry => ((call.number, call.arguments), self.is_replaced) = (self.timed.unlimited(), true),
+            Moment::Entry => {
+                ((call.number, call.arguments), self.is_replaced) = (self.timed.unlimited(), true)
+            }
             Moment::Return => return call.is_interrupted() && call.result != RESTART_BY_ACTION,
         }
         true
@@ -98,14 +127,18 @@ pub(crate) struct Cancel {
 
 impl Editor for Cancel {
     fn begin(&mut self, attached: io::Result<()>) {
-        self.errand.take().inspect(|errand| errand.check(&attached, escapes::closed_timer(true)));
+        self.errand
+            .take()
+            .inspect(|errand| errand.check(&attached, escapes::closed_timer(true)));
     }
 
     fn edit(&mut self, call: &mut SystemCall, _: Moment) -> bool {
         const CANCELLED: i64 = -libc::ECANCELED as i64;
         match (call.number, call.result) {
             _ if call.arguments[0] as i32 != self.fd => {}
-            (libc::SYS_read | libc::SYS_readv, 1.. | CANCELLED) if !self.is_done.swap(true, SeqCst) => {
+            (libc::SYS_read | libc::SYS_readv, 1.. | CANCELLED)
+                if !self.is_done.swap(true, SeqCst) =>
+            {
                 call.result = CANCELLED;
             }
             (libc::SYS_timerfd_settime | libc::SYS_close, _) => self.is_done.store(true, SeqCst),

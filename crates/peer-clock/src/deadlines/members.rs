@@ -41,11 +41,16 @@ impl Members {
     }
 
     /// Returns the waits that are under way, among those that `is_wanted` selects.
-    pub(crate) fn waits(&mut self, is_wanted: impl Fn(&Wait) -> bool) -> impl Iterator<Item = (u32, &mut Wait)> {
+    pub(crate) fn waits(
+        &mut self,
+        is_wanted: impl Fn(&Wait) -> bool,
+    ) -> impl Iterator<Item = (u32, &mut Wait)> {
         self.threads.iter_mut().filter_map(move |(&tid, thread)| {
             let timed = thread.wait.as_ref().filter(|wait| is_wanted(wait))?.timed;
             let may_wait = match blocked_call(tid) {
-                Some(call) => timed.is(call.0, call.1) || timed.is_wall() && timed.unlimited() == call,
+                Some(call) => {
+                    timed.is(call.0, call.1) || timed.is_wall() && timed.unlimited() == call
+                }
                 None => thread.is_alive(tid),
             };
             thread.wait.take_if(|_| !may_wait);
@@ -56,9 +61,17 @@ impl Members {
     /// Returns the thread that has the number `id` in the pid namespace of `caller`, or `caller` if there is none.
     pub(crate) fn named_by(&mut self, caller: u32, id: u32) -> u32 {
         let ids = |tid| Some(Proc::Id(tid).status().ok()?.get("NSpid")?.to_owned());
-        let Some(depth @ 1..) = ids(caller).map(|ids| ids.matches('\t').count()) else { return id };
-        let is_it = |tid: &u32| ids(*tid).is_some_and(|ids| ids.split('\t').nth(depth) == Some(&id.to_string()));
-        self.processes().into_values().flatten().find(is_it).unwrap_or(caller)
+        let Some(depth @ 1..) = ids(caller).map(|ids| ids.matches('\t').count()) else {
+            return id;
+        };
+        let is_it = |tid: &u32| {
+            ids(*tid).is_some_and(|ids| ids.split('\t').nth(depth) == Some(&id.to_string()))
+        };
+        self.processes()
+            .into_values()
+            .flatten()
+            .find(is_it)
+            .unwrap_or(caller)
     }
 
     /// Lists the processes of the known threads, and their descendants.
@@ -82,7 +95,9 @@ impl Members {
 impl Thread {
     fn is_alive(&self, tid: u32) -> bool {
         match Proc::Task(tid, tid).stat() {
-            Ok(stat) => stat.number(Stat::START_TIME).is_some_and(|ticks| ticks as i64 <= self.seen / (SECOND / 100)),
+            Ok(stat) => stat
+                .number(Stat::START_TIME)
+                .is_some_and(|ticks| ticks as i64 <= self.seen / (SECOND / 100)),
             Err(error) => !matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESRCH)),
         }
     }
@@ -93,6 +108,8 @@ pub(crate) fn blocked_call(tid: u32) -> Option<(i64, [u64; 6])> {
     let text = Proc::Task(tid, tid).text("syscall").ok()?;
     let mut words = text.split(" 0x");
     let number = words.next()?.parse().ok()?;
-    let args: Vec<_> = words.filter_map(|word| u64::from_str_radix(word, 16).ok()).collect();
+    let args: Vec<_> = words
+        .filter_map(|word| u64::from_str_radix(word, 16).ok())
+        .collect();
     Some((number, *args.first_chunk()?))
 }

@@ -38,14 +38,22 @@ const CALLS: [(c_long, usize, Limit, c_int); 14] = [
 ];
 
 pub(crate) fn rules() -> impl Iterator<Item = Rule> {
-    let futexes = [FUTEX_WAIT, FUTEX_WAIT_BITSET, FUTEX_LOCK_PI, FUTEX_LOCK_PI2, FUTEX_WAIT_REQUEUE_PI]
-        .map(|command| Rule::always(SYS_futex).when_bits(1, FUTEX_CMD_MASK as u32, command as u32));
-    CALLS.into_iter().flat_map(move |(call, at, limit, _)| match limit {
-        // Only a positive number is a limit.
-        Limit::Millis => vec![Rule::any_bit(call, at, u32::MAX).when_bits(at, 1 << 31, 0)],
-        _ if call == SYS_futex => futexes.map(|rule| rule.unless_null(at)).concat(),
-        _ => Rule::always(call).unless_null(at).to_vec(),
-    })
+    let futexes = [
+        FUTEX_WAIT,
+        FUTEX_WAIT_BITSET,
+        FUTEX_LOCK_PI,
+        FUTEX_LOCK_PI2,
+        FUTEX_WAIT_REQUEUE_PI,
+    ]
+    .map(|command| Rule::always(SYS_futex).when_bits(1, FUTEX_CMD_MASK as u32, command as u32));
+    CALLS
+        .into_iter()
+        .flat_map(move |(call, at, limit, _)| match limit {
+            // Only a positive number is a limit.
+            Limit::Millis => vec![Rule::any_bit(call, at, u32::MAX).when_bits(at, 1 << 31, 0)],
+            _ if call == SYS_futex => futexes.map(|rule| rule.unless_null(at)).concat(),
+            _ => Rule::always(call).unless_null(at).to_vec(),
+        })
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -75,7 +83,13 @@ impl TimedCall {
             SYS_clock_nanosleep | SYS_nanosleep if args[at] == args[at + 1] => Limit::Countdown(1),
             _ => limit,
         };
-        Some(Self { number, args, limit, operand: args[at], timed_out: (-errno).into() })
+        Some(Self {
+            number,
+            args,
+            limit,
+            operand: args[at],
+            timed_out: (-errno).into(),
+        })
     }
 
     pub(crate) fn is_wall(&self) -> bool {
@@ -94,12 +108,23 @@ impl TimedCall {
     /// Returns the call that waits for the same event as this one, but without its wall-clock deadline.
     pub(crate) fn unlimited(&self) -> (c_long, [u64; 6]) {
         let [word, flags, value, _, other, bits] = self.args;
-        (if self.is_sleep() { SYS_pause } else { SYS_futex }, [word, flags, value, 0, other, bits])
+        (
+            if self.is_sleep() {
+                SYS_pause
+            } else {
+                SYS_futex
+            },
+            [word, flags, value, 0, other, bits],
+        )
     }
 
     /// Returns a result after which an event loop computes its time-out again.
     pub(crate) fn spurious(&self) -> Option<i64> {
         let is_computed = !self.is_sleep() && !matches!(self.limit, Limit::At(_));
-        is_computed.then_some(if self.number == SYS_futex { 0 } else { (-EINTR).into() })
+        is_computed.then_some(if self.number == SYS_futex {
+            0
+        } else {
+            (-EINTR).into()
+        })
     }
 }

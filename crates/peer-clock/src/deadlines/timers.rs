@@ -39,9 +39,19 @@ pub(crate) fn may_be_wall(caller: &Caller) -> bool {
 /// Performs a call of `timerfd_settime` with a time on a monotonic clock that is ahead by `skipped`.
 pub(crate) fn set_monotonic(caller: &Caller, skipped: i64) -> io::Result<()> {
     let [fd, flags, new, old, ..] = caller.call.args;
-    let (interval, deadline) = (caller.read_pair(new)?, caller.read_time(new + size_of::<Timespec>() as u64, 1)?);
-    let setting = [interval, time::timespec((deadline - skipped).max(deadline.min(1)))];
-    let previous = time::set_timer(&copy_descriptor(caller.pid(), fd as RawFd)?, flags as i32, setting)?;
+    let (interval, deadline) = (
+        caller.read_pair(new)?,
+        caller.read_time(new + size_of::<Timespec>() as u64, 1)?,
+    );
+    let setting = [
+        interval,
+        time::timespec((deadline - skipped).max(deadline.min(1))),
+    ];
+    let previous = time::set_timer(
+        &copy_descriptor(caller.pid(), fd as RawFd)?,
+        flags as i32,
+        setting,
+    )?;
     caller.write_unless_null(old, previous.as_flattened())
 }
 
@@ -58,12 +68,24 @@ impl Timers {
         let ([fd, flags, new, old, ..], pid) = (caller.call.args, caller.pid());
         let (fd, flags, interval) = (fd as RawFd, flags as i32, caller.read_pair(new)?);
         let deadline = caller.read_time(new + size_of::<Timespec>() as u64, 1)?;
-        self.0.retain(|key, timer| *key != (pid, fd) && timer.due > now);
+        self.0
+            .retain(|key, timer| *key != (pid, fd) && timer.due > now);
         if deadline == 0 {
             return Ok(false);
         }
-        let mut timer = Timer { started: started(pid), flags, interval, deadline, due: now };
-        caller.write_unless_null(old, timer.arm(&copy_descriptor(pid, fd)?, clock, now)?.as_flattened())?;
+        let mut timer = Timer {
+            started: started(pid),
+            flags,
+            interval,
+            deadline,
+            due: now,
+        };
+        caller.write_unless_null(
+            old,
+            timer
+                .arm(&copy_descriptor(pid, fd)?, clock, now)?
+                .as_flattened(),
+        )?;
         self.0.insert((pid, fd), timer);
         if interval != [0; 2] {
             unfollowed("`timerfd_settime` with an interval");
@@ -84,7 +106,8 @@ impl Timers {
                 && match copy_descriptor(pid, fd) {
                     Ok(file) => timer.is_in(&file) && timer.arm(&file, clock, now).is_ok(),
                     Err(error) => {
-                        if error.raw_os_error() != Some(libc::EBADF) && !processes::is_exiting(pid) {
+                        if error.raw_os_error() != Some(libc::EBADF) && !processes::is_exiting(pid)
+                        {
                             lost(pid);
                         }
                         false
@@ -98,7 +121,9 @@ impl Timers {
 impl Timer {
     fn arm(&mut self, file: &OwnedFd, clock: &Formula, now: i64) -> io::Result<[Timespec; 2]> {
         // The kernel would shorten a later time.
-        self.due = clock.reaches(self.deadline, now).min(i64::MAX - SECOND - time::base());
+        self.due = clock
+            .reaches(self.deadline, now)
+            .min(i64::MAX - SECOND - time::base());
         // A deadline in the past stays there, because it sets the phase of an interval.
         let overdue = (clock.at(now) - self.deadline).max(0);
         let expiry = (self.due - overdue).saturating_add(time::base()).max(1);
@@ -108,12 +133,15 @@ impl Timer {
     /// Whether the file still has this setting. The program may have closed it, given it a relative time, or set it
     /// through another descriptor.
     fn is_in(&self, file: &OwnedFd) -> bool {
-        let info = Proc::Own.descriptor_info(file.as_raw_fd()).unwrap_or_default();
+        let info = Proc::Own
+            .descriptor_info(file.as_raw_fd())
+            .unwrap_or_default();
         let (before, left, after) = (time::monotonic(), time::timer_left(file), time::monotonic());
         has_wall_clock(&info) && left > 0 && (before..=after).contains(&(self.due - left))
     }
 }
 
 pub(crate) fn has_wall_clock(info: &Fields) -> bool {
-    info.number("clockid").is_some_and(|clock| is_wall(clock as i32))
+    info.number("clockid")
+        .is_some_and(|clock| is_wall(clock as i32))
 }

@@ -39,7 +39,12 @@ pub(crate) enum Need {
 }
 
 impl Wait {
-    pub(crate) fn read(caller: &Caller, timed: TimedCall, clock: &Formula, now: i64) -> io::Result<Self> {
+    pub(crate) fn read(
+        caller: &Caller,
+        timed: TimedCall,
+        clock: &Formula,
+        now: i64,
+    ) -> io::Result<Self> {
         let limit = match timed.limit {
             Limit::Millis => i64::from(timed.operand as i32) * 1_000_000,
             Limit::After => caller.read_time(timed.operand, 1)?,
@@ -52,35 +57,63 @@ impl Wait {
     fn new(timed: TimedCall, limit: i64, clock: &Formula, now: i64) -> Self {
         let (deadline, kernel_end) = match timed.limit {
             Limit::At(_) => (limit, limit - if timed.is_wall() { clock.base } else { 0 }),
-            _ => (limit.saturating_add(now + clock.skipped), limit.saturating_add(now)),
+            _ => (
+                limit.saturating_add(now + clock.skipped),
+                limit.saturating_add(now),
+            ),
         };
         let (due, length, is_prolonged, ticket) = Default::default();
-        let mut wait = Self { timed, deadline, due, length, kernel_end, is_prolonged, ticket };
+        let mut wait = Self {
+            timed,
+            deadline,
+            due,
+            length,
+            kernel_end,
+            is_prolonged,
+            ticket,
+        };
         wait.follow(clock, now);
-        Self { length: wait.due.saturating_sub(now), ..wait }
+        Self {
+            length: wait.due.saturating_sub(now),
+            ..wait
+        }
     }
 
     /// Whether the call of `next` only continues this wait, because the tracer has started it again.
     pub(crate) fn is_continued_by(&self, next: &Self, tid: u32) -> bool {
-        let is_restarted = next.length > 0 && self.ticket.restarted_with.load(SeqCst) == next.length;
+        let is_restarted =
+            next.length > 0 && self.ticket.restarted_with.load(SeqCst) == next.length;
         self.timed == next.timed && (is_restarted || peer_inspect::is_repeating(tid))
     }
 
     /// Returns the wait after an interruption. It goes on in the call of `next`, or else in its own.
     pub(crate) fn resumed(self, next: Option<&Self>) -> Self {
-        Self { kernel_end: next.unwrap_or(&self).kernel_end, is_prolonged: false, ticket: Arc::default(), ..self }
+        Self {
+            kernel_end: next.unwrap_or(&self).kernel_end,
+            is_prolonged: false,
+            ticket: Arc::default(),
+            ..self
+        }
     }
 
     /// Returns the wait after a spurious wake-up. If the tracer takes that for its own interruption and repeats the call,
     /// the wait is due at once.
     pub(crate) fn woken(self) -> Self {
         self.ticket.is_ending.store(true, SeqCst);
-        Self { deadline: 0, due: 0, ..self }
+        Self {
+            deadline: 0,
+            due: 0,
+            ..self
+        }
     }
 
     /// Moves the end of the wait after a change of the clock.
     pub(crate) fn follow(&mut self, clock: &Formula, now: i64) {
-        self.due = if self.timed.is_wall() { clock.reaches(self.deadline, now) } else { self.deadline - clock.skipped };
+        self.due = if self.timed.is_wall() {
+            clock.reaches(self.deadline, now)
+        } else {
+            self.deadline - clock.skipped
+        };
     }
 
     pub(crate) fn need(&self, now: i64) -> Need {
@@ -97,13 +130,29 @@ impl Wait {
     pub(crate) fn shorten(&self, errand: Errand, now: i64) {
         self.ticket.is_ending.store(self.due <= now, SeqCst);
         let (timed, ticket, due) = (self.timed, Arc::downgrade(&self.ticket), self.due);
-        edit_calls(errand.tid, Box::new(Shorten { errand, timed, ticket, due }));
+        edit_calls(
+            errand.tid,
+            Box::new(Shorten {
+                errand,
+                timed,
+                ticket,
+                due,
+            }),
+        );
     }
 
     pub(crate) fn prolong(&mut self, errand: Errand) {
         self.is_prolonged = true;
         let (timed, ticket) = (self.timed, Arc::downgrade(&self.ticket));
-        edit_calls(errand.tid, Box::new(Prolong { errand: Some(errand), timed, ticket, is_replaced: false }));
+        edit_calls(
+            errand.tid,
+            Box::new(Prolong {
+                errand: Some(errand),
+                timed,
+                ticket,
+                is_replaced: false,
+            }),
+        );
     }
 }
 
@@ -114,8 +163,14 @@ mod tests {
 
     #[test]
     fn the_kernel_keeps_a_wait_until_the_clock_differs() {
-        let clock = |skipped, offset| Formula { skipped, offset, ..Formula::true_clock(1000) };
-        let sleep = |id, flags| TimedCall::decode(libc::SYS_clock_nanosleep, [id, flags, 8, 0, 0, 0]).unwrap();
+        let clock = |skipped, offset| Formula {
+            skipped,
+            offset,
+            ..Formula::true_clock(1000)
+        };
+        let sleep = |id, flags| {
+            TimedCall::decode(libc::SYS_clock_nanosleep, [id, flags, 8, 0, 0, 0]).unwrap()
+        };
         // A relative, a monotonic and a wall-clock sleep from 10 to 110, and what they need at 40.
         let needs = |later: Formula| {
             [(sleep(1, 0), 100), (sleep(1, 1), 110), (sleep(0, 1), 1110)].map(|(timed, limit)| {
@@ -128,6 +183,9 @@ mod tests {
         assert_eq!(needs(clock(69, 0)), [41; 3].map(EndAt));
         assert_eq!(needs(clock(70, 0)), [EndNow, EndNow, EndNow]);
         assert_eq!(needs(clock(0, -5)), [Nothing, Nothing, Need::Prolong]);
-        assert_eq!(Wait::new(sleep(1, 0), 100, &clock(500, 0), 10).need(10), Nothing);
+        assert_eq!(
+            Wait::new(sleep(1, 0), 100, &clock(500, 0), 10).need(10),
+            Nothing
+        );
     }
 }

@@ -23,7 +23,13 @@ const SYS_futex_wait: c_long = 455;
 /// because our own code in the node adds the skipped time to its result.
 static HAS_FAST_CLOCK: LazyLock<bool> = LazyLock::new(|| {
     // Without its listener, the filter makes the call fail.
-    let probe = || Filter::new(&[Rule::always(SYS_clock_gettime)]).install().map(drop).is_ok() && time::monotonic() > 0;
+    let probe = || {
+        Filter::new(&[Rule::always(SYS_clock_gettime)])
+            .install()
+            .map(drop)
+            .is_ok()
+            && time::monotonic() > 0
+    };
     threads::run_apart("peer-clock", probe).unwrap_or_default()
 });
 
@@ -67,21 +73,49 @@ pub(crate) fn rules() -> Vec<Rule> {
         (SYS_mq_timedreceive, 4),
     ];
     timeouts::rules()
-        .chain([SYS_execve, SYS_execveat, SYS_restart_syscall, SYS_io_uring_setup].map(Rule::always))
+        .chain(
+            [
+                SYS_execve,
+                SYS_execveat,
+                SYS_restart_syscall,
+                SYS_io_uring_setup,
+            ]
+            .map(Rule::always),
+        )
         .chain([SYS_gettimeofday, SYS_settimeofday, SYS_time, SYS_adjtimex].map(Rule::always))
         .chain([SYS_timer_settime, SYS_timer_delete, SYS_alarm].map(Rule::always))
-        .chain([on(SYS_setitimer, ITIMER_REAL), Rule::any_bit(SYS_timerfd_settime, 1, TIMER_ABSTIME as u32)])
-        .chain(monotonic.chain(WALL_CLOCKS).map(|clock| on(SYS_clock_gettime, clock)))
+        .chain([
+            on(SYS_setitimer, ITIMER_REAL),
+            Rule::any_bit(SYS_timerfd_settime, 1, TIMER_ABSTIME as u32),
+        ])
+        .chain(
+            monotonic
+                .chain(WALL_CLOCKS)
+                .map(|clock| on(SYS_clock_gettime, clock)),
+        )
         .chain([SYS_clock_adjtime, SYS_clock_settime].map(|call| on(call, CLOCK_REALTIME)))
-        .chain([PTRACE_TRACEME, PTRACE_ATTACH, PTRACE_SEIZE].map(|request| on(SYS_ptrace, request.cast_signed())))
-        .chain(with_pointer.into_iter().flat_map(|(call, at)| Rule::always(call).unless_null(at)))
+        .chain(
+            [PTRACE_TRACEME, PTRACE_ATTACH, PTRACE_SEIZE]
+                .map(|request| on(SYS_ptrace, request.cast_signed())),
+        )
+        .chain(
+            with_pointer
+                .into_iter()
+                .flat_map(|(call, at)| Rule::always(call).unless_null(at)),
+        )
         .collect()
 }
 
 /// Classifies a call that matches one of the [`rules`], or that a 32-bit program has made.
 pub(crate) fn request(caller: &Caller) -> Request {
-    let Notification { call, args, tid, .. } = caller.call;
-    let adjusts = |timex| caller.read_word(timex).is_ok_and(|modes| ![0, ADJ_OFFSET_SS_READ].contains(&modes));
+    let Notification {
+        call, args, tid, ..
+    } = caller.call;
+    let adjusts = |timex| {
+        caller
+            .read_word(timex)
+            .is_ok_and(|modes| ![0, ADJ_OFFSET_SS_READ].contains(&modes))
+    };
     let unfollowed = |what, is_wall| Request::Unfollowed(escapes::call(what, is_wall));
     let (Some(call), [first, second, ..]) = (call, args.map(|argument| argument as c_int)) else {
         return Request::Unrelated;
@@ -89,23 +123,32 @@ pub(crate) fn request(caller: &Caller) -> Request {
     match call {
         SYS_execve | SYS_execveat => Request::Exec,
         SYS_rt_sigaction if interrupts(caller) => Request::InterruptingHandler,
-        SYS_ptrace => Request::Trace((args[0] != u64::from(PTRACE_TRACEME)).then_some(args[1] as u32)),
+        SYS_ptrace => {
+            Request::Trace((args[0] != u64::from(PTRACE_TRACEME)).then_some(args[1] as u32))
+        }
         SYS_time if args[0] == PAGES_REQUEST => Request::Pages,
         SYS_time => Request::Read(Reading::Time),
         SYS_gettimeofday => Request::Read(Reading::Gettimeofday),
         SYS_clock_gettime | SYS_clock_nanosleep if first == CLOCK_REALTIME_ALARM => {
             unfollowed("`CLOCK_REALTIME_ALARM`", true)
         }
-        SYS_clock_gettime => Request::Read(if is_wall(first) { Reading::ClockGettime } else { Reading::Monotonic }),
+        SYS_clock_gettime => Request::Read(if is_wall(first) {
+            Reading::ClockGettime
+        } else {
+            Reading::Monotonic
+        }),
         SYS_futex if TimedCall::decode(call, args).is_none() => {
-            let is_wall = second & FUTEX_CMD_MASK == FUTEX_LOCK_PI || second & FUTEX_CLOCK_REALTIME != 0;
+            let is_wall =
+                second & FUTEX_CMD_MASK == FUTEX_LOCK_PI || second & FUTEX_CLOCK_REALTIME != 0;
             unfollowed("`futex` on a mutex with priority inheritance", is_wall)
         }
         SYS_restart_syscall => Request::Resume,
         SYS_timerfd_settime => Request::SetTimer,
         SYS_timer_settime => match clock_of_timer(tid, first) {
             clock if !is_wall(clock) && !is_monotonic(clock) => Request::Unrelated,
-            clock if second & TIMER_ABSTIME != 0 => unfollowed("`timer_settime` with `TIMER_ABSTIME`", is_wall(clock)),
+            clock if second & TIMER_ABSTIME != 0 => {
+                unfollowed("`timer_settime` with `TIMER_ABSTIME`", is_wall(clock))
+            }
             _ => Request::SetAlarm,
         },
         SYS_timer_delete | SYS_setitimer | SYS_alarm => Request::SetAlarm,
@@ -125,14 +168,22 @@ pub(crate) fn request(caller: &Caller) -> Request {
 /// Whether `rt_sigaction` installs a handler without `SA_RESTART`, for a signal that can arrive at any moment.
 fn interrupts(caller: &Caller) -> bool {
     let [signal, action, ..] = caller.call.args;
-    let is_interrupting = |[handler, flags]: [i64; 2]| handler as usize > SIG_IGN && flags as c_int & SA_RESTART == 0;
-    !matches!(signal as c_int, SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGABRT | SIGTRAP | SIGSYS | SIGPIPE)
-        && caller.read_pair(action).is_ok_and(is_interrupting)
+    let is_interrupting =
+        |[handler, flags]: [i64; 2]| handler as usize > SIG_IGN && flags as c_int & SA_RESTART == 0;
+    !matches!(
+        signal as c_int,
+        SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGABRT | SIGTRAP | SIGSYS | SIGPIPE
+    ) && caller.read_pair(action).is_ok_and(is_interrupting)
 }
 
 /// Looks up the clock of a POSIX timer. Some kernels do not list timers, and then it may be the wall clock.
 fn clock_of_timer(tid: u32, timer: i32) -> i32 {
-    let (timers, heading) = (Proc::Id(tid).text("timers").unwrap_or_default(), format!("ID: {timer}"));
+    let (timers, heading) = (
+        Proc::Id(tid).text("timers").unwrap_or_default(),
+        format!("ID: {timer}"),
+    );
     let mut lines = timers.lines().skip_while(|line| *line != heading);
-    lines.find_map(|line| line.strip_prefix("ClockID: ")?.parse().ok()).unwrap_or(CLOCK_REALTIME)
+    lines
+        .find_map(|line| line.strip_prefix("ClockID: ")?.parse().ok())
+        .unwrap_or(CLOCK_REALTIME)
 }

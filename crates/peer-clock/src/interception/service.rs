@@ -24,7 +24,14 @@ use crate::state::{Shared, State};
 
 pub(crate) fn start(clock: Arc<Shared>) -> (Arc<dyn Service>, FirstExec) {
     let (first_exec, result) = oneshot::channel();
-    (Arc::new(Server { rules: calls::rules(), clock, start: Arc::new(Mutex::new(Start::Awaited(first_exec))) }), result)
+    (
+        Arc::new(Server {
+            rules: calls::rules(),
+            clock,
+            start: Arc::new(Mutex::new(Start::Awaited(first_exec))),
+        }),
+        result,
+    )
 }
 
 struct Server {
@@ -44,14 +51,19 @@ impl Service for Server {
     }
 
     fn receive(&self, listener: &Arc<Listener>, call: Notification) {
-        let caller = Caller { listener: Arc::clone(listener), call };
+        let caller = Caller {
+            listener: Arc::clone(listener),
+            call,
+        };
         let request = calls::request(&caller);
         // The answer is given under the lock, so that no change of the clock finds a wait that is still suspended.
         let state = &mut *self.clock.state.lock();
-        let answer = self.serve(&caller, &request, state).unwrap_or_else(|error| {
-            self.report(&caller, &request, &state.formula, &error);
-            Some(Answer::Continue)
-        });
+        let answer = self
+            .serve(&caller, &request, state)
+            .unwrap_or_else(|error| {
+                self.report(&caller, &request, &state.formula, &error);
+                Some(Answer::Continue)
+            });
         answer.inspect(|answer| caller.answer(*answer));
     }
 
@@ -65,8 +77,17 @@ impl Service for Server {
 
 impl Server {
     /// Returns `None` if the call is answered elsewhere.
-    fn serve(&self, caller: &Caller, request: &Request, state: &mut State) -> io::Result<Option<Answer>> {
-        let (pages, errands, tid) = (&self.clock.readers.pages, &self.clock.errands, caller.call.tid);
+    fn serve(
+        &self,
+        caller: &Caller,
+        request: &Request,
+        state: &mut State,
+    ) -> io::Result<Option<Answer>> {
+        let (pages, errands, tid) = (
+            &self.clock.readers.pages,
+            &self.clock.errands,
+            caller.call.tid,
+        );
         let (formula, now, thread) = (state.formula, time::monotonic(), state.members.note(tid));
         let errand = || errands.begin(tid, Some(caller));
         Ok(Some(match request {
@@ -76,7 +97,9 @@ impl Server {
             }
             Request::Pages => {
                 (thread.wait, thread.is_outdated) = (None, false); // It runs a new program.
-                caller.listener.answer_with_descriptor(&caller.call, pages, true);
+                caller
+                    .listener
+                    .answer_with_descriptor(&caller.call, pages, true);
                 return Ok(None);
             }
             // The guard would keep the user's debugger away.
@@ -86,9 +109,16 @@ impl Server {
                 return Ok(None);
             }
             Request::Trace(target) => {
-                let (mut errand, target) = (errand(), target.map_or(tid, |id| state.members.named_by(tid, id)));
+                let (mut errand, target) = (
+                    errand(),
+                    target.map_or(tid, |id| state.members.named_by(tid, id)),
+                );
                 peer_inspect::make_way(processes::of_thread(target), tid, move |restarts| {
-                    errand.answer(if restarts { Answer::Value(RESTART_ALWAYS) } else { Answer::Continue });
+                    errand.answer(if restarts {
+                        Answer::Value(RESTART_ALWAYS)
+                    } else {
+                        Answer::Continue
+                    });
                 });
                 return Ok(None);
             }
@@ -98,10 +128,18 @@ impl Server {
                 Answer::Value(read(caller, reading, &formula)?)
             }
             Request::Wait(timed) => {
-                let (previous, wait) = (thread.wait.take(), Wait::read(caller, *timed, &formula, now)?);
+                let (previous, wait) = (
+                    thread.wait.take(),
+                    Wait::read(caller, *timed, &formula, now)?,
+                );
                 let is_outdated = wait.length > 0 && std::mem::take(&mut thread.is_outdated);
-                match (previous.filter(|previous| previous.is_continued_by(&wait, tid)), timed.spurious()) {
-                    (Some(previous), _) => return self.begin_wait(caller, previous.resumed(Some(&wait)), state, now),
+                match (
+                    previous.filter(|previous| previous.is_continued_by(&wait, tid)),
+                    timed.spurious(),
+                ) {
+                    (Some(previous), _) => {
+                        return self.begin_wait(caller, previous.resumed(Some(&wait)), state, now);
+                    }
                     (None, Some(result)) if is_outdated => {
                         thread.wait = Some(wait.woken());
                         Answer::Value(result)
@@ -109,16 +147,25 @@ impl Server {
                     (None, _) => return self.begin_wait(caller, wait, state, now),
                 }
             }
-            Request::Resume => match thread.wait.take().filter(|wait| wait.timed.args == caller.call.args) {
+            Request::Resume => match thread
+                .wait
+                .take()
+                .filter(|wait| wait.timed.args == caller.call.args)
+            {
                 Some(wait) => return self.begin_wait(caller, wait.resumed(None), state, now),
                 None => Answer::Continue,
             },
             Request::SetTimer if timers::may_be_wall(caller) => {
-                state.has_cancellable |= caller.call.args[1] as i32 & libc::TFD_TIMER_CANCEL_ON_SET != 0;
+                state.has_cancellable |=
+                    caller.call.args[1] as i32 & libc::TFD_TIMER_CANCEL_ON_SET != 0;
                 let unfollowed = |what| errands.unfollowed(tid, escapes::call(what, true));
                 let is_set = state.timers.set(caller, &formula, now, unfollowed)?;
                 pages.mark_read(is_set && !formula.is_true());
-                if is_set { Answer::Value(0) } else { Answer::Continue }
+                if is_set {
+                    Answer::Value(0)
+                } else {
+                    Answer::Continue
+                }
             }
             Request::SetTimer if formula.skipped != 0 => {
                 timers::set_monotonic(caller, formula.skipped).map(|()| Answer::Value(0))?
@@ -129,21 +176,40 @@ impl Server {
                 errands.unfollowed(tid, *escape);
                 Answer::Continue
             }
-            Request::InterruptingHandler | Request::Read(_) | Request::SetTimer | Request::Unrelated => {
-                Answer::Continue
-            }
+            Request::InterruptingHandler
+            | Request::Read(_)
+            | Request::SetTimer
+            | Request::Unrelated => Answer::Continue,
         }))
     }
 
-    fn begin_wait(&self, caller: &Caller, mut wait: Wait, state: &mut State, now: i64) -> io::Result<Option<Answer>> {
-        let (TimedCall { limit, timed_out, args: [word, _, value, ..], .. }, need) = (wait.timed, wait.need(now));
+    fn begin_wait(
+        &self,
+        caller: &Caller,
+        mut wait: Wait,
+        state: &mut State,
+        now: i64,
+    ) -> io::Result<Option<Answer>> {
+        let (
+            TimedCall {
+                limit,
+                timed_out,
+                args: [word, _, value, ..],
+                ..
+            },
+            need,
+        ) = (wait.timed, wait.need(now));
         if wait.timed.is_wall() {
             self.clock.readers.pages.mark_read(!state.formula.is_true());
         }
         match need {
             Need::EndNow if matches!(limit, Limit::At(_)) => {
                 let has_changed = !wait.timed.is_sleep() && caller.read_word(word)? != value as u32;
-                return Ok(Some(Answer::Value(if has_changed { (-libc::EAGAIN).into() } else { timed_out })));
+                return Ok(Some(Answer::Value(if has_changed {
+                    (-libc::EAGAIN).into()
+                } else {
+                    timed_out
+                })));
             }
             Need::Prolong => wait.prolong(self.clock.errands.begin(caller.call.tid, Some(caller))),
             _ => {}
@@ -162,12 +228,15 @@ impl Server {
         let (errands, tid) = (&self.clock.errands, caller.call.tid);
         let is_wall = match request {
             _ if is_invalid || !caller.is_waiting() => return,
-            Request::SetTimer => return errands.refused(tid, escapes::closed_timer(timers::may_be_wall(caller))),
+            Request::SetTimer => {
+                return errands.refused(tid, escapes::closed_timer(timers::may_be_wall(caller)));
+            }
             Request::Wait(timed) => timed.is_wall(),
             _ => matches!(request, Request::Read(_)),
         };
         if is_wall && !processes::is_exiting(caller.pid()) {
-            let why = "`peer` cannot access its memory, as after `PR_SET_DUMPABLE` or a change of user";
+            let why =
+                "`peer` cannot access its memory, as after `PR_SET_DUMPABLE` or a change of user";
             errands.missed(caller.pid(), format!("{why}: {error}; {}", escapes::PERMIT));
         } else if formula.skipped != 0 {
             errands.refused(tid, escapes::closed_wait(false));
@@ -179,14 +248,24 @@ impl Server {
 fn read(caller: &Caller, reading: &Reading, formula: &Formula) -> io::Result<i64> {
     let [first, second, ..] = caller.call.args;
     let now = |clock| {
-        let base =
-            if clock == libc::CLOCK_REALTIME_COARSE { libc::CLOCK_MONOTONIC_COARSE } else { libc::CLOCK_MONOTONIC };
-        time::timespec(formula.at(time::read(base)).saturating_add(time::lead_of(clock)))
+        let base = if clock == libc::CLOCK_REALTIME_COARSE {
+            libc::CLOCK_MONOTONIC_COARSE
+        } else {
+            libc::CLOCK_MONOTONIC
+        };
+        time::timespec(
+            formula
+                .at(time::read(base))
+                .saturating_add(time::lead_of(clock)),
+        )
     };
     match reading {
-        Reading::Monotonic => {
-            caller.write(second, &time::timespec(time::read(first as i32) + formula.skipped)).map(|()| 0)
-        }
+        Reading::Monotonic => caller
+            .write(
+                second,
+                &time::timespec(time::read(first as i32) + formula.skipped),
+            )
+            .map(|()| 0),
         Reading::ClockGettime => caller.write(second, &now(first as i32)).map(|()| 0),
         Reading::Gettimeofday => {
             let [seconds, nanos] = now(libc::CLOCK_REALTIME);
@@ -195,7 +274,9 @@ fn read(caller: &Caller, reading: &Reading, formula: &Formula) -> io::Result<i64
         }
         Reading::Time => {
             let [seconds, _] = now(libc::CLOCK_REALTIME_COARSE);
-            caller.write_unless_null(first, &[seconds]).map(|()| seconds)
+            caller
+                .write_unless_null(first, &[seconds])
+                .map(|()| seconds)
         }
     }
 }

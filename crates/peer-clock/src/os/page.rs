@@ -80,13 +80,27 @@ impl Pages {
         file.write_all([CODE, [0; PAGE]].as_flattened())?;
         let access = libc::PROT_READ | libc::PROT_WRITE;
         // SAFETY: the kernel chooses a free address.
-        let start =
-            unsafe { libc::mmap(std::ptr::null_mut(), 2 * PAGE, access, libc::MAP_SHARED, file.as_raw_fd(), 0) };
+        let start = unsafe {
+            libc::mmap(
+                std::ptr::null_mut(),
+                2 * PAGE,
+                access,
+                libc::MAP_SHARED,
+                file.as_raw_fd(),
+                0,
+            )
+        };
         if start == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        let pages = Self { file, start: start.expose_provenance() };
-        pages.data().tai.store(time::lead_of(libc::CLOCK_TAI) / SECOND, SeqCst);
+        let pages = Self {
+            file,
+            start: start.expose_provenance(),
+        };
+        pages
+            .data()
+            .tai
+            .store(time::lead_of(libc::CLOCK_TAI) / SECOND, SeqCst);
         Ok(pages)
     }
 
@@ -97,7 +111,11 @@ impl Pages {
         let formula = make();
         // SAFETY: a formula consists of `WORDS` integers.
         let words = unsafe { std::mem::transmute::<Formula, [i64; WORDS]>(formula) };
-        self.data().formula.iter().zip(words).for_each(|(field, word)| field.store(word, SeqCst));
+        self.data()
+            .formula
+            .iter()
+            .zip(words)
+            .for_each(|(field, word)| field.store(word, SeqCst));
         self.data().version.fetch_add(1, SeqCst);
         formula
     }
@@ -113,7 +131,9 @@ impl Pages {
 
     /// Records a read of the current formula, or a timer on it. `is_wrong` means that a fault was visible.
     pub(crate) fn mark_read(&self, is_wrong: bool) {
-        [false, is_wrong].into_iter().for_each(|is_wrong| self.mark(is_wrong).store(self.version(), SeqCst));
+        [false, is_wrong]
+            .into_iter()
+            .for_each(|is_wrong| self.mark(is_wrong).store(self.version(), SeqCst));
     }
 
     /// Whether a process has read a time from the current formula, and with `is_wrong`, a wrong one.
@@ -122,7 +142,11 @@ impl Pages {
     }
 
     fn mark(&self, is_wrong: bool) -> &AtomicI64 {
-        if is_wrong { &self.data().read } else { &self.data().seen }
+        if is_wrong {
+            &self.data().read
+        } else {
+            &self.data().seen
+        }
     }
 
     fn version(&self) -> i64 {
@@ -163,14 +187,23 @@ mod tests {
 
     #[test]
     fn the_code_computes_what_the_formula_does() {
-        type Stub = extern "C" fn(usize, usize, usize, extern "C" fn(i32, &mut Timespec) -> i32) -> i64;
+        type Stub =
+            extern "C" fn(usize, usize, usize, extern "C" fn(i32, &mut Timespec) -> i32) -> i64;
         let pages = Pages::new().unwrap();
         // SAFETY: the first page holds functions of this type.
         let [clock_gettime, gettimeofday, time] = unsafe {
-            assert_eq!(libc::mprotect(pages.start as _, PAGE, libc::PROT_READ | libc::PROT_EXEC), 0);
-            functions(pages.start as u64).map(|address| std::mem::transmute::<*const (), Stub>(address as _))
+            assert_eq!(
+                libc::mprotect(pages.start as _, PAGE, libc::PROT_READ | libc::PROT_EXEC),
+                0
+            );
+            functions(pages.start as u64)
+                .map(|address| std::mem::transmute::<*const (), Stub>(address as _))
         };
-        let bases = [1000, 1_800_000_000 * SECOND - 250, 7_000_000_000 * SECOND - 250];
+        let bases = [
+            1000,
+            1_800_000_000 * SECOND - 250,
+            7_000_000_000 * SECOND - 250,
+        ];
         for formula in samples().flat_map(|formula| bases.map(|base| Formula { base, ..formula })) {
             for now in (150..300).chain([SECOND - 1, 86_400 * SECOND + 123_456_789]) {
                 pages.publish(|| formula);
@@ -182,9 +215,21 @@ mod tests {
                     gettimeofday(at + 16, 0, 0, monotonic),
                     time(at + 32, 0, 0, monotonic),
                 ];
-                assert_eq!((results, out), ([0, 0, seconds], [seconds, nanos, seconds, nanos / 1000, seconds]));
-                assert_eq!([true, false].map(|wrong| pages.was_read(wrong)), [formula.error(now) != 0, true]);
-                for (clock, lead) in [(libc::CLOCK_BOOTTIME, formula.skipped), (libc::CLOCK_THREAD_CPUTIME_ID, 0)] {
+                assert_eq!(
+                    (results, out),
+                    (
+                        [0, 0, seconds],
+                        [seconds, nanos, seconds, nanos / 1000, seconds]
+                    )
+                );
+                assert_eq!(
+                    [true, false].map(|wrong| pages.was_read(wrong)),
+                    [formula.error(now) != 0, true]
+                );
+                for (clock, lead) in [
+                    (libc::CLOCK_BOOTTIME, formula.skipped),
+                    (libc::CLOCK_THREAD_CPUTIME_ID, 0),
+                ] {
                     clock_gettime(clock as usize, at, 0, monotonic);
                     assert_eq!(out[..2], timespec(now + lead));
                 }

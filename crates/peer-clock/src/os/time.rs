@@ -10,8 +10,12 @@ pub(crate) const MONOTONIC_CLOCKS: u32 = 1 << libc::CLOCK_MONOTONIC
     | 1 << libc::CLOCK_MONOTONIC_RAW
     | 1 << libc::CLOCK_MONOTONIC_COARSE
     | 1 << libc::CLOCK_BOOTTIME;
-pub(crate) const WALL_CLOCKS: [i32; 4] =
-    [libc::CLOCK_REALTIME, libc::CLOCK_REALTIME_COARSE, libc::CLOCK_TAI, libc::CLOCK_REALTIME_ALARM];
+pub(crate) const WALL_CLOCKS: [i32; 4] = [
+    libc::CLOCK_REALTIME,
+    libc::CLOCK_REALTIME_COARSE,
+    libc::CLOCK_TAI,
+    libc::CLOCK_REALTIME_ALARM,
+];
 
 pub(crate) fn is_monotonic(clock: i32) -> bool {
     MONOTONIC_CLOCKS.unbounded_shr(clock.cast_unsigned()) & 1 == 1
@@ -37,7 +41,10 @@ pub(crate) fn of_timespec([seconds, nanos]: Timespec) -> io::Result<i64> {
 }
 
 pub(crate) fn read(clock: libc::clockid_t) -> i64 {
-    let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    let mut now = libc::timespec {
+        tv_sec: 0,
+        tv_nsec: 0,
+    };
     // SAFETY: the function writes one `timespec`.
     unsafe { libc::clock_gettime(clock, &raw mut now) };
     now.tv_sec * SECOND + now.tv_nsec
@@ -50,8 +57,12 @@ pub(crate) fn monotonic() -> i64 {
 /// Returns the wall clock minus the monotonic clock. It is exact, because the coarse clocks stand still between ticks.
 pub(crate) fn base() -> i64 {
     loop {
-        let [before, wall, after] =
-            [libc::CLOCK_MONOTONIC_COARSE, libc::CLOCK_REALTIME_COARSE, libc::CLOCK_MONOTONIC_COARSE].map(read);
+        let [before, wall, after] = [
+            libc::CLOCK_MONOTONIC_COARSE,
+            libc::CLOCK_REALTIME_COARSE,
+            libc::CLOCK_MONOTONIC_COARSE,
+        ]
+        .map(read);
         if before == after {
             return wall - before;
         }
@@ -61,7 +72,9 @@ pub(crate) fn base() -> i64 {
 /// Returns by how much `clock` is ahead of `CLOCK_REALTIME` if it is a wall clock, or else of `CLOCK_MONOTONIC`.
 pub(crate) fn lead_of(clock: libc::clockid_t) -> i64 {
     match clock {
-        libc::CLOCK_TAI => (read(clock) - read(libc::CLOCK_REALTIME) + SECOND / 2) / SECOND * SECOND,
+        libc::CLOCK_TAI => {
+            (read(clock) - read(libc::CLOCK_REALTIME) + SECOND / 2) / SECOND * SECOND
+        }
         libc::CLOCK_BOOTTIME => (read(clock) - monotonic()).max(0),
         _ => 0,
     }
@@ -71,7 +84,11 @@ pub(crate) fn lead_of(clock: libc::clockid_t) -> i64 {
 pub(crate) fn processor_time(pid: u32) -> i64 {
     let mut clock = 0;
     // SAFETY: the function writes one `clockid_t`.
-    if unsafe { libc::clock_getcpuclockid(pid.cast_signed(), &raw mut clock) } == 0 { read(clock) } else { 0 }
+    if unsafe { libc::clock_getcpuclockid(pid.cast_signed(), &raw mut clock) } == 0 {
+        read(clock)
+    } else {
+        0
+    }
 }
 
 /// Sets the number that the next read of a timerfd returns, and wakes its readers. Some kernels cannot do that.
@@ -82,10 +99,21 @@ pub(crate) fn set_ticks(timer: &OwnedFd, ticks: u64) -> bool {
 }
 
 /// Sets the interval and the expiry of a timerfd. Returns its previous setting.
-pub(crate) fn set_timer(timer: &OwnedFd, flags: i32, setting: [Timespec; 2]) -> io::Result<[Timespec; 2]> {
+pub(crate) fn set_timer(
+    timer: &OwnedFd,
+    flags: i32,
+    setting: [Timespec; 2],
+) -> io::Result<[Timespec; 2]> {
     let mut old = [[0_i64; 2]; 2];
     // SAFETY: both arrays have the layout of an `itimerspec`.
-    match unsafe { libc::timerfd_settime(timer.as_raw_fd(), flags, setting.as_ptr().cast(), old.as_mut_ptr().cast()) } {
+    match unsafe {
+        libc::timerfd_settime(
+            timer.as_raw_fd(),
+            flags,
+            setting.as_ptr().cast(),
+            old.as_mut_ptr().cast(),
+        )
+    } {
         0 => Ok(old),
         _ => Err(io::Error::last_os_error()),
     }
@@ -105,13 +133,24 @@ pub(crate) fn unanswered_for(socket: OwnedFd) -> Option<i64> {
     const SYN_SENT: u8 = 2;
     // SAFETY: zeroes are a valid `tcp_info`, and the kernel writes at most `size` bytes.
     let info = unsafe {
-        let (mut info, mut size) = (std::mem::zeroed::<libc::tcp_info>(), size_of::<libc::tcp_info>() as u32);
-        libc::getsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_INFO, (&raw mut info).cast(), &raw mut size);
+        let (mut info, mut size) = (
+            std::mem::zeroed::<libc::tcp_info>(),
+            size_of::<libc::tcp_info>() as u32,
+        );
+        libc::getsockopt(
+            socket.as_raw_fd(),
+            libc::IPPROTO_TCP,
+            libc::TCP_INFO,
+            (&raw mut info).cast(),
+            &raw mut size,
+        );
         info
     };
     match (info.tcpi_state, info.tcpi_last_data_sent) {
         (SYN_SENT, _) => Some(0),
-        (ESTABLISHED, millis) if millis <= info.tcpi_last_data_recv => Some(i64::from(millis) * 1_000_000),
+        (ESTABLISHED, millis) if millis <= info.tcpi_last_data_recv => {
+            Some(i64::from(millis) * 1_000_000)
+        }
         _ => None,
     }
 }

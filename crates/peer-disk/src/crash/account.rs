@@ -41,11 +41,16 @@ struct FileAccount {
 
 impl Account {
     pub fn new(snapshot: &Snapshot, losses: &[Loss]) -> Self {
-        let mut files: Vec<_> =
-            (0..snapshot.files.len()).filter_map(|at| FileAccount::new(snapshot, at, losses)).collect();
+        let mut files: Vec<_> = (0..snapshot.files.len())
+            .filter_map(|at| FileAccount::new(snapshot, at, losses))
+            .collect();
         files.sort_by_key(|file| !file.has_loss());
         let names = join_replacements(snapshot.files.iter().flat_map(name_changes).collect());
-        Self { names, loses_names: losses.contains(&Loss::Names), files }
+        Self {
+            names,
+            loses_names: losses.contains(&Loss::Names),
+            files,
+        }
     }
 
     /// Whether everything was synced.
@@ -54,17 +59,33 @@ impl Account {
     }
 }
 
-fn name_changes(Versions { synced, written, .. }: &Versions) -> impl Iterator<Item = NameChange> {
-    let mut old = synced.paths.iter().filter(|path| written.paths.binary_search(path).is_err()).cloned();
-    let mut new = written.paths.iter().filter(|path| synced.paths.binary_search(path).is_err()).cloned();
-    std::iter::repeat_with(move || (old.next(), new.next())).take_while(|change| *change != (None, None))
+fn name_changes(
+    Versions {
+        synced, written, ..
+    }: &Versions,
+) -> impl Iterator<Item = NameChange> {
+    let mut old = synced
+        .paths
+        .iter()
+        .filter(|path| written.paths.binary_search(path).is_err())
+        .cloned();
+    let mut new = written
+        .paths
+        .iter()
+        .filter(|path| synced.paths.binary_search(path).is_err())
+        .cloned();
+    std::iter::repeat_with(move || (old.next(), new.next()))
+        .take_while(|change| *change != (None, None))
 }
 
 /// Turns the removal and the creation of the same path into one change.
 fn join_replacements(mut changes: Vec<NameChange>) -> Vec<NameChange> {
     let all: HashSet<_> = changes.iter().cloned().collect();
     changes.retain(|(old, new)| new.is_some() || !all.contains(&(None, old.clone())));
-    for (old, new) in changes.iter_mut().filter(|(old, new)| old.is_none() && all.contains(&(new.clone(), None))) {
+    for (old, new) in changes
+        .iter_mut()
+        .filter(|(old, new)| old.is_none() && all.contains(&(new.clone(), None)))
+    {
         old.clone_from(new);
     }
     changes
@@ -73,10 +94,11 @@ fn join_replacements(mut changes: Vec<NameChange>) -> Vec<NameChange> {
 impl FileAccount {
     /// Returns `None` if the content was synced, or if the file does not exist after the losses.
     fn new(snapshot: &Snapshot, file: usize, losses: &[Loss]) -> Option<Self> {
-        let versions =
-            Some(&snapshot.files[file]).filter(|it| it.has_unsynced_content() || !it.dropped_pages.is_empty())?;
+        let versions = Some(&snapshot.files[file])
+            .filter(|it| it.has_unsynced_content() || !it.dropped_pages.is_empty())?;
         let (kept, lost) = versions.unsynced_pages.iter().partition(|&&page| {
-            losses.binary_search(&Loss::Page { file, page }).is_err() && snapshot.is_change_visible(file, page, losses)
+            losses.binary_search(&Loss::Page { file, page }).is_err()
+                && snapshot.is_change_visible(file, page, losses)
         });
         Some(Self {
             path: versions.paths(losses).first()?.clone(),
@@ -94,15 +116,25 @@ impl FileAccount {
     }
 
     fn has_loss(&self) -> bool {
-        self.loses_reshaping || !self.lost.is_empty() || !self.dropped.is_empty() || self.length != self.written_length
+        self.loses_reshaping
+            || !self.lost.is_empty()
+            || !self.dropped.is_empty()
+            || self.length != self.written_length
     }
 }
 
 impl fmt::Display for Account {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.files.iter().take(LISTED).try_for_each(|file| write!(f, "\n  {file}"))?;
+        self.files
+            .iter()
+            .take(LISTED)
+            .try_for_each(|file| write!(f, "\n  {file}"))?;
         if self.files.len() > LISTED {
-            write!(f, "\n  and {} more files with unsynced changes", self.files.len() - LISTED)?;
+            write!(
+                f,
+                "\n  and {} more files with unsynced changes",
+                self.files.len() - LISTED
+            )?;
         }
         let fate = if self.loses_names { "lost" } else { "kept" };
         for change in self.names.iter().take(LISTED) {
@@ -117,7 +149,11 @@ impl fmt::Display for Account {
             }
         }
         if self.names.len() > LISTED {
-            write!(f, "\n  {fate} {} more changes of names", self.names.len() - LISTED)?;
+            write!(
+                f,
+                "\n  {fate} {} more changes of names",
+                self.names.len() - LISTED
+            )?;
         }
         Ok(())
     }
@@ -125,20 +161,44 @@ impl fmt::Display for Account {
 
 impl fmt::Display for FileAccount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { path, kept, lost, dropped, synced_length: old, written_length: new, length, .. } = self;
-        let file = if self.is_removed { format!("the old {path:?}") } else { format!("{path:?}") };
+        let Self {
+            path,
+            kept,
+            lost,
+            dropped,
+            synced_length: old,
+            written_length: new,
+            length,
+            ..
+        } = self;
+        let file = if self.is_removed {
+            format!("the old {path:?}")
+        } else {
+            format!("{path:?}")
+        };
         let kept_reshaping = match (self.reshaping, self.loses_reshaping) {
             (None, _) => None,
             (Some(Reshaping::Emptying), false) => Some("kept its truncation to 0 bytes"),
-            (Some(Reshaping::Shift), false) => Some("kept the shift of its data, and all unsynced writes"),
+            (Some(Reshaping::Shift), false) => {
+                Some("kept the shift of its data, and all unsynced writes")
+            }
             (Some(Reshaping::Emptying), true) => {
-                return write!(f, "{file} lost its truncation to 0 bytes, and all later writes");
+                return write!(
+                    f,
+                    "{file} lost its truncation to 0 bytes, and all later writes"
+                );
             }
             (Some(Reshaping::Shift), true) => {
-                return write!(f, "{file} lost the shift of its data, and all unsynced writes");
+                return write!(
+                    f,
+                    "{file} lost the shift of its data, and all unsynced writes"
+                );
             }
         };
-        let change = format!("its {} from {old} to {new} bytes", if new < old { "truncation" } else { "growth" });
+        let change = format!(
+            "its {} from {old} to {new} bytes",
+            if new < old { "truncation" } else { "growth" }
+        );
         let resize = match (length == old, length == new) {
             (true, true) => None,
             (true, false) => Some(format!("lost {change}")),
@@ -153,6 +213,10 @@ impl fmt::Display for FileAccount {
             resize,
             (self.has_range_sync && self.has_loss()).then(|| RANGE_SYNC.to_owned()),
         ];
-        write!(f, "{file} {}", Vec::from_iter(parts.into_iter().flatten()).join("; "))
+        write!(
+            f,
+            "{file} {}",
+            Vec::from_iter(parts.into_iter().flatten()).join("; ")
+        )
     }
 }

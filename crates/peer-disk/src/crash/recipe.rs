@@ -27,11 +27,19 @@ pub enum Recipe {
 }
 
 impl Recipe {
-    pub const LOSE_NOTHING: Self = Self::Kinds { names: false, lengths: false, pages: false };
+    pub const LOSE_NOTHING: Self = Self::Kinds {
+        names: false,
+        lengths: false,
+        pages: false,
+    };
 
     pub fn losses(self, snapshot: &Snapshot) -> Vec<Loss> {
         snapshot.effective(match self {
-            Self::Kinds { names, lengths, pages } => {
+            Self::Kinds {
+                names,
+                lengths,
+                pages,
+            } => {
                 let is_lost = |loss: &Loss| match loss {
                     Loss::Names => names,
                     Loss::Reshaping { .. } => lengths && pages,
@@ -48,19 +56,23 @@ impl Recipe {
     /// Returns up to `limit` recipes for different states. The two whole states come first. Then each kind of change
     /// is lost or kept as a whole, and then the loss of a single change alternates with a seeded tear.
     pub fn plan(snapshot: &Snapshot, seed: u64, limit: usize) -> Vec<Self> {
-        let has_lengths = snapshot.changed().any(|(_, it)| it.has_unsynced_length() || it.reshaped.is_some());
-        let kinds = [0b111, 0b000, 0b010, 0b011, 0b001, 0b100, 0b110, 0b101].map(|lost| Self::Kinds {
-            names: lost & 0b100 != 0 && snapshot.has_unsynced_names,
-            lengths: lost & 0b010 != 0 && has_lengths,
-            pages: lost & 0b001 != 0,
-        });
+        let has_lengths = snapshot
+            .changed()
+            .any(|(_, it)| it.has_unsynced_length() || it.reshaped.is_some());
+        let kinds =
+            [0b111, 0b000, 0b010, 0b011, 0b001, 0b100, 0b110, 0b101].map(|lost| Self::Kinds {
+                names: lost & 0b100 != 0 && snapshot.has_unsynced_names,
+                lengths: lost & 0b010 != 0 && has_lengths,
+                pages: lost & 0b001 != 0,
+            });
         let (mut dice, mut singles) = (Dice::new(seed), Vec::from_iter(snapshot.unsynced()));
         let drawn = (0_u64..).map(|turn| match singles.len() {
             count @ 1.. if turn % 2 == 0 => Self::Only(singles.swap_remove(dice.below(count))),
             _ => Self::Seeded(dice.0.next_u64()),
         });
         let is_large = snapshot.unsynced_pages() > FEW_PAGES;
-        let (mut plan, mut recipes, mut states, mut repeats) = (Vec::new(), HashSet::new(), HashSet::new(), 0);
+        let (mut plan, mut recipes, mut states, mut repeats) =
+            (Vec::new(), HashSet::new(), HashSet::new(), 0);
         for recipe in kinds.into_iter().chain(drawn) {
             if plan.len() == limit || repeats == REPEATS {
                 break;
@@ -98,12 +110,18 @@ impl Dice {
             if versions.has_unsynced_length() && self.below(2) == 0 {
                 let boundaries = versions.append_boundaries();
                 let length = match boundaries.clone().count() {
-                    count @ 1.. if self.below(2) == 0 => (boundaries.start + self.below(count) as u64) * PAGE,
+                    count @ 1.. if self.below(2) == 0 => {
+                        (boundaries.start + self.below(count) as u64) * PAGE
+                    }
                     _ => versions.synced.content.length(),
                 };
                 losses.push(Loss::Length { file, length });
             }
-            losses.extend(self.lost_pages(&versions.unsynced_pages).into_iter().map(|page| Loss::Page { file, page }));
+            losses.extend(
+                self.lost_pages(&versions.unsynced_pages)
+                    .into_iter()
+                    .map(|page| Loss::Page { file, page }),
+            );
         }
         losses
     }
@@ -121,7 +139,11 @@ impl Dice {
             3 => [&pages[..one], &pages[one + 1..]].concat(),
             4 => pages[one..].to_vec(),
             5 => pages[..one].to_vec(),
-            _ => pages.iter().copied().filter(|_| self.below(2) == 0).collect(),
+            _ => pages
+                .iter()
+                .copied()
+                .filter(|_| self.below(2) == 0)
+                .collect(),
         }
     }
 }

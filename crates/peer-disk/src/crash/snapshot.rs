@@ -62,21 +62,40 @@ pub enum Loss {
 }
 
 impl Versions {
-    pub fn new(attributes: Attributes, mut synced: Version, written: Version, reshaping: Option<Reshaping>) -> Self {
-        let reshaped = reshaping.filter(|_| synced.content.length() > 0).map(|reshaping| {
-            let after = match reshaping {
-                Reshaping::Emptying => Content::default(),
-                // It is not known which writes came before the shift, which has saved them.
-                Reshaping::Shift => written.content.clone(),
-            };
-            (reshaping, std::mem::replace(&mut synced.content, after))
-        });
+    pub fn new(
+        attributes: Attributes,
+        mut synced: Version,
+        written: Version,
+        reshaping: Option<Reshaping>,
+    ) -> Self {
+        let reshaped = reshaping
+            .filter(|_| synced.content.length() > 0)
+            .map(|reshaping| {
+                let after = match reshaping {
+                    Reshaping::Emptying => Content::default(),
+                    // It is not known which writes came before the shift, which has saved them.
+                    Reshaping::Shift => written.content.clone(),
+                };
+                (reshaping, std::mem::replace(&mut synced.content, after))
+            });
         let unsynced_pages = written.content.changed_since(&synced.content);
-        Self { attributes, reshaped, synced, written, unsynced_pages, has_range_sync: false, dropped_pages: Vec::new() }
+        Self {
+            attributes,
+            reshaped,
+            synced,
+            written,
+            unsynced_pages,
+            has_range_sync: false,
+            dropped_pages: Vec::new(),
+        }
     }
 
     pub(crate) fn paths(&self, losses: &[Loss]) -> &[PathBuf] {
-        if losses.first() == Some(&Loss::Names) { &self.synced.paths } else { &self.written.paths }
+        if losses.first() == Some(&Loss::Names) {
+            &self.synced.paths
+        } else {
+            &self.written.paths
+        }
     }
 
     pub(super) fn has_unsynced_content(&self) -> bool {
@@ -90,9 +109,15 @@ impl Versions {
     /// Returns the pages at whose start a partly saved append can end. Growth that contains a page of zeros, or that
     /// ends at a page boundary, may be one `ftruncate` or `fallocate`, which leaves no length in between.
     pub(super) fn append_boundaries(&self) -> Range<u64> {
-        let pages = self.synced.content.length() / PAGE + 1..self.written.content.length().div_ceil(PAGE);
-        let written = self.unsynced_pages.len() - self.unsynced_pages.partition_point(|page| *page < pages.start);
-        if pages.start + written as u64 == pages.end && !self.written.content.length().is_multiple_of(PAGE) {
+        let pages =
+            self.synced.content.length() / PAGE + 1..self.written.content.length().div_ceil(PAGE);
+        let written = self.unsynced_pages.len()
+            - self
+                .unsynced_pages
+                .partition_point(|page| *page < pages.start);
+        if pages.start + written as u64 == pages.end
+            && !self.written.content.length().is_multiple_of(PAGE)
+        {
             pages
         } else {
             0..0
@@ -102,8 +127,14 @@ impl Versions {
 
 impl Snapshot {
     pub fn new(files: Vec<Versions>) -> Self {
-        let changed = (0..files.len()).filter(|file| files[*file].has_unsynced_content()).collect();
-        Self { changed, has_unsynced_names: files.iter().any(|it| it.synced.paths != it.written.paths), files }
+        let changed = (0..files.len())
+            .filter(|file| files[*file].has_unsynced_content())
+            .collect();
+        Self {
+            changed,
+            has_unsynced_names: files.iter().any(|it| it.synced.paths != it.written.paths),
+            files,
+        }
     }
 
     /// Returns the files whose content has an unsynced change, with their indices.
@@ -113,16 +144,33 @@ impl Snapshot {
 
     /// Returns a loss for each unsynced change.
     pub fn unsynced(&self) -> impl Iterator<Item = Loss> {
-        let reshaped = self.changed().filter(|(_, it)| it.reshaped.is_some()).map(|(file, _)| Loss::Reshaping { file });
+        let reshaped = self
+            .changed()
+            .filter(|(_, it)| it.reshaped.is_some())
+            .map(|(file, _)| Loss::Reshaping { file });
         let resized = self.changed().filter(|(_, it)| it.has_unsynced_length());
-        let lengths = resized.map(|(file, it)| Loss::Length { file, length: it.synced.content.length() });
-        let pages =
-            self.changed().flat_map(|(file, it)| it.unsynced_pages.iter().map(move |&page| Loss::Page { file, page }));
-        self.has_unsynced_names.then_some(Loss::Names).into_iter().chain(reshaped).chain(lengths).chain(pages)
+        let lengths = resized.map(|(file, it)| Loss::Length {
+            file,
+            length: it.synced.content.length(),
+        });
+        let pages = self.changed().flat_map(|(file, it)| {
+            it.unsynced_pages
+                .iter()
+                .map(move |&page| Loss::Page { file, page })
+        });
+        self.has_unsynced_names
+            .then_some(Loss::Names)
+            .into_iter()
+            .chain(reshaped)
+            .chain(lengths)
+            .chain(pages)
     }
 
     pub(crate) fn unsynced_pages(&self) -> usize {
-        self.files.iter().map(|file| file.unsynced_pages.len()).sum()
+        self.files
+            .iter()
+            .map(|file| file.unsynced_pages.len())
+            .sum()
     }
 
     pub fn has_dropped_pages(&self) -> bool {
@@ -134,27 +182,41 @@ impl Snapshot {
     pub fn effective(&self, mut losses: Vec<Loss>) -> Vec<Loss> {
         losses.sort_unstable();
         let exists = |file: usize| !self.files[file].paths(&losses).is_empty();
-        let is_changed = |file: usize| exists(file) && losses.binary_search(&Loss::Reshaping { file }).is_err();
+        let is_changed =
+            |file: usize| exists(file) && losses.binary_search(&Loss::Reshaping { file }).is_err();
         let has_effect = |loss: &Loss| match *loss {
             Loss::Names => true,
             Loss::Reshaping { file } => exists(file),
             Loss::Length { file, .. } => is_changed(file),
-            Loss::Page { file, page } => is_changed(file) && self.is_change_visible(file, page, &losses),
+            Loss::Page { file, page } => {
+                is_changed(file) && self.is_change_visible(file, page, &losses)
+            }
         };
         losses.iter().copied().filter(has_effect).collect()
     }
 
     /// Whether an unsynced page has a change before the end that the file has after the losses.
     pub(super) fn is_change_visible(&self, file: usize, page: u64, losses: &[Loss]) -> bool {
-        let Versions { synced, written, .. } = &self.files[file];
+        let Versions {
+            synced, written, ..
+        } = &self.files[file];
         match self.length(file, losses).saturating_sub(page * PAGE) {
             PAGE.. => true,
-            part => synced.content.page(page)[..part as usize] != written.content.page(page)[..part as usize],
+            part => {
+                synced.content.page(page)[..part as usize]
+                    != written.content.page(page)[..part as usize]
+            }
         }
     }
 
     pub(crate) fn length(&self, of: usize, losses: &[Loss]) -> u64 {
-        match losses.get(losses.partition_point(|loss| *loss < Loss::Length { file: of, length: 0 })) {
+        match losses.get(losses.partition_point(|loss| {
+            *loss
+                < Loss::Length {
+                    file: of,
+                    length: 0,
+                }
+        })) {
             Some(&Loss::Length { file, length }) if file == of => length,
             _ => self.files[of].written.content.length(),
         }
@@ -162,14 +224,28 @@ impl Snapshot {
 
     /// If `loss` cuts an append short, returns the loss of only the last page of that append.
     pub fn mildest(&self, loss: Loss) -> Option<Loss> {
-        let Loss::Length { file, .. } = loss else { return None };
-        Some(Loss::Length { file, length: self.files[file].append_boundaries().next_back()? * PAGE })
+        let Loss::Length { file, .. } = loss else {
+            return None;
+        };
+        Some(Loss::Length {
+            file,
+            length: self.files[file].append_boundaries().next_back()? * PAGE,
+        })
     }
 
     /// Returns the content of a file after the losses.
     pub(crate) fn content(&self, file: usize, losses: &[Loss]) -> Content {
-        let Versions { synced, written, unsynced_pages, reshaped, .. } = &self.files[file];
-        if let Some((_, old)) = reshaped.as_ref().filter(|_| losses.binary_search(&Loss::Reshaping { file }).is_ok()) {
+        let Versions {
+            synced,
+            written,
+            unsynced_pages,
+            reshaped,
+            ..
+        } = &self.files[file];
+        if let Some((_, old)) = reshaped
+            .as_ref()
+            .filter(|_| losses.binary_search(&Loss::Reshaping { file }).is_ok())
+        {
             return old.clone();
         }
         let mut content = synced.content.clone();
@@ -198,6 +274,11 @@ impl Snapshot {
 
     /// Returns a file on which the node has called `sync_file_range` since its last sync.
     pub fn range_synced(&self) -> Option<&Path> {
-        Some(self.files.iter().filter(|file| file.has_range_sync).find_map(|file| file.written.paths.first())?)
+        Some(
+            self.files
+                .iter()
+                .filter(|file| file.has_range_sync)
+                .find_map(|file| file.written.paths.first())?,
+        )
     }
 }

@@ -50,31 +50,53 @@ impl DiskState {
     /// Whether each path is unique and leads only through directories of this state. If so, writing the state changes
     /// nothing outside its root.
     pub fn is_tree(&self) -> bool {
-        let directories = self.entries.iter().filter(|entry| entry.is_directory()).flat_map(|entry| &entry.paths);
-        let directories: HashSet<&Path> = directories.map(Path::new).chain([Path::new("")]).collect();
+        let directories = self
+            .entries
+            .iter()
+            .filter(|entry| entry.is_directory())
+            .flat_map(|entry| &entry.paths);
+        let directories: HashSet<&Path> =
+            directories.map(Path::new).chain([Path::new("")]).collect();
         let mut seen = HashSet::new();
-        self.entries.iter().flat_map(|entry| &entry.paths).map(Path::new).all(|path| {
-            path.components().all(|part| matches!(part, Component::Normal(_)))
-                && path.parent().is_some_and(|parent| directories.contains(parent))
-                && seen.insert(path)
-        })
+        self.entries
+            .iter()
+            .flat_map(|entry| &entry.paths)
+            .map(Path::new)
+            .all(|path| {
+                path.components()
+                    .all(|part| matches!(part, Component::Normal(_)))
+                    && path
+                        .parent()
+                        .is_some_and(|parent| directories.contains(parent))
+                    && seen.insert(path)
+            })
     }
 
     /// Creates the files in the empty directory `root`.
     pub fn write(&self, root: &Path) -> io::Result<()> {
-        let stored = self.entries.iter().filter(|entry| entry.attributes.kind != Kind::Special);
+        let stored = self
+            .entries
+            .iter()
+            .filter(|entry| entry.attributes.kind != Kind::Special);
         let stored = stored.filter_map(|entry| Some((root.join(entry.paths.first()?), entry)));
-        let (directories, files): (Vec<_>, Vec<_>) = stored.partition(|(_, entry)| entry.is_directory());
+        let (directories, files): (Vec<_>, Vec<_>) =
+            stored.partition(|(_, entry)| entry.is_directory());
         for (path, entry) in directories.iter().chain(&files) {
             match &entry.attributes.kind {
                 Kind::Directory => fs::create_dir(path)?,
                 Kind::Symlink(target) => symlink(target, path)?,
                 _ => write_file(&entry.content, path)?,
             }
-            entry.paths[1..].iter().try_for_each(|link| fs::hard_link(path, root.join(link)))?;
+            entry.paths[1..]
+                .iter()
+                .try_for_each(|link| fs::hard_link(path, root.join(link)))?;
         }
         // The modes come last, because they may make a directory read-only.
-        directories.iter().chain(&files).rev().try_for_each(|(path, entry)| entry.attributes.apply(path))
+        directories
+            .iter()
+            .chain(&files)
+            .rev()
+            .try_for_each(|(path, entry)| entry.attributes.apply(path))
     }
 }
 
@@ -87,8 +109,12 @@ impl Entry {
 fn write_file(content: &Content, path: &Path) -> io::Result<()> {
     let file = File::create_new(path)?;
     file.set_len(content.length())?;
-    content.stored(0..u64::MAX).try_for_each(|page| file.write_all_at(content.bytes(page), page * PAGE))?;
-    content.modified.map_or(Ok(()), |modified| file.set_modified(modified))
+    content
+        .stored(0..u64::MAX)
+        .try_for_each(|page| file.write_all_at(content.bytes(page), page * PAGE))?;
+    content
+        .modified
+        .map_or(Ok(()), |modified| file.set_modified(modified))
 }
 
 impl Attributes {
@@ -98,7 +124,11 @@ impl Attributes {
         if matches!(self.kind, Kind::Symlink(_)) {
             return Ok(());
         }
-        for (name, value) in self.extended.iter().filter(|(name, _)| name.starts_with(b"user.")) {
+        for (name, value) in self
+            .extended
+            .iter()
+            .filter(|(name, _)| name.starts_with(b"user."))
+        {
             rustix::fs::lsetxattr(path, &name[..], value, rustix::fs::XattrFlags::empty())?;
         }
         fs::set_permissions(path, Permissions::from_mode(self.mode & 0o777))

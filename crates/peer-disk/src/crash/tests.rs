@@ -13,13 +13,27 @@ fn version(path: &str, bytes: &[u8]) -> Version {
     for (page, bytes) in (0..).zip(bytes.chunks(PAGE_BYTES)) {
         content.write(page, bytes);
     }
-    Version { paths: Vec::from_iter((!path.is_empty()).then(|| path.into())), content }
+    Version {
+        paths: Vec::from_iter((!path.is_empty()).then(|| path.into())),
+        content,
+    }
 }
 
 /// Takes the synced and the written path and bytes. An empty path means that the file has no name.
 fn file(synced: (&str, &[u8]), written: (&str, &[u8])) -> Versions {
-    let attributes = Attributes { kind: Kind::File, mode: 0o600, user: 0, group: 0, extended: Vec::new() };
-    Versions::new(attributes, version(synced.0, synced.1), version(written.0, written.1), None)
+    let attributes = Attributes {
+        kind: Kind::File,
+        mode: 0o600,
+        user: 0,
+        group: 0,
+        extended: Vec::new(),
+    };
+    Versions::new(
+        attributes,
+        version(synced.0, synced.1),
+        version(written.0, written.1),
+        None,
+    )
 }
 
 fn changed(synced: &[u8], written: &[u8]) -> Snapshot {
@@ -39,9 +53,18 @@ fn bytes(content: &Content) -> Vec<u8> {
 fn planned(snapshot: &Snapshot) -> Vec<Vec<u8>> {
     let content = |recipe: Recipe| {
         let DiskState { entries } = snapshot.state(&recipe.losses(snapshot));
-        bytes(&entries.iter().find(|entry| entry.paths == ["db"]).unwrap().content)
+        bytes(
+            &entries
+                .iter()
+                .find(|entry| entry.paths == ["db"])
+                .unwrap()
+                .content,
+        )
     };
-    Recipe::plan(snapshot, 1, 64).into_iter().map(content).collect()
+    Recipe::plan(snapshot, 1, 64)
+        .into_iter()
+        .map(content)
+        .collect()
 }
 
 #[test]
@@ -61,10 +84,15 @@ fn each_page_is_old_or_new_and_untouched_bytes_survive() {
         let new = [&written, &old[written.len()..]].concat();
         let states = planned(&changed(&synced, &written));
         assert!(states[0] == synced && states[1] == written);
-        assert_eq!(states.iter().collect::<BTreeSet<_>>().len(), states.len(), "a state is planned twice");
+        assert_eq!(
+            states.iter().collect::<BTreeSet<_>>().len(),
+            states.len(),
+            "a state is planned twice"
+        );
         for state in states {
             assert!(
-                state.len() == written.len() || (synced.len()..=written.len().max(synced.len())).contains(&state.len())
+                state.len() == written.len()
+                    || (synced.len()..=written.len().max(synced.len())).contains(&state.len())
             );
             for (at, page) in (0..).step_by(PAGE_BYTES).zip(state.chunks(PAGE_BYTES)) {
                 assert!(old[at..].starts_with(page) || new[at..].starts_with(page));
@@ -75,17 +103,28 @@ fn each_page_is_old_or_new_and_untouched_bytes_survive() {
 
 #[test]
 fn few_changes_give_all_their_states() {
-    assert_eq!([0, 1, 3].map(|pages| planned(&overwritten(pages)).len()), [1, 2, 8]);
-    let replaced = Snapshot::new(vec![file(("db", b"old"), ("", b"old")), file(("", b""), ("db", b"new"))]);
+    assert_eq!(
+        [0, 1, 3].map(|pages| planned(&overwritten(pages)).len()),
+        [1, 2, 8]
+    );
+    let replaced = Snapshot::new(vec![
+        file(("db", b"old"), ("", b"old")),
+        file(("", b""), ("db", b"new")),
+    ]);
     assert_eq!(planned(&replaced), [&b"old"[..], b"new", b"", b"\0\0\0"]);
 }
 
 #[test]
 fn only_an_append_ends_between_its_two_lengths() {
-    let lengths = |fill| BTreeSet::from_iter(planned(&changed(b"1", &[fill; 9000])).iter().map(Vec::len));
+    let lengths =
+        |fill| BTreeSet::from_iter(planned(&changed(b"1", &[fill; 9000])).iter().map(Vec::len));
     assert_eq!(lengths(7), [1, 4096, 8192, 9000].into());
     assert_eq!(lengths(0), [1, 9000].into());
-    assert!(planned(&changed(b"", &[7; 16_384])).iter().all(|state| state.len() % 16_384 == 0));
+    assert!(
+        planned(&changed(b"", &[7; 16_384]))
+            .iter()
+            .all(|state| state.len() % 16_384 == 0)
+    );
 }
 
 #[test]
@@ -102,10 +141,14 @@ fn a_truncation_clears_the_bytes_beyond_it_in_one_copy_only() {
 /// Users save seeds to reproduce failures. If this test fails, fix the code instead of the expected text.
 #[test]
 fn a_seed_gives_the_same_tear_in_every_release() {
-    let files = vec![file(("db", &[1; 40_000]), ("db", &[2; 30_000])), file(("new", b"1"), ("log", &[3; 20_000]))];
+    let files = vec![
+        file(("db", &[1; 40_000]), ("db", &[2; 30_000])),
+        file(("new", b"1"), ("log", &[3; 20_000])),
+    ];
     let snapshot = Snapshot::new(files);
-    let text: String =
-        (1..5).map(|seed| Account::new(&snapshot, &Recipe::Seeded(seed).losses(&snapshot)).to_string()).collect();
+    let text: String = (1..5)
+        .map(|seed| Account::new(&snapshot, &Recipe::Seeded(seed).losses(&snapshot)).to_string())
+        .collect();
     let pinned = r#"
   "db" lost pages 0, 4-5; kept pages 1-3, 6-7; kept its truncation from 40000 to 30000 bytes
   "log" lost pages 1-4; kept page 0; lost its growth from 1 to 20000 bytes
@@ -125,8 +168,13 @@ fn a_seed_gives_the_same_tear_in_every_release() {
 #[test]
 fn seeds_choose_the_length_and_the_page_independently() {
     let snapshot = changed(b"1", b"12");
-    let states: Vec<_> =
-        (0..1000).map(|seed| bytes(&snapshot.content(0, &Recipe::Seeded(seed).losses(&snapshot)))).collect();
-    let counts = [&b"1"[..], b"1\0", b"12"].map(|state| states.iter().filter(|it| *it == state).count());
-    assert!(matches!(counts, [450..550, 200..300, 200..300]), "{counts:?}");
+    let states: Vec<_> = (0..1000)
+        .map(|seed| bytes(&snapshot.content(0, &Recipe::Seeded(seed).losses(&snapshot))))
+        .collect();
+    let counts =
+        [&b"1"[..], b"1\0", b"12"].map(|state| states.iter().filter(|it| *it == state).count());
+    assert!(
+        matches!(counts, [450..550, 200..300, 200..300]),
+        "{counts:?}"
+    );
 }

@@ -36,14 +36,27 @@ impl<'a> PageCache<'a> {
         let system = rustix::fs::fstatfs(file).ok()?;
         // SAFETY: `sysconf` accepts any name.
         let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
-        let is_known = system.f_type == libc::EXT4_SUPER_MAGIC && system.f_bsize as u64 == PAGE && page as u64 == PAGE;
+        let is_known = system.f_type == libc::EXT4_SUPER_MAGIC
+            && system.f_bsize as u64 == PAGE
+            && page as u64 == PAGE;
         (is_known && Self(file).count(&(0..1)).is_ok()).then_some(Self(file))
     }
 
     fn count(self, pages: &Range<u64>) -> io::Result<Counts> {
-        let (range, mut counts) = ([pages.start * PAGE, (pages.end - pages.start) * PAGE], Counts::default());
+        let (range, mut counts) = (
+            [pages.start * PAGE, (pages.end - pages.start) * PAGE],
+            Counts::default(),
+        );
         // SAFETY: the kernel reads an offset and a length from `range`, and writes one `struct cachestat`.
-        match unsafe { libc::syscall(CACHESTAT, self.0.as_raw_fd(), &raw const range, &raw mut counts, 0) } {
+        match unsafe {
+            libc::syscall(
+                CACHESTAT,
+                self.0.as_raw_fd(),
+                &raw const range,
+                &raw mut counts,
+                0,
+            )
+        } {
             0 => Ok(counts),
             _ => Err(io::Error::last_os_error()),
         }
@@ -53,7 +66,9 @@ impl<'a> PageCache<'a> {
     pub(crate) fn used(self, pages: Range<u64>) -> io::Result<Vec<Range<u64>>> {
         let (mut used, mut unknown) = (Vec::<Range<u64>>::new(), vec![pages]);
         while let Some(range) = unknown.pop() {
-            let Counts { cached, reclaimed, .. } = self.count(&range)?;
+            let Counts {
+                cached, reclaimed, ..
+            } = self.count(&range)?;
             match cached + reclaimed {
                 0 => {}
                 count if count < range.end - range.start => {
@@ -70,18 +85,22 @@ impl<'a> PageCache<'a> {
     }
 
     pub(crate) fn contains(self, page: u64) -> bool {
-        self.count(&(page..page + 1)).is_ok_and(|counts| counts.cached > 0)
+        self.count(&(page..page + 1))
+            .is_ok_and(|counts| counts.cached > 0)
     }
 
     /// Whether the page has been written to, and has not yet reached the real disk.
     pub(crate) fn is_dirty(self, page: u64) -> bool {
-        self.count(&(page..page + 1)).is_ok_and(|counts| counts.dirty + counts.writeback > 0)
+        self.count(&(page..page + 1))
+            .is_ok_and(|counts| counts.dirty + counts.writeback > 0)
     }
 
     /// Writes the file to the real disk, and removes these ranges from the cache. A page stays if it is mapped, or if
     /// it has been written to again.
     pub(crate) fn evict(self, ranges: &[Range<u64>]) -> io::Result<()> {
-        let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+        let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
+            | libc::SYNC_FILE_RANGE_WRITE
+            | libc::SYNC_FILE_RANGE_WAIT_AFTER;
         // SAFETY: the call takes no pointer.
         if unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, flags) } != 0 {
             return Err(io::Error::last_os_error());

@@ -56,13 +56,22 @@ impl Caller {
     pub(super) fn file(&self, fd: u64) -> io::Result<Option<OpenFile>> {
         let fd = fd as i32;
         let inode = Inode::resolve(&self.0.descriptor(fd), OFlags::empty())?;
-        let Some(inode) = inode.filter(|inode| inode.kind.is_file() || inode.kind.is_dir()) else { return Ok(None) };
+        let Some(inode) = inode.filter(|inode| inode.kind.is_file() || inode.kind.is_dir()) else {
+            return Ok(None);
+        };
         let info = match self.0.descriptor_info(fd) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             info => info?,
         };
-        let (flags, position) = (OFlags::from_bits_retain(field(&info, "flags", 8)? as u32), field(&info, "pos", 10)?);
-        Ok((!flags.contains(OFlags::PATH)).then_some(OpenFile { inode, flags, position }))
+        let (flags, position) = (
+            OFlags::from_bits_retain(field(&info, "flags", 8)? as u32),
+            field(&info, "pos", 10)?,
+        );
+        Ok((!flags.contains(OFlags::PATH)).then_some(OpenFile {
+            inode,
+            flags,
+            position,
+        }))
     }
 
     /// Reads up to `length` bytes of the caller's memory, and stops at the first unmapped address.
@@ -77,14 +86,26 @@ impl Caller {
     pub(super) fn words(&self, address: u64, count: u64) -> io::Result<Vec<u64>> {
         let count = u16::try_from(count).unwrap_or(u16::MAX);
         let bytes = self.memory(address, usize::from(count) * size_of::<u64>())?;
-        Ok(bytes.as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect())
+        Ok(bytes
+            .as_chunks()
+            .0
+            .iter()
+            .copied()
+            .map(u64::from_ne_bytes)
+            .collect())
     }
 
     /// Translates the directory and path arguments of `openat` into a handle to the starting directory and a path
     /// relative to that directory.
-    pub(super) fn path(&self, directory: u64, address: u64) -> io::Result<Option<(Inode, PathBuf)>> {
+    pub(super) fn path(
+        &self,
+        directory: u64,
+        address: u64,
+    ) -> io::Result<Option<(Inode, PathBuf)>> {
         let bytes = self.memory(address, libc::PATH_MAX as usize)?;
-        let Some(end) = bytes.iter().position(|byte| *byte == 0) else { return Ok(None) };
+        let Some(end) = bytes.iter().position(|byte| *byte == 0) else {
+            return Ok(None);
+        };
         let path = Path::new(OsStr::from_bytes(&bytes[..end]));
         let starts = [
             (Proc::Own.path(""), "."),
@@ -92,31 +113,45 @@ impl Caller {
             ("/dev/fd".into(), "fd"),
             ("/".into(), "root"),
         ];
-        let absolute = starts.iter().find_map(|(prefix, start)| Some((*start, path.strip_prefix(prefix).ok()?)));
+        let absolute = starts
+            .iter()
+            .find_map(|(prefix, start)| Some((*start, path.strip_prefix(prefix).ok()?)));
         let (start, rest) = match (absolute, directory as i32) {
             (Some((start, rest)), _) => (start.to_owned(), rest),
             (None, libc::AT_FDCWD) => ("cwd".to_owned(), path),
             (None, fd) => (format!("fd/{fd}"), path),
         };
-        Ok(Inode::resolve(&self.0.path(&start), OFlags::empty())?.map(|start| (start, rest.to_owned())))
+        Ok(Inode::resolve(&self.0.path(&start), OFlags::empty())?
+            .map(|start| (start, rest.to_owned())))
     }
 
     /// The inode numbers of the shared mappings that overlap `range`.
     pub(super) fn mapped(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
-        let overlaps = |it: &Mapping<'_>| it.permissions.ends_with('s') && it.start < range.end && range.start < it.end;
-        Ok(procfs::mappings(&self.0.maps()?).filter(overlaps).filter_map(|it| it.inode()).collect())
+        let overlaps = |it: &Mapping<'_>| {
+            it.permissions.ends_with('s') && it.start < range.end && range.start < it.end
+        };
+        Ok(procfs::mappings(&self.0.maps()?)
+            .filter(overlaps)
+            .filter_map(|it| it.inode())
+            .collect())
     }
 
     pub(super) fn creator(&self) -> io::Result<Creator> {
         let status = self.0.status()?;
         let number = |name, radix| field(&status, name, radix).map(|number| number as u32);
-        Ok(Creator { user: number("Uid", 10)?, group: number("Gid", 10)?, umask: number("Umask", 8)? })
+        Ok(Creator {
+            user: number("Uid", 10)?,
+            group: number("Gid", 10)?,
+            umask: number("Umask", 8)?,
+        })
     }
 }
 
 /// The last number of a field. Of the user ids and the group ids, that is the one for file access.
 fn field(fields: &Fields, name: &str, radix: u32) -> io::Result<u64> {
-    let digits = fields.get(name).and_then(|value| value.split_whitespace().last());
+    let digits = fields
+        .get(name)
+        .and_then(|value| value.split_whitespace().last());
     u64::from_str_radix(digits.unwrap_or_default(), radix)
         .map_err(|_| io::Error::other(format!("cannot read the field `{name}` from /proc")))
 }

@@ -36,19 +36,38 @@ pub(crate) enum Created {
 
 impl Creation {
     /// Returns `None` if the directory does not exist.
-    pub(super) fn plan(mut path: PathBuf, flags: OFlags, mode: u32, creator: Creator) -> io::Result<Option<Self>> {
+    pub(super) fn plan(
+        mut path: PathBuf,
+        flags: OFlags,
+        mode: u32,
+        creator: Creator,
+    ) -> io::Result<Option<Self>> {
         if !flags.intersects(OFlags::EXCL | OFlags::NOFOLLOW) {
             for _ in 0..MOST_LINKS {
-                let Ok(target) = fs::read_link(&path) else { break };
+                let Ok(target) = fs::read_link(&path) else {
+                    break;
+                };
                 path.pop();
                 path.push(target);
             }
         }
         let is_nameless = flags.contains(OFlags::TMPFILE);
-        let place = if is_nameless { Some((&*path, ".".as_ref())) } else { path.parent().zip(path.file_name()) };
-        let Some((directory, name)) = place else { return Ok(None) };
+        let place = if is_nameless {
+            Some((&*path, ".".as_ref()))
+        } else {
+            path.parent().zip(path.file_name())
+        };
+        let Some((directory, name)) = place else {
+            return Ok(None);
+        };
         let directory = Inode::resolve(directory, OFlags::DIRECTORY)?;
-        Ok(directory.map(|directory| Self { directory, name: name.to_owned(), flags, mode, creator }))
+        Ok(directory.map(|directory| Self {
+            directory,
+            name: name.to_owned(),
+            flags,
+            mode,
+            creator,
+        }))
     }
 
     pub(crate) fn path(&self) -> io::Result<PathBuf> {
@@ -56,10 +75,25 @@ impl Creation {
     }
 
     pub(crate) fn perform(&self) -> io::Result<Created> {
-        let Self { directory, name, flags, mode, creator } = self;
+        let Self {
+            directory,
+            name,
+            flags,
+            mode,
+            creator,
+        } = self;
         // `O_EXCL` has a different meaning together with `O_TMPFILE`, so it is not added there.
-        let exclusive = if flags.contains(OFlags::TMPFILE) { OFlags::empty() } else { OFlags::EXCL };
-        let file = match rustix::fs::openat(&directory.handle, name, *flags | exclusive | OFlags::CLOEXEC, Mode::RWXU) {
+        let exclusive = if flags.contains(OFlags::TMPFILE) {
+            OFlags::empty()
+        } else {
+            OFlags::EXCL
+        };
+        let file = match rustix::fs::openat(
+            &directory.handle,
+            name,
+            *flags | exclusive | OFlags::CLOEXEC,
+            Mode::RWXU,
+        ) {
             Ok(file) => File::from(file),
             Err(Errno::EXIST) => return directory.child(name).map(Created::Existing),
             Err(errno) => return Ok(Created::Failed(errno)),
@@ -74,7 +108,8 @@ impl Creation {
 
     /// Answers the suspended system call with the new file. Returns whether the caller got it.
     pub(crate) fn hand_over(&self, file: File, listener: &Listener, call: &Notification) -> bool {
-        let is_taken = listener.answer_with_descriptor(call, file, self.flags.contains(OFlags::CLOEXEC));
+        let is_taken =
+            listener.answer_with_descriptor(call, file, self.flags.contains(OFlags::CLOEXEC));
         if !is_taken {
             // The caller may retry with `O_EXCL`. The removal fails harmlessly for an unnamed `O_TMPFILE` file.
             let _ = fs::remove_file(self.directory.link().join(&self.name));

@@ -15,7 +15,9 @@ const TICK_POLL: Duration = Duration::from_millis(1);
 /// Returns the first range of bytes at or after `offset` that has no hole.
 pub(crate) fn next_data(file: &File, offset: u64) -> io::Result<Option<Range<u64>>> {
     let start = rustix::fs::seek(file, SeekFrom::Data(offset));
-    match start.and_then(|start| Ok(start..rustix::fs::seek(file, SeekFrom::Hole(start))?.max(start + 1))) {
+    match start
+        .and_then(|start| Ok(start..rustix::fs::seek(file, SeekFrom::Hole(start))?.max(start + 1)))
+    {
         Err(Errno::NXIO) => Ok(None),
         found => Ok(Some(found?)),
     }
@@ -38,7 +40,10 @@ pub(crate) fn timestamp_barrier() -> SystemTime {
 }
 
 fn coarse_now() -> SystemTime {
-    let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    let mut now = libc::timespec {
+        tv_sec: 0,
+        tv_nsec: 0,
+    };
     // SAFETY: `now` is valid for a write, and Linux has this clock.
     unsafe { libc::clock_gettime(libc::CLOCK_REALTIME_COARSE, &raw mut now) };
     SystemTime::UNIX_EPOCH + Duration::new(now.tv_sec as u64, now.tv_nsec as u32)

@@ -37,12 +37,18 @@ pub(crate) struct InodeId {
 
 impl InodeId {
     pub(crate) fn of(metadata: &Metadata) -> Self {
-        Self { device: metadata.dev(), number: metadata.ino() }
+        Self {
+            device: metadata.dev(),
+            number: metadata.ino(),
+        }
     }
 
     /// Returns the ids that have this number, on any device.
     pub(crate) fn with_number(number: u64) -> RangeInclusive<Self> {
-        Self { number, device: 0 }..=Self { number, device: u64::MAX }
+        Self { number, device: 0 }..=Self {
+            number,
+            device: u64::MAX,
+        }
     }
 }
 
@@ -72,13 +78,25 @@ impl Inode {
     }
 
     pub(super) fn resolve(path: &Path, flags: OFlags) -> io::Result<Option<Self>> {
-        let handle = match rustix::fs::open(path, flags | OFlags::PATH | OFlags::CLOEXEC, Mode::empty()) {
-            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NAMETOOLONG) => return Ok(None),
-            opened => File::from(move_up(opened?)?),
-        };
+        let handle =
+            match rustix::fs::open(path, flags | OFlags::PATH | OFlags::CLOEXEC, Mode::empty()) {
+                Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NAMETOOLONG) => {
+                    return Ok(None);
+                }
+                opened => File::from(move_up(opened?)?),
+            };
         let metadata = handle.metadata()?;
-        let (id, birth, kind) = (InodeId::of(&metadata), Birth::of(&metadata), metadata.file_type());
-        Ok(Some(Self { handle: Arc::new(handle), id, birth, kind }))
+        let (id, birth, kind) = (
+            InodeId::of(&metadata),
+            Birth::of(&metadata),
+            metadata.file_type(),
+        );
+        Ok(Some(Self {
+            handle: Arc::new(handle),
+            id,
+            birth,
+            kind,
+        }))
     }
 
     pub(crate) fn child(&self, name: &OsStr) -> io::Result<Option<Self>> {
@@ -119,7 +137,10 @@ impl Inode {
 
     /// Returns the target of a symbolic link.
     pub(crate) fn target(&self) -> io::Result<PathBuf> {
-        Ok(OsStr::from_bytes(rustix::fs::readlinkat(&self.handle, "", Vec::new())?.as_bytes()).into())
+        Ok(
+            OsStr::from_bytes(rustix::fs::readlinkat(&self.handle, "", Vec::new())?.as_bytes())
+                .into(),
+        )
     }
 
     pub(crate) fn open_to_write(&self) -> io::Result<File> {
@@ -132,7 +153,10 @@ impl Inode {
         let mut opened = open();
         if matches!(opened, Err(Errno::ACCESS)) {
             let permissions = self.metadata()?.permissions();
-            fs::set_permissions(self.link(), Permissions::from_mode(permissions.mode() | 0o600))?;
+            fs::set_permissions(
+                self.link(),
+                Permissions::from_mode(permissions.mode() | 0o600),
+            )?;
             opened = open();
             fs::set_permissions(self.link(), permissions)?;
         }
@@ -189,7 +213,10 @@ impl Inode {
         let (mut names, mut value) = (vec![0_u8; ATTRIBUTE], vec![0_u8; ATTRIBUTE]);
         // Fails if the file system does not support extended attributes.
         let length = rustix::fs::listxattr(self.link(), &mut names[..]).unwrap_or(0);
-        for name in names[..length].split(|byte| *byte == 0).filter(|name| name.starts_with(b"user.")) {
+        for name in names[..length]
+            .split(|byte| *byte == 0)
+            .filter(|name| name.starts_with(b"user."))
+        {
             match rustix::fs::getxattr(self.link(), name, &mut value[..]) {
                 Err(Errno::NODATA) => {} // The peer has just removed it.
                 length => attributes.push((name.to_vec(), value[..length?].to_vec())),
@@ -215,7 +242,9 @@ fn move_up(fd: OwnedFd) -> io::Result<OwnedFd> {
     open_files::raise_to(limit.max(LOWEST as u64).saturating_mul(2));
     match rustix::io::fcntl_dupfd_cloexec(&fd, LOWEST) {
         Err(Errno::INVAL) => Ok(fd), // The hard limit is too low for a high descriptor number.
-        Err(Errno::MFILE) => Err(io::Error::other("too many open files (one per file on a disk): raise `ulimit -Hn`")),
+        Err(Errno::MFILE) => Err(io::Error::other(
+            "too many open files (one per file on a disk): raise `ulimit -Hn`",
+        )),
         moved => Ok(moved?),
     }
 }

@@ -17,8 +17,14 @@ impl Mapping {
         let length = usize::try_from(length).ok()?;
         // SAFETY: the kernel chooses a free address, and `madvise` affects only the new mapping.
         unsafe {
-            let start =
-                libc::mmap(std::ptr::null_mut(), length, libc::PROT_READ, libc::MAP_SHARED, file.as_raw_fd(), 0);
+            let start = libc::mmap(
+                std::ptr::null_mut(),
+                length,
+                libc::PROT_READ,
+                libc::MAP_SHARED,
+                file.as_raw_fd(),
+                0,
+            );
             let mapping = (start != libc::MAP_FAILED).then(|| Self { start, length })?;
             (libc::madvise(start, length, libc::MADV_RANDOM) == 0).then_some(mapping)
         }
@@ -28,10 +34,18 @@ impl Mapping {
     /// the file was truncated, or if a container forbids the system call.
     pub(crate) fn read_at(&self, buffer: &mut [u8], offset: u64) -> Option<usize> {
         let count = buffer.len().min(self.length.checked_sub(offset as usize)?);
-        let to = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: count };
-        let from = libc::iovec { iov_base: self.start.wrapping_byte_add(offset as usize), iov_len: count };
+        let to = libc::iovec {
+            iov_base: buffer.as_mut_ptr().cast(),
+            iov_len: count,
+        };
+        let from = libc::iovec {
+            iov_base: self.start.wrapping_byte_add(offset as usize),
+            iov_len: count,
+        };
         // SAFETY: `buffer` has room for `count` bytes. The kernel does the copy, so a truncation causes no SIGBUS.
-        let read = unsafe { libc::process_vm_readv(libc::getpid(), &raw const to, 1, &raw const from, 1, 0) };
+        let read = unsafe {
+            libc::process_vm_readv(libc::getpid(), &raw const to, 1, &raw const from, 1, 0)
+        };
         (read == count.cast_signed()).then_some(count)
     }
 }

@@ -26,7 +26,14 @@ impl Tripwire {
         let (access, offset) = (libc::PROT_READ | libc::PROT_WRITE, offset.try_into().ok()?);
         // SAFETY: the kernel chooses a free address, and writes to a private mapping never reach the file.
         let start = unsafe {
-            libc::mmap(std::ptr::null_mut(), MARKER.len(), access, libc::MAP_PRIVATE, file.as_raw_fd(), offset)
+            libc::mmap(
+                std::ptr::null_mut(),
+                MARKER.len(),
+                access,
+                libc::MAP_PRIVATE,
+                file.as_raw_fd(),
+                offset,
+            )
         };
         let tripwire = (start != libc::MAP_FAILED).then(|| Self(start.addr()))?;
         COUNT.fetch_add(1, Ordering::Relaxed);
@@ -50,8 +57,14 @@ impl Tripwire {
     }
 
     fn vectors(&self, buffer: &mut [u8; MARKER.len()]) -> [libc::iovec; 2] {
-        let starts = [buffer.as_mut_ptr().cast(), std::ptr::without_provenance_mut(self.0)];
-        starts.map(|iov_base| libc::iovec { iov_base, iov_len: MARKER.len() })
+        let starts = [
+            buffer.as_mut_ptr().cast(),
+            std::ptr::without_provenance_mut(self.0),
+        ];
+        starts.map(|iov_base| libc::iovec {
+            iov_base,
+            iov_len: MARKER.len(),
+        })
     }
 }
 

@@ -22,12 +22,18 @@ pub(crate) struct NameWatcher {
 
 impl NameWatcher {
     pub(crate) fn new() -> io::Result<Self> {
-        Ok(Self { inotify: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?, directories: HashMap::new() })
+        Ok(Self {
+            inotify: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?,
+            directories: HashMap::new(),
+        })
     }
 
     pub(crate) fn watch(&mut self, directory: &Inode) -> io::Result<()> {
         let events = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
-        self.directories.insert(inotify::add_watch(&self.inotify, directory.link(), events)?, directory.id);
+        self.directories.insert(
+            inotify::add_watch(&self.inotify, directory.link(), events)?,
+            directory.id,
+        );
         Ok(())
     }
 
@@ -46,7 +52,9 @@ impl NameWatcher {
             if event.events().contains(ReadFlags::IGNORED) {
                 self.directories.remove(&event.wd());
             }
-            let name = event.file_name().map(|name| OsStr::from_bytes(name.to_bytes()).to_owned());
+            let name = event
+                .file_name()
+                .map(|name| OsStr::from_bytes(name.to_bytes()).to_owned());
             changes.extend(self.directories.get(&event.wd()).copied().zip(name));
         }
     }

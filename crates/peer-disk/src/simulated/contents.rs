@@ -30,13 +30,19 @@ impl Synced {
 
     /// Returns what the blocks of the file hold on the disk. A truncation has given the file new blocks.
     fn on_disk(synced: Option<&Self>) -> Content {
-        synced.filter(|it| !it.was_emptied()).map(|it| it.content.clone()).unwrap_or_default()
+        synced
+            .filter(|it| !it.was_emptied())
+            .map(|it| it.content.clone())
+            .unwrap_or_default()
     }
 }
 
 impl From<Content> for Synced {
     fn from(content: Content) -> Self {
-        Self { content, ..Self::default() }
+        Self {
+            content,
+            ..Self::default()
+        }
     }
 }
 
@@ -89,7 +95,10 @@ impl Tracked {
 
 impl Contents {
     pub(super) fn new(is_incremental: bool) -> Self {
-        Self { is_incremental, ..Self::default() }
+        Self {
+            is_incremental,
+            ..Self::default()
+        }
     }
 
     pub(super) fn size(&self) -> u64 {
@@ -109,7 +118,10 @@ impl Contents {
     }
 
     pub(super) fn dropped_pages(&self, id: InodeId) -> Vec<u64> {
-        self.files.get(&id).map(|file| file.dropped.keys().copied().collect()).unwrap_or_default()
+        self.files
+            .get(&id)
+            .map(|file| file.dropped.keys().copied().collect())
+            .unwrap_or_default()
     }
 
     fn tracked(&mut self, inode: &Inode) -> &mut Tracked {
@@ -126,19 +138,35 @@ impl Contents {
     /// needs more than `room` bytes.
     pub(super) fn written(&mut self, inode: &Inode, room: u64) -> io::Result<Content> {
         let bypasses_cache = !self.is_incremental || self.uncached.contains(inode);
-        let habits = Habits { bypasses_cache, punches: self.punched.contains(inode) };
-        let Tracked { synced, mirror, dropped, .. } = self.tracked(inode);
+        let habits = Habits {
+            bypasses_cache,
+            punches: self.punched.contains(inode),
+        };
+        let Tracked {
+            synced,
+            mirror,
+            dropped,
+            ..
+        } = self.tracked(inode);
         if dropped.is_empty() {
             return mirror.read(inode, room, habits);
         }
         // The mirror must not evict pages, because that would clear their dirty flags. Only such a flag shows that the
         // node has written the same bytes again, unless it has emptied the file before.
-        let mut content = mirror.read(inode, room, Habits { bypasses_cache: true, ..habits })?;
+        let mut content = mirror.read(
+            inode,
+            room,
+            Habits {
+                bypasses_cache: true,
+                ..habits
+            },
+        )?;
         let file = inode.open_to_read()?;
         let cache = PageCache::of(&file);
         let is_dirty = |page| cache.is_some_and(|cache| cache.is_dirty(page));
-        dropped
-            .retain(|&page, old| old.content.page(page) == content.page(page) && !old.was_emptied() && !is_dirty(page));
+        dropped.retain(|&page, old| {
+            old.content.page(page) == content.page(page) && !old.was_emptied() && !is_dirty(page)
+        });
         let on_disk = Synced::on_disk(synced.as_ref());
         for &page in dropped.keys() {
             content.write(page, on_disk.page(page));
@@ -149,10 +177,20 @@ impl Contents {
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<ContentEdit> {
         let others = self.size - self.synced(inode.id).map_or(0, Content::size);
         let content = self.written(inode, CAPACITY.saturating_sub(others))?;
-        let intact = self.last_sync(inode.id).filter(|last| !last.was_emptied()).and_then(|last| last.start.clone());
+        let intact = self
+            .last_sync(inode.id)
+            .filter(|last| !last.was_emptied())
+            .and_then(|last| last.start.clone());
         let start = intact.or_else(|| Tripwire::new(&inode.open_to_read().ok()?, 0).map(Arc::new));
         let shifts = self.tracked(inode).shifts;
-        Ok(self.set(inode, Some(Synced { content, start, shifts })))
+        Ok(self.set(
+            inode,
+            Some(Synced {
+                content,
+                start,
+                shifts,
+            }),
+        ))
     }
 
     /// Records that the node moves data to other offsets of the file, as `FALLOC_FL_COLLAPSE_RANGE` does.
@@ -169,8 +207,13 @@ impl Contents {
 
     /// Returns how the node has reshaped the file since this sync.
     pub(super) fn reshaping(&self, id: InodeId, since: &Synced) -> Option<Reshaping> {
-        let was_shifted = self.files.get(&id).is_some_and(|file| file.shifts != since.shifts);
-        was_shifted.then_some(Reshaping::Shift).or_else(|| since.was_emptied().then_some(Reshaping::Emptying))
+        let was_shifted = self
+            .files
+            .get(&id)
+            .is_some_and(|file| file.shifts != since.shifts);
+        was_shifted
+            .then_some(Reshaping::Shift)
+            .or_else(|| since.was_emptied().then_some(Reshaping::Emptying))
     }
 
     pub(super) fn set(&mut self, inode: &Inode, content: Option<Synced>) -> ContentEdit {
@@ -191,7 +234,8 @@ impl Contents {
 
     /// Frees the copies of never-synced files that no longer exist.
     pub(super) fn prune(&mut self, exists: impl Fn(&Inode) -> bool) {
-        self.files.retain(|_, file| file.synced.is_some() || exists(&file.inode));
+        self.files
+            .retain(|_, file| file.synced.is_some() || exists(&file.inode));
     }
 
     /// Makes the next sync of a file read and save all of it, including its dropped pages.
@@ -205,31 +249,51 @@ impl Contents {
 
     /// Looks for dropped pages that the node has written again, before a writeback clears their dirty flags.
     pub(super) fn before_writeback(&mut self, inode: &Inode) -> io::Result<()> {
-        if self.dropped_pages(inode.id).is_empty() { Ok(()) } else { self.written(inode, CAPACITY).map(drop) }
+        if self.dropped_pages(inode.id).is_empty() {
+            Ok(())
+        } else {
+            self.written(inode, CAPACITY).map(drop)
+        }
     }
 
     /// Whether a file has dropped pages of which a rewrite with the same bytes would go unnoticed.
     pub(super) fn misses_rewrites(&self) -> bool {
         let dropped = self.files.values().find(|file| !file.dropped.is_empty());
-        dropped.is_some_and(|file| file.inode.open_to_read().is_ok_and(|file| PageCache::of(&file).is_none()))
+        dropped.is_some_and(|file| {
+            file.inode
+                .open_to_read()
+                .is_ok_and(|file| PageCache::of(&file).is_none())
+        })
     }
 
     /// Marks as clean the pages that a failed sync should have saved. After a shift of the file's data, these pages
     /// cannot be told from synced ones that have moved, so none is dropped.
     pub(super) fn drop_pages(&mut self, inode: &Inode, failed: &Synced) -> io::Result<()> {
-        let Tracked { synced, mirror, dropped, shifts, .. } = self.tracked(inode);
+        let Tracked {
+            synced,
+            mirror,
+            dropped,
+            shifts,
+            ..
+        } = self.tracked(inode);
         if synced.as_ref().unwrap_or(failed).shifts != *shifts {
             self.spared.push(inode.clone());
             return Ok(());
         }
-        let pages = failed.content.changed_since(&Synced::on_disk(synced.as_ref()));
+        let pages = failed
+            .content
+            .changed_since(&Synced::on_disk(synced.as_ref()));
         dropped.extend(pages.into_iter().map(|page| (page, failed.clone())));
         mirror.distrust();
         let file = inode.open_to_read()?;
-        let Some(cache) = PageCache::of(&file) else { return Ok(()) };
+        let Some(cache) = PageCache::of(&file) else {
+            return Ok(());
+        };
         // Make the real pages clean, too. The kernel keeps one dirty flag for a group of pages that it has cached
         // together, so each page is read back alone.
         cache.evict(std::slice::from_ref(&(0..u64::from(u32::MAX))))?;
-        dropped.keys().try_for_each(|page| file.read_at(&mut [0], page * PAGE).map(drop))
+        dropped
+            .keys()
+            .try_for_each(|page| file.read_at(&mut [0], page * PAGE).map(drop))
     }
 }

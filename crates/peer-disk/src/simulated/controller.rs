@@ -70,7 +70,10 @@ impl Controller {
         loop {
             let idle = self.advance().min(self.answer_held());
             let is_stalled = self.pending.oldest().is_some() && self.faults.sync().is_some();
-            self.faults.switches.is_stalled.store(is_stalled, Ordering::Relaxed);
+            self.faults
+                .switches
+                .is_stalled
+                .store(is_stalled, Ordering::Relaxed);
             match jobs.recv_timeout(idle) {
                 Ok(job) => job(&mut self),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -96,7 +99,13 @@ impl Controller {
             Some(SyncFault::Fail) => self.fail_syncs(false),
             Some(SyncFault::DropPages) => self.fail_syncs(true),
             Some(SyncFault::Delay(delay)) => return self.complete_after(delay),
-            None => return self.complete_after(if self.recorder.is_some() { LATENCY } else { Duration::ZERO }),
+            None => {
+                return self.complete_after(if self.recorder.is_some() {
+                    LATENCY
+                } else {
+                    Duration::ZERO
+                });
+            }
         }
         Duration::MAX
     }
@@ -107,23 +116,39 @@ impl Controller {
         if !left.is_zero() {
             return left;
         }
-        self.unanswered.drain(..).for_each(|(call, answer)| _ = self.pending.answer(&call, answer));
+        self.unanswered
+            .drain(..)
+            .for_each(|(call, answer)| _ = self.pending.answer(&call, answer));
         Duration::MAX
     }
 
     /// Serves the callers that wait for a held sync. Sending fails if a caller has stopped waiting, which is harmless.
     fn serve_hold(&mut self) {
-        self.steps.retain(|step| !step.is_closed() && !self.faults.switches.is_off.load(Ordering::Acquire));
+        self.steps.retain(|step| {
+            !step.is_closed() && !self.faults.switches.is_off.load(Ordering::Acquire)
+        });
         while let Some(path) = self.pending.oldest().map(|sync| sync.path.clone()) {
-            self.watchers.drain(..).for_each(|watcher| drop(watcher.send(path.clone())));
-            let Some(step) = self.steps.pop_front() else { return };
-            if self.complete_oldest() { drop(step.send(path)) } else { self.steps.push_front(step) }
+            self.watchers
+                .drain(..)
+                .for_each(|watcher| drop(watcher.send(path.clone())));
+            let Some(step) = self.steps.pop_front() else {
+                return;
+            };
+            if self.complete_oldest() {
+                drop(step.send(path))
+            } else {
+                self.steps.push_front(step)
+            }
         }
     }
 
     /// Completes the syncs that have waited for `delay`. Returns the time until the next one has.
     fn complete_after(&mut self, delay: Duration) -> Duration {
-        while let Some(left) = self.pending.oldest().map(|sync| delay.saturating_sub(sync.since.elapsed())) {
+        while let Some(left) = self
+            .pending
+            .oldest()
+            .map(|sync| delay.saturating_sub(sync.since.elapsed()))
+        {
             let left = left.max(self.followers.held_for());
             if !left.is_zero() {
                 return left;
@@ -135,7 +160,9 @@ impl Controller {
 
     /// Returns whether the caller of the sync was still waiting.
     fn complete_oldest(&mut self) -> bool {
-        let Some(sync) = self.pending.pop() else { return false };
+        let Some(sync) = self.pending.pop() else {
+            return false;
+        };
         // The sync of a killed process has no effect, unless a later sync builds on its changes.
         if self.pending.oldest().is_none() && !sync.call.is_waiting() {
             self.fail_syncs(false);
@@ -147,7 +174,11 @@ impl Controller {
         self.followers.tell(&sync.path, Moment::After);
         // The image records this sync, so skip the slow sync of the real disk.
         let is_done = self.problem.is_none() && os::is_plain_sync(&sync.call.notification);
-        let answer = if is_done { Answer::Value(0) } else { Answer::Continue };
+        let answer = if is_done {
+            Answer::Value(0)
+        } else {
+            Answer::Continue
+        };
         if self.followers.held_for().is_zero() {
             return self.pending.answer(&sync.call, answer);
         }
@@ -158,7 +189,11 @@ impl Controller {
     fn fail_syncs(&mut self, drops_pages: bool) {
         let syncs = Vec::from_iter(std::iter::from_fn(|| self.pending.pop()));
         syncs.iter().for_each(|sync| self.record(sync));
-        if let Err(error) = self.image.abort(drops_pages).and_then(|()| self.warn_of_spared_pages()) {
+        if let Err(error) = self
+            .image
+            .abort(drops_pages)
+            .and_then(|()| self.warn_of_spared_pages())
+        {
             self.fail(error);
         }
         if drops_pages && self.image.contents.misses_rewrites() {
@@ -187,7 +222,10 @@ impl Controller {
             path: path.clone(),
             stack: BlockedStack::take(call.notification.tid),
         };
-        if let Some(recorder) = self.recorder.as_mut().filter(|_| self.problem.is_none() && call.is_waiting())
+        if let Some(recorder) = self
+            .recorder
+            .as_mut()
+            .filter(|_| self.problem.is_none() && call.is_waiting())
             && let Err(error) = recorder.before_sync(&mut self.image, describe)
         {
             self.fail(error);
@@ -204,7 +242,8 @@ impl Controller {
             if os::is_plain_sync(&call.notification) {
                 // The error has left it unknown which file the system call syncs. Queue the system call anyway, so that
                 // sync faults still apply to it.
-                self.pending.push(call, Ticket::default(), Vec::new(), ".".into());
+                self.pending
+                    .push(call, Ticket::default(), Vec::new(), ".".into());
             } else {
                 call.answer(Answer::Continue);
             }
@@ -237,7 +276,9 @@ impl Controller {
         syncs.retain(|_| self.problem.is_none());
         let begun = self.image.begin(|image| {
             syncs.iter().try_for_each(|effect| sync(image, effect))?;
-            call.length.into_iter().for_each(|(file, length)| image.omit_appended(file, length));
+            call.length
+                .into_iter()
+                .for_each(|(file, length)| image.omit_appended(file, length));
             Ok(())
         });
         let ticket = begun.map_err(|error| self.fail(error)).unwrap_or_default();
@@ -247,10 +288,12 @@ impl Controller {
 
     fn refusal(&mut self, effect: &Effect) -> io::Result<Option<Errno>> {
         Ok(match effect {
-            Effect::Allocate(inode) if self.faults.is_full() => self.image.names.locate(inode)?.map(|_| {
-                self.faults.report(Event::RefusedWrite);
-                Errno::NOSPC
-            }),
+            Effect::Allocate(inode) if self.faults.is_full() => {
+                self.image.names.locate(inode)?.map(|_| {
+                    self.faults.report(Event::RefusedWrite);
+                    Errno::NOSPC
+                })
+            }
             Effect::SetUpRing => {
                 self.faults.remark(
                     Remark::Ring,
@@ -267,14 +310,18 @@ impl Controller {
     fn synced_path(&mut self, effect: &Effect) -> io::Result<Option<PathBuf>> {
         match effect {
             Effect::SyncAll => Ok(Some(".".into())),
-            Effect::SyncMapped(number) => {
-                self.image.names.find(*number)?.map_or(Ok(None), |file| self.image.names.locate(&file))
-            }
+            Effect::SyncMapped(number) => self
+                .image
+                .names
+                .find(*number)?
+                .map_or(Ok(None), |file| self.image.names.locate(&file)),
             Effect::Sync(inode) => {
                 let path = self.image.names.locate(inode)?;
                 if path.is_none() && inode.kind.is_file() {
                     let outside = inode.path()?;
-                    let text = format!("syncs {outside:?} outside its directory, where no disk fault applies");
+                    let text = format!(
+                        "syncs {outside:?} outside its directory, where no disk fault applies"
+                    );
                     self.synced_outside.get_or_insert(outside);
                     self.faults.remark(Remark::SyncOutside, &text);
                 }
@@ -287,7 +334,9 @@ impl Controller {
     fn apply_all(&mut self, call: &Call, effects: &[Effect]) {
         if self.problem.is_none()
             && call.is_waiting()
-            && let Err(error) = effects.iter().try_for_each(|effect| self.apply(call, effect))
+            && let Err(error) = effects
+                .iter()
+                .try_for_each(|effect| self.apply(call, effect))
         {
             self.fail(error);
         }
@@ -295,14 +344,17 @@ impl Controller {
 
     fn apply(&mut self, call: &Call, effect: &Effect) -> io::Result<()> {
         match effect {
-            Effect::Sync(_) | Effect::SyncMapped(_) | Effect::SyncAll => self.image.commit(|image| sync(image, effect)),
+            Effect::Sync(_) | Effect::SyncMapped(_) | Effect::SyncAll => {
+                self.image.commit(|image| sync(image, effect))
+            }
             Effect::SyncRange(file) => {
                 self.image.range_synced.insert(file.birth);
                 self.image.contents.before_writeback(file)
             }
             Effect::BypassCache(file) => {
                 self.image.contents.uncached.insert(file.as_ref());
-                file.iter().try_for_each(|file| self.image.contents.before_writeback(file))
+                file.iter()
+                    .try_for_each(|file| self.image.contents.before_writeback(file))
             }
             Effect::Punch(file) => {
                 self.image.contents.punched.insert(file.as_ref());
@@ -313,11 +365,18 @@ impl Controller {
                 self.warn_of_spared_pages()
             }
             Effect::WriteThrough(file) => self.write_through(file),
-            Effect::CreateWriteThrough(creation) if self.image.names.locate(&creation.directory)?.is_some() => {
+            Effect::CreateWriteThrough(creation)
+                if self.image.names.locate(&creation.directory)?.is_some() =>
+            {
                 self.create(call, creation)
             }
             Effect::CreateWriteThrough(creation) => {
-                *self.image.outside.created.entry(creation.path()?).or_default() += 1;
+                *self
+                    .image
+                    .outside
+                    .created
+                    .entry(creation.path()?)
+                    .or_default() += 1;
                 Ok(())
             }
             Effect::Allocate(_) | Effect::SetUpRing => Ok(()),
@@ -349,22 +408,30 @@ impl Controller {
     /// Notes that a file cannot lose data. `path` is `None` if the file has no name on this disk.
     fn exempt(&mut self, path: Option<PathBuf>) {
         if let Some(path) = path {
-            let text =
-                format!("writes {path:?} synchronously: the file cannot lose data, and `O_SYNC` bypasses sync faults");
+            let text = format!(
+                "writes {path:?} synchronously: the file cannot lose data, and `O_SYNC` bypasses sync faults"
+            );
             self.faults.remark(Remark::WriteThrough, &text);
             self.image.exempt.insert(path);
         }
     }
 
     pub(super) fn fail(&mut self, error: io::Error) {
-        self.faults.remark(Remark::LostTrack, &format!("the simulated disk cannot track the node's syncs: {error}"));
+        self.faults.remark(
+            Remark::LostTrack,
+            &format!("the simulated disk cannot track the node's syncs: {error}"),
+        );
         self.problem.get_or_insert(error);
     }
 
     /// Fails if an earlier error has left the disk unable to tell what the peer has synced.
     pub(super) fn check(&self) -> io::Result<()> {
-        let Some(problem) = &self.problem else { return Ok(()) };
-        Err(io::Error::other(format!("the simulated disk cannot tell what the node has synced: {problem}")))
+        let Some(problem) = &self.problem else {
+            return Ok(());
+        };
+        Err(io::Error::other(format!(
+            "the simulated disk cannot tell what the node has synced: {problem}"
+        )))
     }
 
     pub(super) fn process_ended(&mut self) {
@@ -372,16 +439,24 @@ impl Controller {
         self.watchers.clear();
         self.steps.clear();
         self.faults.end_hold();
-        if let Err(error) = self.image.abort(false).and_then(|()| self.image.process_ended()) {
+        if let Err(error) = self
+            .image
+            .abort(false)
+            .and_then(|()| self.image.process_ended())
+        {
             self.fail(error);
         }
     }
 
     pub(super) fn finish_recording(&mut self) -> io::Result<Recording> {
-        let recorder = self.recorder.take().ok_or_else(|| io::Error::other("another exploration has used the node"))?;
+        let recorder = self
+            .recorder
+            .take()
+            .ok_or_else(|| io::Error::other("another exploration has used the node"))?;
         self.check()?;
         self.image.adopt_changes()?;
-        self.faults.not_tested(&self.image.exempt, self.synced_outside.clone());
+        self.faults
+            .not_tested(&self.image.exempt, self.synced_outside.clone());
         recorder.finish(&mut self.image, self.synced_outside.take())
     }
 
@@ -389,9 +464,12 @@ impl Controller {
         self.check()?;
         self.image.adopt_changes()?;
         let seed = tear.or(self.faults.tear());
-        let account = seed.map(|seed| capture::tear(&mut self.image, seed)).transpose()?;
+        let account = seed
+            .map(|seed| capture::tear(&mut self.image, seed))
+            .transpose()?;
         let mut loss = restore(&self.image)?;
-        loss.tear = seed.zip(account.map(|account| (!account.is_empty()).then(|| account.to_string())));
+        loss.tear =
+            seed.zip(account.map(|account| (!account.is_empty()).then(|| account.to_string())));
         loss.exempt.extend(self.image.exempt.iter().cloned());
         loss.has_synced = self.has_synced || !loss.exempt.is_empty();
         self.faults.lost_power(&loss, self.synced_outside.take());

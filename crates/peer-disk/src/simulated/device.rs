@@ -31,12 +31,23 @@ pub struct Device {
 
 impl Device {
     /// Creates the disk for the directory of a peer. The two flags are its options `fillable` and `incremental_syncs`.
-    pub fn new(directory: &Path, is_fillable: bool, is_incremental: bool, observer: Observer) -> io::Result<Self> {
+    pub fn new(
+        directory: &Path,
+        is_fillable: bool,
+        is_incremental: bool,
+        observer: Observer,
+    ) -> io::Result<Self> {
         let image = Image::empty(&directory.canonicalize()?, is_incremental)?;
         let (faults, (jobs, inbox)) = (Faults::new(observer), mpsc::channel());
         let switches = Arc::clone(&faults.switches);
-        threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox))?;
-        Ok(Self { jobs: Arc::new(jobs), switches, rules: rules(is_fillable).into() })
+        threads::spawn("peer-disk", move || {
+            Controller::new(image, faults).run(&inbox)
+        })?;
+        Ok(Self {
+            jobs: Arc::new(jobs),
+            switches,
+            rules: rules(is_fillable).into(),
+        })
     }
 
     /// Turns the power on for a new process. The result must receive the system calls of that process.
@@ -52,7 +63,13 @@ impl Device {
     /// Unblocks the syncs that `SyncFault::Hold` is blocking, so that the peer can shut down cleanly. If this is the
     /// peer's final stop, also ends all other faults.
     pub fn before_stop(&self, is_final: bool) {
-        self.tell(move |disk| if is_final { disk.faults.heal() } else { disk.faults.end_hold() });
+        self.tell(move |disk| {
+            if is_final {
+                disk.faults.heal()
+            } else {
+                disk.faults.end_hold()
+            }
+        });
     }
 
     /// Tells the disk that all processes of the peer have ended. Call it before the test is notified of the exit.
@@ -79,12 +96,17 @@ impl Device {
     }
 
     pub async fn tear(&self, seed: u64) -> io::Result<()> {
-        self.ask(move |disk| disk.check().map(|()| disk.faults.set_tear(seed))).await
+        self.ask(move |disk| disk.check().map(|()| disk.faults.set_tear(seed)))
+            .await
     }
 
     /// Begins to record a crash point at each sync. `log` is the file that receives the acknowledgements.
     pub async fn record(&self, log: File) -> io::Result<()> {
-        self.ask(|disk| disk.check().map(|()| disk.recorder = Some(Recorder::new(log)))).await
+        self.ask(|disk| {
+            disk.check()
+                .map(|()| disk.recorder = Some(Recorder::new(log)))
+        })
+        .await
     }
 
     /// Ends the recording with a last crash point. All processes of the peer must have ended.
@@ -109,11 +131,13 @@ impl Device {
     }
 
     pub async fn inject(&self, fault: SyncFault) -> io::Result<()> {
-        self.ask(move |disk| disk.check().map(|()| disk.faults.set_sync(Some(fault)))).await
+        self.ask(move |disk| disk.check().map(|()| disk.faults.set_sync(Some(fault))))
+            .await
     }
 
     pub async fn fill(&self) -> io::Result<()> {
-        self.ask(|disk| disk.check().map(|()| disk.faults.set_full(true))).await
+        self.ask(|disk| disk.check().map(|()| disk.faults.set_full(true)))
+            .await
     }
 
     /// Ends all faults. Fails if an earlier error has kept the disk from tracking the peer's system calls, because the
@@ -130,7 +154,8 @@ impl Device {
     }
 
     pub async fn sync(&self) -> io::Result<()> {
-        self.ask(|disk| disk.check().and_then(|()| disk.image.adopt_all())).await
+        self.ask(|disk| disk.check().and_then(|()| disk.image.adopt_all()))
+            .await
     }
 
     /// Waits until `SyncFault::Hold` blocks a sync, and returns the path being synced. Returns `None` if that fault is
@@ -154,7 +179,9 @@ impl Device {
     ) -> io::Result<T> {
         let (done, result) = oneshot::channel();
         self.tell(|disk| drop(done.send(job(disk)))); // The caller may have given up.
-        result.await.map_err(|_| io::Error::other("the thread of the simulated disk has panicked"))?
+        result
+            .await
+            .map_err(|_| io::Error::other("the thread of the simulated disk has panicked"))?
     }
 
     fn tell(&self, job: impl FnOnce(&mut Controller) + Send + 'static) {
@@ -169,8 +196,14 @@ impl Service for Device {
     }
 
     fn receive(&self, listener: &Arc<Listener>, notification: Notification) {
-        let call = Call { listener: Arc::clone(listener), length: synced_length(&notification), notification };
-        let Switches { backlog, is_full, .. } = &*self.switches;
+        let call = Call {
+            listener: Arc::clone(listener),
+            length: synced_length(&notification),
+            notification,
+        };
+        let Switches {
+            backlog, is_full, ..
+        } = &*self.switches;
         if !is_plain_write(&call.notification) {
             backlog.fetch_add(1, Ordering::AcqRel);
             self.tell(move |disk| {

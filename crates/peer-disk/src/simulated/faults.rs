@@ -44,7 +44,13 @@ pub(super) struct Faults {
 
 impl Faults {
     pub(super) fn new(observer: Observer) -> Self {
-        Self { observer, switches: Arc::default(), sync: None, tear: None, remarked: HashSet::new() }
+        Self {
+            observer,
+            switches: Arc::default(),
+            sync: None,
+            tear: None,
+            remarked: HashSet::new(),
+        }
     }
 
     pub(super) fn report(&mut self, event: Event) {
@@ -52,7 +58,11 @@ impl Faults {
     }
 
     pub(super) fn sync(&self) -> Option<SyncFault> {
-        if self.switches.is_off.load(Ordering::Acquire) { Some(SyncFault::Hold) } else { self.sync }
+        if self.switches.is_off.load(Ordering::Acquire) {
+            Some(SyncFault::Hold)
+        } else {
+            self.sync
+        }
     }
 
     pub(super) fn set_sync(&mut self, fault: Option<SyncFault>) {
@@ -99,14 +109,27 @@ impl Faults {
     /// Reports a power loss. `outside` is a file that the peer has synced outside its directory.
     pub(super) fn lost_power(&mut self, loss: &PowerLoss, outside: Option<PathBuf>) {
         let (is_torn, has_torn) = (loss.seed().is_some(), loss.has_torn());
-        self.report(Event::PowerOff { summary: loss.summary(), is_torn, has_torn, had_files: loss.had_files() });
+        self.report(Event::PowerOff {
+            summary: loss.summary(),
+            is_torn,
+            has_torn,
+            had_files: loss.had_files(),
+        });
         self.not_tested(loss.exempt(), outside);
     }
 
     /// Reports the files that cannot lose data.
-    pub(super) fn not_tested<'a>(&mut self, exempt: impl IntoIterator<Item = &'a PathBuf>, outside: Option<PathBuf>) {
+    pub(super) fn not_tested<'a>(
+        &mut self,
+        exempt: impl IntoIterator<Item = &'a PathBuf>,
+        outside: Option<PathBuf>,
+    ) {
         let exempt = exempt.into_iter().cloned().map(Event::Exempt);
-        outside.map(Event::SyncedOutside).into_iter().chain(exempt).for_each(&mut self.observer);
+        outside
+            .map(Event::SyncedOutside)
+            .into_iter()
+            .chain(exempt)
+            .for_each(&mut self.observer);
     }
 
     pub(super) fn power_on(&mut self) {

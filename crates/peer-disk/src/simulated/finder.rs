@@ -41,7 +41,13 @@ pub(super) struct Finder {
 
 impl Finder {
     pub(super) fn new(root: &Inode, is_incremental: bool) -> io::Result<Self> {
-        Ok(Self { root: root.clone(), path: root.path()?, index: None, effort: 0, is_incremental })
+        Ok(Self {
+            root: root.clone(),
+            path: root.path()?,
+            index: None,
+            effort: 0,
+            is_incremental,
+        })
     }
 
     /// Records that a search or a listing has read this many names.
@@ -70,7 +76,9 @@ impl Finder {
 
     /// Makes the next call of `take_changed` return this name.
     pub(super) fn mark_changed(&mut self, directory: InodeId, name: &OsStr) {
-        self.index.iter_mut().for_each(|index| index.mark_changed(directory, name));
+        self.index
+            .iter_mut()
+            .for_each(|index| index.mark_changed(directory, name));
     }
 
     /// Finds the file that has this inode number.
@@ -91,24 +99,36 @@ impl Finder {
             if count == 1
                 && let Some(link) = link_at(&path, inode.id)?
             {
-                return Ok(if path.starts_with(&self.path) { vec![link] } else { Vec::new() });
+                return Ok(if path.starts_with(&self.path) {
+                    vec![link]
+                } else {
+                    Vec::new()
+                });
             }
             if count == 1 && is_name_below(&self.path, &path) {
                 continue; // The file was just renamed, so try again.
             }
             let paths = self.paths(inode.id.number)?;
-            let links = paths.iter().filter_map(|path| link_at(path, inode.id).transpose());
+            let links = paths
+                .iter()
+                .filter_map(|path| link_at(path, inode.id).transpose());
             let links = links.collect::<io::Result<Vec<_>>>()?;
             // Links that the search did not find are either outside the root or were hidden by a concurrent rename. If
             // a second search gives the same result, they are outside.
-            let are_all_valid = links.len() == paths.iter().filter(|path| !is_namesake(path, inode.id)).count();
+            let are_all_valid = links.len()
+                == paths
+                    .iter()
+                    .filter(|path| !is_namesake(path, inode.id))
+                    .count();
             let outcome = Some((path, paths));
             if links.len() >= count || (are_all_valid && outcome == previous) {
                 return Ok(links);
             }
             previous = outcome;
         }
-        Err(about(&inode.path()?)(io::Error::other("the file keeps being renamed")))
+        Err(about(&inode.path()?)(io::Error::other(
+            "the file keeps being renamed",
+        )))
     }
 
     /// Returns the paths below the root that lead to an inode with this number.
@@ -116,20 +136,27 @@ impl Finder {
         if self.update()
             && let Some(index) = &self.index
         {
-            let paths = index.links(number).map(|(directory, name)| Ok(directory.path()?.join(name)));
+            let paths = index
+                .links(number)
+                .map(|(directory, name)| Ok(directory.path()?.join(name)));
             let mut paths = paths.collect::<io::Result<BTreeSet<_>>>()?;
             paths.retain(|path| path.starts_with(&self.path));
             return Ok(paths);
         }
         let all = live::walk(&self.path)?;
         self.add_effort(all.len());
-        Ok(all.into_iter().filter(|(_, metadata)| metadata.ino() == number).map(|(path, _)| path).collect())
+        Ok(all
+            .into_iter()
+            .filter(|(_, metadata)| metadata.ino() == number)
+            .map(|(path, _)| path)
+            .collect())
     }
 }
 
 /// Whether `path` leads to an inode with the number of `id` on another device.
 fn is_namesake(path: &Path, id: InodeId) -> bool {
-    path.symlink_metadata().is_ok_and(|found| found.ino() == id.number && InodeId::of(&found) != id)
+    path.symlink_metadata()
+        .is_ok_and(|found| found.ino() == id.number && InodeId::of(&found) != id)
 }
 
 fn is_name_below(root: &Path, path: &Path) -> bool {
@@ -137,8 +164,16 @@ fn is_name_below(root: &Path, path: &Path) -> bool {
 }
 
 fn link_at(path: &Path, id: InodeId) -> io::Result<Option<Link>> {
-    let Some((parent, name)) = path.parent().zip(path.file_name()) else { return Ok(None) };
-    let Some(directory) = Inode::at(parent)? else { return Ok(None) };
+    let Some((parent, name)) = path.parent().zip(path.file_name()) else {
+        return Ok(None);
+    };
+    let Some(directory) = Inode::at(parent)? else {
+        return Ok(None);
+    };
     let inode = directory.child(name)?.filter(|inode| inode.id == id);
-    Ok(inode.map(|inode| Link { directory, name: name.to_owned(), inode }))
+    Ok(inode.map(|inode| Link {
+        directory,
+        name: name.to_owned(),
+        inode,
+    }))
 }

@@ -31,6 +31,8 @@ impl Followers {
     /// Returns for how long the holds may still last. That is zero if there is none.
     pub(super) fn held_for(&mut self) -> Duration {
         self.holds.retain(|(hold, _)| hold.strong_count() > 0);
-        self.holds.last().map_or(Duration::ZERO, |(_, since)| LONGEST.saturating_sub(since.elapsed()))
+        self.holds.last().map_or(Duration::ZERO, |(_, since)| {
+            LONGEST.saturating_sub(since.elapsed())
+        })
     }
 }

@@ -79,13 +79,19 @@ impl Image {
     }
 
     /// Makes a change that becomes durable when the journal completes its ticket.
-    pub(super) fn begin(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<Ticket> {
+    pub(super) fn begin(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> io::Result<()>,
+    ) -> io::Result<Ticket> {
         let (changed, undo) = (change(self), std::mem::take(&mut self.undo));
         changed.map(|()| self.journal.begin(undo))
     }
 
     /// Makes a change that is durable at once.
-    pub(super) fn commit(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
+    pub(super) fn commit(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> io::Result<()>,
+    ) -> io::Result<()> {
         let (changed, undo) = (change(self), std::mem::take(&mut self.undo));
         self.journal.overtake(&undo);
         changed
@@ -93,7 +99,11 @@ impl Image {
 
     /// Makes a new file with synchronous writes durable. Then calls `hand_over`, even after an error, and returns its
     /// result. If that is false, the peer has not got the file, and the image forgets it.
-    pub(super) fn create(&mut self, file: &Inode, hand_over: impl FnOnce() -> bool) -> io::Result<bool> {
+    pub(super) fn create(
+        &mut self,
+        file: &Inode,
+        hand_over: impl FnOnce() -> bool,
+    ) -> io::Result<bool> {
         let (changed, undo) = (self.write_through(file), std::mem::take(&mut self.undo));
         let is_taken = hand_over();
         if is_taken {
@@ -106,7 +116,14 @@ impl Image {
     }
 
     /// Undoes the newest change. Returns the contents that it had saved, newest first.
-    fn revert(&mut self, Undo { names, contents, synced_before }: Undo) -> Vec<(Inode, Synced)> {
+    fn revert(
+        &mut self,
+        Undo {
+            names,
+            contents,
+            synced_before,
+        }: Undo,
+    ) -> Vec<(Inode, Synced)> {
         self.names.undo(names);
         self.synced_before = synced_before.unwrap_or(self.synced_before);
         let mut unsaved = Vec::new();
@@ -130,7 +147,9 @@ impl Image {
             }
         }
         failed.retain(|_, (file, _)| drops_pages && !self.write_through.contains(&file.birth));
-        failed.values().try_for_each(|(file, synced)| self.contents.drop_pages(file, synced))
+        failed
+            .values()
+            .try_for_each(|(file, synced)| self.contents.drop_pages(file, synced))
     }
 
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<()> {
@@ -146,10 +165,17 @@ impl Image {
 
     /// Removes from the sync in progress what was appended to a file after the file had this length.
     pub(super) fn omit_appended(&mut self, id: InodeId, length: u64) {
-        let Some((file, before)) = self.undo.contents.iter().find(|(file, _)| file.id == id) else { return };
+        let Some((file, before)) = self.undo.contents.iter().find(|(file, _)| file.id == id) else {
+            return;
+        };
         // The test may have synced the file meanwhile.
         let length = length.max(before.as_ref().map_or(0, |before| before.content.length()));
-        if let Some(mut synced) = self.contents.last_sync(id).filter(|it| it.content.length() > length).cloned() {
+        if let Some(mut synced) = self
+            .contents
+            .last_sync(id)
+            .filter(|it| it.content.length() > length)
+            .cloned()
+        {
             synced.content.set_length(length);
             self.contents.set(file, Some(synced));
         }
@@ -189,7 +215,11 @@ impl Image {
 
     /// Returns the files that are known to have synchronous writes.
     pub(super) fn written_through(&self) -> HashSet<Birth> {
-        self.write_through.iter().copied().chain(self.outside.write_through()).collect()
+        self.write_through
+            .iter()
+            .copied()
+            .chain(self.outside.write_through())
+            .collect()
     }
 
     /// Records that the peer's processes have ended. Their unsynced changes can still be lost, as they could in the
@@ -197,7 +227,12 @@ impl Image {
     pub(super) fn process_ended(&mut self) -> io::Result<()> {
         let written = self.written_through();
         self.write_through.clear();
-        let written = self.names.inodes().filter(|inode| written.contains(&inode.birth)).cloned().collect();
+        let written = self
+            .names
+            .inodes()
+            .filter(|inode| written.contains(&inode.birth))
+            .cloned()
+            .collect();
         self.commit(|image| image.sync_each(written, Reach::Entries))?;
         let may_have_moved = self.outside.may_have_moved_write_through();
         if may_have_moved {
@@ -242,18 +277,24 @@ impl Image {
             return self.adopt_all();
         }
         self.synced_before = timestamp_barrier();
-        let changed =
-            self.walk()?.filter(|(_, metadata)| self.left.get(&Birth::of(metadata)) != Some(&stamp(metadata)));
-        let changed: Vec<_> =
-            changed.filter_map(|(path, _)| Inode::at(&path).transpose()).collect::<io::Result<_>>()?;
-        changed.iter().for_each(|inode| self.contents.save_whole(inode.id));
+        let changed = self
+            .walk()?
+            .filter(|(_, metadata)| self.left.get(&Birth::of(metadata)) != Some(&stamp(metadata)));
+        let changed: Vec<_> = changed
+            .filter_map(|(path, _)| Inode::at(&path).transpose())
+            .collect::<io::Result<_>>()?;
+        changed
+            .iter()
+            .for_each(|inode| self.contents.save_whole(inode.id));
         self.commit(|image| image.sync_each(changed, Reach::Entries))
     }
 
     /// Keeps a rename of the directory itself from counting as a change that the test has made in it.
     pub(super) fn excuse_move(&mut self) -> io::Result<()> {
         let root = self.names.root.metadata()?;
-        self.left.entry(Birth::of(&root)).and_modify(|left| *left = stamp(&root));
+        self.left
+            .entry(Birth::of(&root))
+            .and_modify(|left| *left = stamp(&root));
         timestamp_barrier();
         Ok(())
     }
@@ -264,7 +305,9 @@ impl Image {
         let created = metadata.created().or_else(|_| metadata.modified())?;
         let is_old = created <= self.synced_before && !self.left.contains_key(&inode.birth);
         // Another process may have synced the file through a hard link outside.
-        Ok(is_old || self.outside.is_synced(inode, created) || self.names.has_link_outside(inode)?)
+        Ok(is_old
+            || self.outside.is_synced(inode, created)
+            || self.names.has_link_outside(inode)?)
     }
 
     fn release_deleted(&mut self) -> io::Result<()> {
@@ -277,16 +320,28 @@ impl Image {
         let is_deleted = |inode: &Inode| matches!(live::link_count(inode), Ok(0));
         contents.prune(|inode| !is_deleted(inode));
         let deleted = self.names.inodes().filter(|inode| is_deleted(inode));
-        let sizes: Vec<u64> = deleted.filter_map(|inode| contents.synced(inode.id)).map(Content::size).collect();
+        let sizes: Vec<u64> = deleted
+            .filter_map(|inode| contents.synced(inode.id))
+            .map(Content::size)
+            .collect();
         if sizes.len() > DELETED_FILES || sizes.iter().sum::<u64>() > DELETED_BYTES {
-            self.sync_each(self.names.inodes().filter(|inode| inode.kind.is_dir()).cloned().collect(), Reach::Entries)?;
+            self.sync_each(
+                self.names
+                    .inodes()
+                    .filter(|inode| inode.kind.is_dir())
+                    .cloned()
+                    .collect(),
+                Reach::Entries,
+            )?;
         }
         self.searched_at = (self.contents.size(), self.contents.count());
         Ok(())
     }
 
     fn walk(&self) -> io::Result<impl Iterator<Item = (PathBuf, Metadata)> + use<>> {
-        Ok(live::walk(&self.names.path)?.into_iter().chain([(self.names.path.clone(), self.names.root.metadata()?)]))
+        Ok(live::walk(&self.names.path)?
+            .into_iter()
+            .chain([(self.names.path.clone(), self.names.root.metadata()?)]))
     }
 
     fn sync_each(&mut self, mut inodes: Vec<Inode>, reach: Reach) -> io::Result<()> {
@@ -300,13 +355,19 @@ impl Image {
             if !self.names.contains(inode.id) {
                 self.outside.sync(&inode, &self.names.path)?;
                 if inode.kind.is_file() && !self.write_through.contains(&inode.birth) {
-                    self.undo.contents.extend(self.outside.copy(&inode, &mut self.contents));
+                    self.undo
+                        .contents
+                        .extend(self.outside.copy(&inode, &mut self.contents));
                 }
             } else if inode.kind.is_file() && reach != Reach::AllNames {
                 self.undo.contents.push(self.contents.sync(&inode)?);
                 self.range_synced.remove(&inode.birth);
             } else if reach != Reach::Entries {
-                inodes.extend(self.names.children(inode.id).map(|(_, child)| child.clone()));
+                inodes.extend(
+                    self.names
+                        .children(inode.id)
+                        .map(|(_, child)| child.clone()),
+                );
             }
         }
         Ok(())
@@ -315,7 +376,11 @@ impl Image {
     /// Makes the inode's name durable. Returns the directories that were moved in from outside and whose entries are
     /// already durable.
     fn sync_name(&mut self, inode: &Inode) -> io::Result<Vec<Inode>> {
-        let Changes { added, removed, edits } = self.names.sync(inode)?;
+        let Changes {
+            added,
+            removed,
+            edits,
+        } = self.names.sync(inode)?;
         self.undo.names.extend(edits);
         for inode in removed {
             if live::link_count(&inode)? > 0 {
@@ -344,8 +409,10 @@ impl Image {
 }
 
 fn root_at(path: &Path) -> io::Result<Inode> {
-    let root = Inode::at(path)?.filter(|root| root.kind.is_dir() && root.path().is_ok_and(|real| real == path));
-    root.ok_or_else(|| io::Error::other("it is no longer a directory")).map_err(about(path))
+    let root = Inode::at(path)?
+        .filter(|root| root.kind.is_dir() && root.path().is_ok_and(|real| real == path));
+    root.ok_or_else(|| io::Error::other("it is no longer a directory"))
+        .map_err(about(path))
 }
 
 fn stamp(metadata: &Metadata) -> Stamp {

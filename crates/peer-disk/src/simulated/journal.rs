@@ -42,7 +42,11 @@ impl Journal {
 
     /// Makes a sync and all earlier ones final.
     pub(super) fn complete(&mut self, ticket: Ticket) {
-        self.unfinished.drain(..self.unfinished.partition_point(|(begun, _)| *begun <= ticket));
+        self.unfinished.drain(
+            ..self
+                .unfinished
+                .partition_point(|(begun, _)| *begun <= ticket),
+        );
     }
 
     pub(super) fn complete_all(&mut self) {
@@ -51,7 +55,9 @@ impl Journal {
 
     /// Makes the name changes of all unfinished syncs final. A name that becomes durable at once may depend on them.
     pub(super) fn complete_names(&mut self) {
-        self.unfinished.iter_mut().for_each(|(_, undo)| undo.names.clear());
+        self.unfinished
+            .iter_mut()
+            .for_each(|(_, undo)| undo.names.clear());
     }
 
     /// Protects a change that has become durable at once from the failure of the unfinished syncs.
@@ -60,7 +66,12 @@ impl Journal {
             self.complete_names();
         }
         for (_, undo) in &mut self.unfinished {
-            undo.contents.retain(|(file, _)| change.contents.iter().all(|(changed, _)| changed.id != file.id));
+            undo.contents.retain(|(file, _)| {
+                change
+                    .contents
+                    .iter()
+                    .all(|(changed, _)| changed.id != file.id)
+            });
         }
     }
 
@@ -76,6 +87,9 @@ impl Journal {
     /// Returns the durable content of each file that an unfinished sync has changed.
     pub(super) fn durable_contents(&self) -> HashMap<InodeId, Option<Synced>> {
         let edits = self.unfinished.iter().flat_map(|(_, undo)| &undo.contents);
-        edits.rev().map(|(file, before)| (file.id, before.clone())).collect()
+        edits
+            .rev()
+            .map(|(file, before)| (file.id, before.clone()))
+            .collect()
     }
 }

@@ -15,7 +15,9 @@ pub(super) fn walk(root: &Path) -> io::Result<BTreeMap<PathBuf, Metadata>> {
         let entries = unless_gone(fs::read_dir(&directory)).map_err(about(&directory))?;
         for entry in entries.into_iter().flatten() {
             let entry = entry.and_then(|entry| Ok((entry.path(), entry.metadata()?)));
-            let Some((path, metadata)) = unless_gone(entry).map_err(about(&directory))? else { continue };
+            let Some((path, metadata)) = unless_gone(entry).map_err(about(&directory))? else {
+                continue;
+            };
             if metadata.is_dir() {
                 directories.push(path.clone());
             }
@@ -27,7 +29,9 @@ pub(super) fn walk(root: &Path) -> io::Result<BTreeMap<PathBuf, Metadata>> {
 
 fn unless_gone<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Ok(None)
+        }
         result => result.map(Some),
     }
 }
@@ -40,5 +44,9 @@ pub(super) fn about(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
 /// Returns the number of hard links to an inode, inside or outside the peer's directory.
 pub(super) fn link_count(inode: &Inode) -> io::Result<usize> {
     let count = inode.metadata()?.nlink() as usize;
-    Ok(if inode.kind.is_dir() { count.min(1) } else { count })
+    Ok(if inode.kind.is_dir() {
+        count.min(1)
+    } else {
+        count
+    })
 }

@@ -73,7 +73,11 @@ impl Eviction {
     ) -> Option<Vec<Range<u64>>> {
         let (old_last, moved) = (self.end.0, (last != self.end.0).then(|| end_of(file, last)));
         let mut used = cache.used(0..old_last).ok()?;
-        used.extend(data.iter().filter(|range| range.end > old_last).map(|range| range.start.max(old_last)..range.end));
+        used.extend(
+            data.iter()
+                .filter(|range| range.end > old_last)
+                .map(|range| range.start.max(old_last)..range.end),
+        );
         let is_intact = self.witnesses.iter().all(|page| cache.contains(*page))
             && cache_purges() == Some(self.purges)
             && !self.end.1.is_tripped();
@@ -91,31 +95,44 @@ fn end_of(file: &File, last: u64) -> Option<(u64, Tripwire)> {
 impl Mirror {
     /// Returns the current content of the file. Fails if the copy would need more than `room` bytes.
     pub(super) fn read(&mut self, inode: &Inode, room: u64, habits: Habits) -> io::Result<Content> {
-        let (eviction, length, size) = (self.eviction.take(), self.content.length(), self.content.size());
+        let (eviction, length, size) = (
+            self.eviction.take(),
+            self.content.length(),
+            self.content.size(),
+        );
         let (file, metadata) = (inode.open_to_read()?, inode.metadata()?);
         self.content.set_length(metadata.len());
         self.content.modified = metadata.modified().ok();
         let pages = metadata.len().div_ceil(PAGE);
         // Only a punch or a truncation makes a hole of data, and the eviction's tripwire notices a truncation.
-        let first = eviction.as_ref().filter(|_| !habits.punches).map_or(0, |it| it.end.0);
+        let first = eviction
+            .as_ref()
+            .filter(|_| !habits.punches)
+            .map_or(0, |it| it.end.0);
         let data = clear_holes(&mut self.content, &file, first)?;
         // The kernel caches pages in groups. A truncation or a new hole in a group can remove all of it from the cache.
         let eviction = eviction.filter(|_| metadata.len() >= length && self.content.size() == size);
-        let cache = (!habits.bypasses_cache && pages >= SMALL_FILE).then(|| PageCache::of(&file)).flatten();
-        let used = cache
-            .zip(eviction)
-            .and_then(|(cache, mut it)| Some((it.used_pages(&file, cache, &data, pages - 1)?, Some(it))));
+        let cache = (!habits.bypasses_cache && pages >= SMALL_FILE)
+            .then(|| PageCache::of(&file))
+            .flatten();
+        let used = cache.zip(eviction).and_then(|(cache, mut it)| {
+            Some((it.used_pages(&file, cache, &data, pages - 1)?, Some(it)))
+        });
         let (ranges, eviction) = match used {
             Some(used) => used,
             None if first == 0 => (data, None),
             None => (clear_holes(&mut self.content, &file, 0)?, None),
         };
-        let purges = cache.and_then(|_| eviction.as_ref().map(|it| it.purges).or_else(cache_purges));
+        let purges =
+            cache.and_then(|_| eviction.as_ref().map(|it| it.purges).or_else(cache_purges));
         // Read-ahead would bring more evicted pages back with each call.
-        let mapping = eviction.as_ref().and_then(|_| Mapping::new(&file, metadata.len()));
+        let mapping = eviction
+            .as_ref()
+            .and_then(|_| Mapping::new(&file, metadata.len()));
         let changed = read_cached(&mut self.content, &file, mapping, &ranges, room)?;
         // Another thread may have truncated the file meanwhile.
-        self.content.set_length(metadata.len().min(inode.metadata()?.len()));
+        self.content
+            .set_length(metadata.len().min(inode.metadata()?.len()));
         let current = self.content.clone();
         self.eviction = eviction;
         if let Some((cache, purges)) = cache.zip(purges)
@@ -124,9 +141,18 @@ impl Mirror {
             // After a failure, the next call reads the whole file.
             let end = end_of(&file, pages - 1);
             // The new tripwire knows nothing of a truncation during this reading.
-            let end = end.filter(|_| !self.eviction.as_ref().is_some_and(|old| old.end.1.is_tripped()));
+            let end = end.filter(|_| {
+                !self
+                    .eviction
+                    .as_ref()
+                    .is_some_and(|old| old.end.1.is_tripped())
+            });
             let witnesses = self.evict(inode, cache, ranges).ok();
-            self.eviction = end.zip(witnesses).map(|(end, witnesses)| Eviction { purges, witnesses, end });
+            self.eviction = end.zip(witnesses).map(|(end, witnesses)| Eviction {
+                purges,
+                witnesses,
+                end,
+            });
         }
         Ok(current)
     }
@@ -144,11 +170,18 @@ impl Mirror {
     }
 
     /// Removes `ranges` from the page cache. Returns the new witnesses.
-    fn evict(&mut self, inode: &Inode, cache: PageCache<'_>, mut ranges: Vec<Range<u64>>) -> io::Result<Vec<u64>> {
+    fn evict(
+        &mut self,
+        inode: &Inode,
+        cache: PageCache<'_>,
+        mut ranges: Vec<Range<u64>>,
+    ) -> io::Result<Vec<u64>> {
         (self.waste, self.futile_evictions) = (0, self.futile_evictions + 1);
         // A partial last page must stay. An append may have added bytes to it that lie beyond the copy.
         let whole_pages = self.content.length() / PAGE;
-        ranges.iter_mut().for_each(|range| range.end = range.end.min(whole_pages).max(range.start));
+        ranges
+            .iter_mut()
+            .for_each(|range| range.end = range.end.min(whole_pages).max(range.start));
         let direct = inode.open_to_read_uncached()?;
         cache.evict(&ranges)?;
         // The node may have written to these pages since they were read, and the eviction has erased the sign of that.
@@ -164,7 +197,9 @@ impl Mirror {
         }
         let file = inode.open_to_read()?;
         let witnesses = (1..=WITNESSES).map(|nth| whole_pages * nth / (WITNESSES + 1));
-        witnesses.map(|page| file.read_exact_at(&mut [0], page * PAGE).map(|()| page)).collect()
+        witnesses
+            .map(|page| file.read_exact_at(&mut [0], page * PAGE).map(|()| page))
+            .collect()
     }
 }
 
@@ -180,7 +215,9 @@ pub(super) fn read_over(older: &Content, inode: &Inode) -> io::Result<Content> {
 /// Clears the pages from `first` on that are holes in the file. Returns the other pages from there on.
 fn clear_holes(content: &mut Content, file: &File, first: u64) -> io::Result<Vec<Range<u64>>> {
     let (mut data, mut next) = (Vec::new(), first);
-    while let Some(bytes) = next_data(file, next * PAGE)?.filter(|bytes| bytes.start < content.length()) {
+    while let Some(bytes) =
+        next_data(file, next * PAGE)?.filter(|bytes| bytes.start < content.length())
+    {
         content.clear(next..bytes.start / PAGE);
         next = bytes.end.min(content.length()).div_ceil(PAGE);
         data.push(bytes.start / PAGE..next);
@@ -202,7 +239,9 @@ fn read_cached(
         let (bytes, offset) = (&mut buffer[..size(&block)], block.start * PAGE);
         for _ in 0..READS {
             // After a concurrent truncation the read is short. The copy keeps its other bytes until it gets the new length.
-            let mapped = mapping.as_ref().and_then(|mapping| mapping.read_at(bytes, offset));
+            let mapped = mapping
+                .as_ref()
+                .and_then(|mapping| mapping.read_at(bytes, offset));
             let length = mapped.map_or_else(|| file.read_at(bytes, offset), Ok)?;
             match store(content, block.start, &bytes[..length]) {
                 0 => break,
@@ -210,7 +249,10 @@ fn read_cached(
             }
         }
         if content.size() > room {
-            return Err(io::Error::other(format!("the node's files exceed {} GiB", CAPACITY >> 30)));
+            return Err(io::Error::other(format!(
+                "the node's files exceed {} GiB",
+                CAPACITY >> 30
+            )));
         }
     }
     Ok(changed)
@@ -218,7 +260,10 @@ fn read_cached(
 
 /// Returns how many pages have changed.
 fn store(content: &mut Content, first: u64, bytes: &[u8]) -> u64 {
-    (first..).zip(bytes.chunks(PAGE_BYTES)).map(|(page, bytes)| u64::from(content.write(page, bytes))).sum()
+    (first..)
+        .zip(bytes.chunks(PAGE_BYTES))
+        .map(|(page, bytes)| u64::from(content.write(page, bytes)))
+        .sum()
 }
 
 fn size(pages: &Range<u64>) -> usize {
@@ -226,9 +271,12 @@ fn size(pages: &Range<u64>) -> usize {
 }
 
 fn blocks(ranges: &[Range<u64>], size: u64) -> impl Iterator<Item = Range<u64>> {
-    ranges
-        .iter()
-        .flat_map(move |range| range.clone().step_by(size as usize).map(move |at| at..range.end.min(at + size)))
+    ranges.iter().flat_map(move |range| {
+        range
+            .clone()
+            .step_by(size as usize)
+            .map(move |at| at..range.end.min(at + size))
+    })
 }
 
 fn total(ranges: &[Range<u64>]) -> u64 {
@@ -242,7 +290,9 @@ mod tests {
     /// Each round fills one hole of a sparse file. `waste` counts the pages and the ranges that a reading has visited.
     #[test]
     fn the_effort_of_a_reading_follows_the_change_where_the_page_cache_is_known() {
-        let path = std::env::current_exe().unwrap().with_file_name(format!("mirror-{}", std::process::id()));
+        let path = std::env::current_exe()
+            .unwrap()
+            .with_file_name(format!("mirror-{}", std::process::id()));
         let file = File::create_new(&path).unwrap();
         let inode = Inode::at(&path).unwrap().unwrap();
         std::fs::remove_file(&path).unwrap();
@@ -251,8 +301,20 @@ mod tests {
         for page in (0..40).map(|nth| 100 * nth + 2) {
             file.write_all_at(&[2], page * PAGE).unwrap();
             let before = mirror.waste;
-            assert_eq!(mirror.read(&inode, CAPACITY, Habits::default()).unwrap().page(page)[0], 2);
-            least = least.min(mirror.waste.checked_sub(before).filter(|effort| *effort > 0).unwrap_or(u64::MAX));
+            assert_eq!(
+                mirror
+                    .read(&inode, CAPACITY, Habits::default())
+                    .unwrap()
+                    .page(page)[0],
+                2
+            );
+            least = least.min(
+                mirror
+                    .waste
+                    .checked_sub(before)
+                    .filter(|effort| *effort > 0)
+                    .unwrap_or(u64::MAX),
+            );
         }
         assert_eq!(least < 1000, PageCache::of(&file).is_some(), "{least}");
     }

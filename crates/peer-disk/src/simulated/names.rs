@@ -50,7 +50,12 @@ pub(super) struct Changes {
 impl Names {
     pub(super) fn new(root: Inode, is_incremental: bool) -> io::Result<Self> {
         let records = BTreeMap::from([(root.id, Record::new(&root))]);
-        Ok(Self { path: root.path()?, finder: Finder::new(&root, is_incremental)?, root, records })
+        Ok(Self {
+            path: root.path()?,
+            finder: Finder::new(&root, is_incremental)?,
+            root,
+            records,
+        })
     }
 
     pub(super) fn contains(&self, id: InodeId) -> bool {
@@ -67,7 +72,11 @@ impl Names {
     }
 
     pub(super) fn children(&self, directory: InodeId) -> impl Iterator<Item = (&OsString, &Inode)> {
-        let children = self.records.get(&directory).into_iter().flat_map(|record| &record.children);
+        let children = self
+            .records
+            .get(&directory)
+            .into_iter()
+            .flat_map(|record| &record.children);
         children.filter_map(|(name, id)| Some((name, &self.records.get(id)?.inode)))
     }
 
@@ -77,16 +86,35 @@ impl Names {
     }
 
     /// Returns the tree as it was before these edits, which must be the newest ones in their order.
-    pub(super) fn tree_before<'a>(&'a self, edits: impl Iterator<Item = &'a NameEdit>) -> BTreeMap<PathBuf, Inode> {
+    pub(super) fn tree_before<'a>(
+        &'a self,
+        edits: impl Iterator<Item = &'a NameEdit>,
+    ) -> BTreeMap<PathBuf, Inode> {
         let mut edited = HashMap::<_, HashMap<_, _>>::new();
-        for NameEdit { directory, name, before } in edits {
-            edited.entry(directory.id).or_default().entry(name).or_insert(before.as_ref());
+        for NameEdit {
+            directory,
+            name,
+            before,
+        } in edits
+        {
+            edited
+                .entry(directory.id)
+                .or_default()
+                .entry(name)
+                .or_insert(before.as_ref());
         }
-        let (mut tree, mut directories) = (BTreeMap::new(), vec![(self.path.clone(), self.root.id)]);
+        let (mut tree, mut directories) =
+            (BTreeMap::new(), vec![(self.path.clone(), self.root.id)]);
         while let Some((path, directory)) = directories.pop() {
             let edited = edited.remove(&directory).unwrap_or_default();
-            let unchanged = self.children(directory).filter(|(name, _)| !edited.contains_key(name));
-            for (name, inode) in unchanged.chain(edited.iter().filter_map(|(name, before)| Some((*name, (*before)?)))) {
+            let unchanged = self
+                .children(directory)
+                .filter(|(name, _)| !edited.contains_key(name));
+            for (name, inode) in unchanged.chain(
+                edited
+                    .iter()
+                    .filter_map(|(name, before)| Some((*name, (*before)?))),
+            ) {
                 directories.push((path.join(name), inode.id));
                 tree.insert(path.join(name), inode.clone());
             }
@@ -98,7 +126,9 @@ impl Names {
     pub(super) fn locate(&mut self, inode: &Inode) -> io::Result<Option<PathBuf>> {
         let mut path = inode.path()?;
         if !path.starts_with(&self.path) && !self.contains(inode.id) {
-            let Some(link) = self.finder.links(inode)?.pop() else { return Ok(None) };
+            let Some(link) = self.finder.links(inode)?.pop() else {
+                return Ok(None);
+            };
             path = link.inode.path()?;
         }
         Ok(Some(self.relative(&path)))
@@ -106,7 +136,11 @@ impl Names {
 
     /// Finds the file on this disk that has the given inode number.
     pub(super) fn find(&mut self, number: u64) -> io::Result<Option<Inode>> {
-        match self.records.range(InodeId::with_number(number)).find(|(_, record)| record.inode.kind.is_file()) {
+        match self
+            .records
+            .range(InodeId::with_number(number))
+            .find(|(_, record)| record.inode.kind.is_file())
+        {
             Some((_, known)) => Ok(Some(known.inode.clone())),
             None => self.finder.file(number),
         }
@@ -123,16 +157,25 @@ impl Names {
 
     pub(super) fn relative(&self, path: &Path) -> PathBuf {
         let relative = path.strip_prefix(&self.path).unwrap_or(path);
-        if relative.as_os_str().is_empty() { ".".into() } else { relative.to_owned() }
+        if relative.as_os_str().is_empty() {
+            ".".into()
+        } else {
+            relative.to_owned()
+        }
     }
 
     /// Whether the inode has exactly one durable path, and that path still leads to the inode. This is the fast path of
     /// most syncs.
     fn is_in_place(&self, mut id: InodeId) -> bool {
         while id != self.root.id {
-            let record = self.records.get(&id).filter(|record| record.names.len() == 1);
+            let record = self
+                .records
+                .get(&id)
+                .filter(|record| record.names.len() == 1);
             match record.and_then(|record| record.names.first()) {
-                Some((directory, name)) if self.records[directory].inode.has_child(name, id) => id = *directory,
+                Some((directory, name)) if self.records[directory].inode.has_child(name, id) => {
+                    id = *directory
+                }
                 _ => return false,
             }
         }
@@ -158,19 +201,33 @@ impl Names {
     /// Reverts the edits of the newest sync.
     pub(super) fn undo(&mut self, edits: Vec<NameEdit>) {
         let mut update = Update::new(self);
-        for NameEdit { directory, name, before } in edits.into_iter().rev() {
+        for NameEdit {
+            directory,
+            name,
+            before,
+        } in edits.into_iter().rev()
+        {
             update.assign(&directory, &name, before.as_ref());
             update.unsettled.push(directory);
         }
         let root = update.names.root.id;
-        update.settled = update.unsettled.iter().map(|inode| inode.id).filter(|id| *id != root).collect();
+        update.settled = update
+            .unsettled
+            .iter()
+            .map(|inode| inode.id)
+            .filter(|id| *id != root)
+            .collect();
         update.finish();
     }
 }
 
 impl Record {
     fn new(inode: &Inode) -> Self {
-        Self { inode: inode.clone(), names: BTreeSet::new(), children: BTreeMap::new() }
+        Self {
+            inode: inode.clone(),
+            names: BTreeSet::new(),
+            children: BTreeMap::new(),
+        }
     }
 }
 
@@ -185,7 +242,13 @@ struct Update<'a> {
 
 impl<'a> Update<'a> {
     fn new(names: &'a mut Names) -> Self {
-        Self { names, unsettled: Vec::new(), settled: HashSet::new(), added: Vec::new(), edits: Vec::new() }
+        Self {
+            names,
+            unsettled: Vec::new(),
+            settled: HashSet::new(),
+            added: Vec::new(),
+            edits: Vec::new(),
+        }
     }
 
     fn read_directory(&mut self, directory: &Inode) -> io::Result<()> {
@@ -204,8 +267,14 @@ impl<'a> Update<'a> {
             let listing = directory.list()?;
             self.names.finder.add_effort(listing.len());
             let durable = &self.record(directory).children;
-            let differs = |name: &&OsString| listing.get(*name) != durable.get(*name).map(|id| &id.number);
-            let changed: BTreeSet<OsString> = listing.keys().chain(durable.keys()).filter(differs).cloned().collect();
+            let differs =
+                |name: &&OsString| listing.get(*name) != durable.get(*name).map(|id| &id.number);
+            let changed: BTreeSet<OsString> = listing
+                .keys()
+                .chain(durable.keys())
+                .filter(differs)
+                .cloned()
+                .collect();
             let mut is_complete = true;
             for name in changed {
                 is_complete &= self.read_name(directory, &name)? || !listing.contains_key(&name);
@@ -240,7 +309,11 @@ impl<'a> Update<'a> {
         }
         let before = displaced.and_then(|id| self.names.inode(id));
         let directory = self.record(directory).inode.clone();
-        self.edits.push(NameEdit { directory: directory.clone(), name: name.to_owned(), before });
+        self.edits.push(NameEdit {
+            directory: directory.clone(),
+            name: name.to_owned(),
+            before,
+        });
         // The entry may now differ from the real one, so the next sync of the directory must read it.
         self.names.finder.mark_changed(directory.id, name);
         let name = (directory.id, name.to_owned());
@@ -278,9 +351,19 @@ impl<'a> Update<'a> {
     }
 
     fn settle(&mut self, inode: &Inode) -> io::Result<()> {
-        let mut former = self.names.records.get(&inode.id).map(|record| record.names.clone()).unwrap_or_default();
+        let mut former = self
+            .names
+            .records
+            .get(&inode.id)
+            .map(|record| record.names.clone())
+            .unwrap_or_default();
         let links = self.names.finder.links(inode)?;
-        for Link { directory, name, inode } in &links {
+        for Link {
+            directory,
+            name,
+            inode,
+        } in &links
+        {
             former.remove(&(directory.id, name.clone()));
             self.assign(directory, name, Some(inode));
             self.unsettled.push(directory.clone());
@@ -290,7 +373,10 @@ impl<'a> Update<'a> {
             self.assign(&directory, &name, None);
             // If a rename has put another inode at this name, make the durable name point to that inode. A rename is
             // atomic, so the name must never be missing.
-            if let Some(successor) = directory.child(&name)?.filter(|successor| successor.id != inode.id) {
+            if let Some(successor) = directory
+                .child(&name)?
+                .filter(|successor| successor.id != inode.id)
+            {
                 if self.names.contains(successor.id) {
                     self.unsettle(successor.clone());
                 }
@@ -301,7 +387,11 @@ impl<'a> Update<'a> {
             // The inode has left the peer's directory. If it is a directory, remove its durable entries, which settles
             // its former children. A file that was moved from it to another place in the peer's directory then survives
             // a power loss.
-            let children: Vec<OsString> = self.names.children(inode.id).map(|(name, _)| name.clone()).collect();
+            let children: Vec<OsString> = self
+                .names
+                .children(inode.id)
+                .map(|(name, _)| name.clone())
+                .collect();
             for name in children {
                 self.assign(inode, &name, None);
             }
@@ -310,11 +400,27 @@ impl<'a> Update<'a> {
     }
 
     fn finish(self) -> Changes {
-        let Self { names: Names { records, .. }, mut settled, mut added, edits, .. } = self;
-        settled
-            .retain(|id| records.get(id).is_some_and(|record| record.names.is_empty() && record.children.is_empty()));
+        let Self {
+            names: Names { records, .. },
+            mut settled,
+            mut added,
+            edits,
+            ..
+        } = self;
+        settled.retain(|id| {
+            records
+                .get(id)
+                .is_some_and(|record| record.names.is_empty() && record.children.is_empty())
+        });
         added.retain(|inode| !settled.contains(&inode.id));
-        let removed = settled.iter().filter_map(|id| Some(records.remove(id)?.inode)).collect();
-        Changes { added, removed, edits }
+        let removed = settled
+            .iter()
+            .filter_map(|id| Some(records.remove(id)?.inode))
+            .collect();
+        Changes {
+            added,
+            removed,
+            edits,
+        }
     }
 }

@@ -33,7 +33,10 @@ impl Outside {
     /// of them may later be moved into the directory.
     pub(super) fn sync(&mut self, inode: &Inode, root: &Path) -> io::Result<()> {
         let path = inode.path()?;
-        let ancestors = path.ancestors().skip(1).take_while(|directory| !directory.starts_with(root));
+        let ancestors = path
+            .ancestors()
+            .skip(1)
+            .take_while(|directory| !directory.starts_with(root));
         let births = ancestors.filter_map(|directory| Some(Birth::of(&directory.metadata().ok()?)));
         self.synced.extend(births.chain([inode.birth]));
         Ok(())
@@ -48,7 +51,12 @@ impl Outside {
         self.forget(file);
         self.copied.push_back(file.clone());
         loop {
-            let bytes: u64 = self.copied.iter().filter_map(|it| contents.synced(it.id)).map(Content::size).sum();
+            let bytes: u64 = self
+                .copied
+                .iter()
+                .filter_map(|it| contents.synced(it.id))
+                .map(Content::size)
+                .sum();
             if self.copied.len() <= COPIED_FILES && bytes <= COPIED_BYTES {
                 return Some(edit);
             }
@@ -60,7 +68,11 @@ impl Outside {
 
     /// Whether all of an inode counts as synced. `created` is the time of its creation.
     pub(super) fn is_synced(&self, inode: &Inode, created: SystemTime) -> bool {
-        self.synced.contains(&inode.birth) || self.mapped.get(&inode.id.number).is_some_and(|synced| created <= *synced)
+        self.synced.contains(&inode.birth)
+            || self
+                .mapped
+                .get(&inode.id.number)
+                .is_some_and(|synced| created <= *synced)
     }
 
     pub(super) fn forget(&mut self, file: &Inode) {
@@ -71,12 +83,17 @@ impl Outside {
 
     /// Returns the files at the paths that were created with `O_SYNC`.
     pub(super) fn write_through(&self) -> impl Iterator<Item = Birth> {
-        self.created.keys().filter_map(|path| Some(Birth::of(&path.metadata().ok()?)))
+        self.created
+            .keys()
+            .filter_map(|path| Some(Birth::of(&path.metadata().ok()?)))
     }
 
     /// Whether a file that was created with `O_SYNC` may have been moved into the directory. Any never-synced file
     /// there could then be that file. A move is ruled out only if each path was created once and still holds a file.
     pub(super) fn may_have_moved_write_through(&self) -> bool {
-        !self.created.iter().all(|(path, times)| *times == 1 && path.is_file())
+        !self
+            .created
+            .iter()
+            .all(|(path, times)| *times == 1 && path.is_file())
     }
 }

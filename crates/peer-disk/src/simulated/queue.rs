@@ -49,13 +49,26 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn push(&mut self, call: &Call, ticket: Ticket, effects: Vec<Effect>, path: PathBuf) {
+    pub(super) fn push(
+        &mut self,
+        call: &Call,
+        ticket: Ticket,
+        effects: Vec<Effect>,
+        path: PathBuf,
+    ) {
         let tid = call.notification.tid;
         if self.unanswered.contains_key(&tid) {
-            self.syncs.retain(|interrupted| interrupted.call.notification.tid != tid);
+            self.syncs
+                .retain(|interrupted| interrupted.call.notification.tid != tid);
         }
         let since = *self.unanswered.entry(tid).or_insert_with(Instant::now);
-        self.syncs.push_back(PendingSync { call: call.clone(), ticket, effects, path, since });
+        self.syncs.push_back(PendingSync {
+            call: call.clone(),
+            ticket,
+            effects,
+            path,
+            since,
+        });
     }
 
     pub(super) fn oldest(&self) -> Option<&PendingSync> {

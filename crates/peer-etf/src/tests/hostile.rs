@@ -11,8 +11,18 @@ fn problem(bytes: &[u8]) -> String {
         && rest.first() != Some(&tag::COMPRESSED)
     {
         let same = error.replace(&DEPTH.to_string(), &DEPTH_OF_VALUES.to_string());
-        assert_eq!(super::super::decode::<Vec<String>>(rest).unwrap_err().to_string(), same);
-        assert_eq!(super::super::decode::<IgnoredAny>(rest).unwrap_err().to_string(), same);
+        assert_eq!(
+            super::super::decode::<Vec<String>>(rest)
+                .unwrap_err()
+                .to_string(),
+            same
+        );
+        assert_eq!(
+            super::super::decode::<IgnoredAny>(rest)
+                .unwrap_err()
+                .to_string(),
+            same
+        );
     }
     error
 }
@@ -20,38 +30,67 @@ fn problem(bytes: &[u8]) -> String {
 #[test]
 fn a_length_is_no_promise() {
     let short = Problem::Short.to_string();
-    for tag in [tag::LIST, tag::LARGE_TUPLE, tag::MAP, tag::BINARY, tag::BIT_BINARY, tag::LARGE_BIG, tag::NEW_FUNCTION]
-    {
+    for tag in [
+        tag::LIST,
+        tag::LARGE_TUPLE,
+        tag::MAP,
+        tag::BINARY,
+        tag::BIT_BINARY,
+        tag::LARGE_BIG,
+        tag::NEW_FUNCTION,
+    ] {
         assert_eq!(problem(&[131, tag, 255, 255, 255, 255]), short, "{tag}");
-        assert_eq!(problem(&[131, tag, 255, 255, 255, 255, 0, 0, 0]), short, "{tag}");
+        assert_eq!(
+            problem(&[131, tag, 255, 255, 255, 255, 0, 0, 0]),
+            short,
+            "{tag}"
+        );
     }
     assert_eq!(problem(&[131, tag::SMALL_TUPLE, 255]), short);
     assert_eq!(problem(&[131, tag::NEW_FUNCTION, 0, 0, 0, 0]), short);
     assert_eq!(problem(&[131, tag::STRING, 255, 255]), short);
-    assert_eq!(problem(&[131, tag::NEWER_REFERENCE, 255, 255, 119, 0, 0, 0, 0, 0]), short);
+    assert_eq!(
+        problem(&[131, tag::NEWER_REFERENCE, 255, 255, 119, 0, 0, 0, 0, 0]),
+        short
+    );
     assert_eq!(problem(&[131]), short);
     assert_eq!(problem(&[131, tag::COMPRESSED, 0, 0]), short);
     assert!(problem(&[131, tag::COMPRESSED, 255, 255, 255, 255]).contains("more than 67108864"));
-    assert!(problem(&[131, tag::COMPRESSED, 3, 255, 255, 255]).starts_with("cannot decompress the term: "));
+    assert!(
+        problem(&[131, tag::COMPRESSED, 3, 255, 255, 255])
+            .starts_with("cannot decompress the term: ")
+    );
     assert!(problem(&[]).contains("131") && problem(&[130, 97, 1]).contains("131"));
 }
 
 #[test]
 fn nested_terms_have_a_limit() {
     // Test each way to nest terms deeply: in tuples, in list items, in list tails and in maps.
-    for opening in
-        [&[tag::SMALL_TUPLE, 1][..], &[tag::LIST, 0, 0, 0, 1], &[116, 0, 0, 0, 1, 106], &[108, 0, 0, 0, 1, 106]]
-    {
+    for opening in [
+        &[tag::SMALL_TUPLE, 1][..],
+        &[tag::LIST, 0, 0, 0, 1],
+        &[116, 0, 0, 0, 1, 106],
+        &[108, 0, 0, 0, 1, 106],
+    ] {
         let nested = |levels| [&[131][..], &opening.repeat(levels), &[106, 106]].concat();
-        assert_eq!(problem(&nested(1_000_000)), Problem::Deep(DEPTH).to_string());
-        assert_eq!(problem(&nested(DEPTH + 1)), Problem::Deep(DEPTH).to_string());
+        assert_eq!(
+            problem(&nested(1_000_000)),
+            Problem::Deep(DEPTH).to_string()
+        );
+        assert_eq!(
+            problem(&nested(DEPTH + 1)),
+            Problem::Deep(DEPTH).to_string()
+        );
     }
     // Terms at the maximum depth must not overflow the stack of a thread.
     let chain = |levels| (0..levels).fold(Chain::End, |chain, _| Chain::Link(Box::new(chain)));
     let deepest = term(&chain(DEPTH));
     assert_eq!(deepest.to_string().matches("link").count(), DEPTH);
     assert_eq!(deepest, deepest.clone());
-    assert_eq!(deepest.get::<Chain>().unwrap_err().to_string(), Problem::Deep(DEPTH_OF_VALUES).to_string());
+    assert_eq!(
+        deepest.get::<Chain>().unwrap_err().to_string(),
+        Problem::Deep(DEPTH_OF_VALUES).to_string()
+    );
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Tree {
@@ -60,21 +99,51 @@ fn nested_terms_have_a_limit() {
         more: Vec<Tree>,
     }
     let tree = (0..DEPTH_OF_VALUES / 2).fold(None, |one, _| {
-        let tree = Tree { name: String::new(), one, more: vec![] };
-        Some(Box::new(Tree { name: String::new(), one: None, more: vec![tree] }))
+        let tree = Tree {
+            name: String::new(),
+            one,
+            more: vec![],
+        };
+        Some(Box::new(Tree {
+            name: String::new(),
+            one: None,
+            more: vec![tree],
+        }))
     });
-    assert!(term(&tree).get::<Option<Box<Tree>>>().is_err(), "three levels each");
-    let tree =
-        (0..DEPTH_OF_VALUES).fold(None, |one, _| Some(Box::new(Tree { name: String::new(), one, more: vec![] })));
+    assert!(
+        term(&tree).get::<Option<Box<Tree>>>().is_err(),
+        "three levels each"
+    );
+    let tree = (0..DEPTH_OF_VALUES).fold(None, |one, _| {
+        Some(Box::new(Tree {
+            name: String::new(),
+            one,
+            more: vec![],
+        }))
+    });
     assert_eq!(term(&tree).get(), Ok(tree));
 }
 
 #[test]
 fn a_term_inside_a_name_is_no_name() {
     let pid = [tag::NEW_PID, 119, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0];
-    for tag in [tag::NEW_PID, tag::PID, tag::NEW_PORT, tag::V4_PORT, tag::PORT, tag::REFERENCE, tag::EXPORT] {
-        assert_eq!(problem(&[&[131, tag], &pid[..]].concat()), Problem::Other("an atom").to_string());
-        assert_eq!(problem(&[&[131][..], &[tag].repeat(1_000_000)].concat()), Problem::Other("an atom").to_string());
+    for tag in [
+        tag::NEW_PID,
+        tag::PID,
+        tag::NEW_PORT,
+        tag::V4_PORT,
+        tag::PORT,
+        tag::REFERENCE,
+        tag::EXPORT,
+    ] {
+        assert_eq!(
+            problem(&[&[131, tag], &pid[..]].concat()),
+            Problem::Other("an atom").to_string()
+        );
+        assert_eq!(
+            problem(&[&[131][..], &[tag].repeat(1_000_000)].concat()),
+            Problem::Other("an atom").to_string()
+        );
     }
 }
 
@@ -82,9 +151,18 @@ fn a_term_inside_a_name_is_no_name() {
 fn what_erlang_has_not_is_refused() {
     let cases: [(&[u8], Problem); 10] = [
         (&[tag::SMALL_ATOM_UTF8, 1, 0xff], Problem::Atom),
-        (&[&[tag::ATOM_UTF8, 1, 0][..], &[b'a'; 256]].concat(), Problem::Atom),
-        (&[&[tag::ATOM, 1, 0][..], &[b'a'; 256]].concat(), Problem::Atom),
-        (&[tag::NEW_FLOAT, 0x7f, 0xf0, 0, 0, 0, 0, 0, 0], Problem::Float),
+        (
+            &[&[tag::ATOM_UTF8, 1, 0][..], &[b'a'; 256]].concat(),
+            Problem::Atom,
+        ),
+        (
+            &[&[tag::ATOM, 1, 0][..], &[b'a'; 256]].concat(),
+            Problem::Atom,
+        ),
+        (
+            &[tag::NEW_FLOAT, 0x7f, 0xf0, 0, 0, 0, 0, 0, 0],
+            Problem::Float,
+        ),
         (&[&[tag::FLOAT][..], &[0; 31]].concat(), Problem::Float),
         (&[tag::BIT_BINARY, 0, 0, 0, 1, 9, 0], Problem::Bits),
         (&[tag::BIT_BINARY, 0, 0, 0, 1, 0, 0], Problem::Bits),
@@ -101,7 +179,14 @@ fn what_erlang_has_not_is_refused() {
 #[test]
 fn memory_is_bounded_by_the_input() {
     assert!(size_of::<Term>() <= 64, "{}", size_of::<Term>());
-    let nils = [&[tag::LIST][..], &1_000_u32.to_be_bytes(), &[tag::NIL; 1_001]].concat();
-    let Ok(Term::List(terms)) = Term::decode(&nils) else { panic!("a list") };
+    let nils = [
+        &[tag::LIST][..],
+        &1_000_u32.to_be_bytes(),
+        &[tag::NIL; 1_001],
+    ]
+    .concat();
+    let Ok(Term::List(terms)) = Term::decode(&nils) else {
+        panic!("a list")
+    };
     assert_eq!((terms.len(), terms.capacity()), (1_000, 1_000));
 }

@@ -30,7 +30,15 @@ pub(super) enum Change {
 impl Escapes {
     pub(super) fn new(node: String, owner: Arc<dyn Owner>) -> Self {
         let (missed, is_reported, deferred, change, raised) = Default::default();
-        Self { node, owner, missed, is_reported, deferred, change, raised }
+        Self {
+            node,
+            owner,
+            missed,
+            is_reported,
+            deferred,
+            change,
+            raised,
+        }
     }
 
     pub(super) fn record(&mut self, event: Event) {
@@ -38,12 +46,35 @@ impl Escapes {
         self.deferred.push(match event {
             Event::Missed { .. } if self.missed.is_some() => return,
             Event::Missed { process, why } => {
-                let what = self.missed.insert(format!("{process} did not get the node's clock: {why}")).clone();
+                let what = self
+                    .missed
+                    .insert(format!("{process} did not get the node's clock: {why}"))
+                    .clone();
                 (Change::ClockDevice, Doubt::ClockMissed { node, what })
             }
-            Event::Unfollowed { program, escape: Escape { what, remedy, is_wall } } => {
-                let change = if is_wall { Change::ClockDevice } else { Change::AllClocks };
-                (change, Doubt::ClockNotFollowed { node, program, call: what, remedy })
+            Event::Unfollowed {
+                program,
+                escape:
+                    Escape {
+                        what,
+                        remedy,
+                        is_wall,
+                    },
+            } => {
+                let change = if is_wall {
+                    Change::ClockDevice
+                } else {
+                    Change::AllClocks
+                };
+                (
+                    change,
+                    Doubt::ClockNotFollowed {
+                        node,
+                        program,
+                        call: what,
+                        remedy,
+                    },
+                )
             }
         });
         self.raise();
@@ -61,14 +92,20 @@ impl Escapes {
     }
 
     pub(super) fn restarted(&mut self) {
-        self.missed.take_if(|_| std::mem::take(&mut self.is_reported));
+        self.missed
+            .take_if(|_| std::mem::take(&mut self.is_reported));
     }
 
     fn raise(&mut self) {
-        for (_, doubt) in self.deferred.extract_if(.., |(needed, _)| Some(*needed) <= self.change) {
+        for (_, doubt) in self
+            .deferred
+            .extract_if(.., |(needed, _)| Some(*needed) <= self.change)
+        {
             self.raised.lock().push(doubt.to_string());
-            self.owner.event(&self.node, PeerEvent::Note(&doubt.to_string()));
-            self.owner.event(&self.node, PeerEvent::Caveat(Caveat::new(doubt)));
+            self.owner
+                .event(&self.node, PeerEvent::Note(&doubt.to_string()));
+            self.owner
+                .event(&self.node, PeerEvent::Caveat(Caveat::new(doubt)));
         }
     }
 }

@@ -33,7 +33,18 @@ impl Reporter {
     pub(super) fn new(peer: &NodeId, owner: Arc<dyn Owner>) -> Self {
         let (sync, full, off, no_sync, no_write, no_file, no_tear) = Default::default();
         let (peer, shown) = (peer.name.to_string(), peer.shown().to_owned());
-        Self { peer, shown, owner, sync, full, off, no_sync, no_write, no_file, no_tear }
+        Self {
+            peer,
+            shown,
+            owner,
+            sync,
+            full,
+            off,
+            no_sync,
+            no_write,
+            no_file,
+            no_tear,
+        }
     }
 
     pub(super) fn report(&mut self, event: Event) {
@@ -44,27 +55,41 @@ impl Reporter {
             Event::Full(is_full) => {
                 self.full.take().inspect(FaultBand::end);
                 self.full = is_full.then(|| self.begin(FULL));
-                self.no_write = is_full.then(|| self.raise(Doubt::NoWrite(format!("{}: {FULL}", self.peer))));
+                self.no_write =
+                    is_full.then(|| self.raise(Doubt::NoWrite(format!("{}: {FULL}", self.peer))));
             }
             Event::RefusedWrite => drop(self.no_write.take().inspect(Caveat::withdraw)),
             Event::Tearing => self.expect_tear(),
-            Event::PowerOff { summary, is_torn, has_torn, had_files } => {
+            Event::PowerOff {
+                summary,
+                is_torn,
+                has_torn,
+                had_files,
+            } => {
                 self.off.take().inspect(FaultBand::end);
                 self.off = Some(self.begin(&format!("power loss ({summary})")));
                 if is_torn {
                     self.expect_tear();
                 }
-                self.no_tear.iter().filter(|_| has_torn).for_each(Caveat::withdraw);
+                self.no_tear
+                    .iter()
+                    .filter(|_| has_torn)
+                    .for_each(Caveat::withdraw);
                 // Keep one warning for all power losses, and withdraw it permanently once any power loss finds files in
                 // the directory. It is normal for some power losses to happen before the peer has written anything.
-                let no_file = self.no_file.take().unwrap_or_else(|| self.raise(Doubt::NoFile(self.peer.clone())));
+                let no_file = self
+                    .no_file
+                    .take()
+                    .unwrap_or_else(|| self.raise(Doubt::NoFile(self.peer.clone())));
                 if had_files {
                     no_file.withdraw();
                 }
                 self.no_file = Some(no_file);
             }
             Event::PowerOn => drop(self.off.take().inspect(FaultBand::end)),
-            Event::SyncedOutside(path) => drop(self.raise(Doubt::FileOutside { node: node(), path })),
+            Event::SyncedOutside(path) => {
+                drop(self.raise(Doubt::FileOutside { node: node(), path }))
+            }
             Event::Exempt(path) => drop(self.raise(Doubt::ExemptFile { node: node(), path })),
             Event::SparedPages(path) => drop(self.raise(Doubt::SparedPages { node: node(), path })),
             Event::Note(text) => self.owner.event(&self.peer, PeerEvent::Note(&text)),
@@ -72,7 +97,11 @@ impl Reporter {
     }
 
     fn set_sync(&mut self, fault: Option<SyncFault>) {
-        let before = self.sync.take().inspect(|(_, band)| band.end()).map(|(fault, _)| fault);
+        let before = self
+            .sync
+            .take()
+            .inspect(|(_, band)| band.end())
+            .map(|(fault, _)| fault);
         let text = fault.map(|fault| match fault {
             SyncFault::Hold => "syncs are held".to_owned(),
             SyncFault::Delay(delay) => format!("syncs take {}", display(delay)),
@@ -82,7 +111,12 @@ impl Reporter {
         self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
         // If this fault is already active, do not raise a second caveat for it.
         if fault != before {
-            self.no_sync = text.map(|fault| self.raise(Doubt::NoSync { node: self.peer.clone(), fault }));
+            self.no_sync = text.map(|fault| {
+                self.raise(Doubt::NoSync {
+                    node: self.peer.clone(),
+                    fault,
+                })
+            });
         }
     }
 
@@ -94,7 +128,8 @@ impl Reporter {
 
     fn raise(&self, doubt: Doubt) -> Caveat {
         let caveat = Caveat::new(doubt);
-        self.owner.event(&self.peer, PeerEvent::Caveat(caveat.clone()));
+        self.owner
+            .event(&self.peer, PeerEvent::Caveat(caveat.clone()));
         caveat
     }
 

@@ -35,7 +35,10 @@ pub struct Acks<T> {
 
 impl<T: Serialize> Acks<T> {
     pub(super) fn new(log: PathBuf) -> Self {
-        Self { log, value: PhantomData }
+        Self {
+            log,
+            value: PhantomData,
+        }
     }
 
     /// Records an acknowledgement. Call it as soon as the store has promised that a write is durable, and never
@@ -46,16 +49,27 @@ impl<T: Serialize> Acks<T> {
     #[track_caller]
     pub fn record(&self, value: T) {
         // A single append keeps the records of concurrent threads and processes apart.
-        let append = |record: Vec<u8>| File::options().append(true).open(&self.log)?.write_all(&record);
+        let append = |record: Vec<u8>| {
+            File::options()
+                .append(true)
+                .open(&self.log)?
+                .write_all(&record)
+        };
         if let Err(error) = encode(&value).and_then(append) {
-            panic!("cannot record an acknowledgement in `{}`: {error}", self.log.display());
+            panic!(
+                "cannot record an acknowledgement in `{}`: {error}",
+                self.log.display()
+            );
         }
     }
 }
 
 impl<T> Clone for Acks<T> {
     fn clone(&self) -> Self {
-        Self { log: self.log.clone(), value: PhantomData }
+        Self {
+            log: self.log.clone(),
+            value: PhantomData,
+        }
     }
 }
 
@@ -68,7 +82,13 @@ impl<T> fmt::Debug for Acks<T> {
 /// A record is a length of four bytes and a MessagePack value.
 fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let bytes = rmp_serde::to_vec_named(value).map_err(io::Error::other)?;
-    Ok([&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_le_bytes()[..], &bytes].concat())
+    Ok([
+        &u32::try_from(bytes.len())
+            .map_err(io::Error::other)?
+            .to_le_bytes()[..],
+        &bytes,
+    ]
+    .concat())
 }
 
 /// Splits a log into its values. An incomplete last record was still being appended, and does not count.
@@ -80,8 +100,15 @@ pub(super) fn records(mut log: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 pub(super) fn decode<T: DeserializeOwned>(log: &[u8]) -> Result<Vec<T>, String> {
-    let values = records(log).map(rmp_serde::from_slice).collect::<Result<_, _>>();
-    values.map_err(|error| format!("cannot read an acknowledgement as `{}`: {error}", std::any::type_name::<T>()))
+    let values = records(log)
+        .map(rmp_serde::from_slice)
+        .collect::<Result<_, _>>();
+    values.map_err(|error| {
+        format!(
+            "cannot read an acknowledgement as `{}`: {error}",
+            std::any::type_name::<T>()
+        )
+    })
 }
 
 #[cfg(test)]
@@ -93,7 +120,10 @@ mod tests {
         let [first, second] = ["one", "two"].map(|text| encode(&text).unwrap());
         let log = [&first[..], &second].concat();
         for length in 0..=log.len() {
-            assert_eq!(decode::<String>(&log[..length]).unwrap(), ["one", "two"][..length / first.len()]);
+            assert_eq!(
+                decode::<String>(&log[..length]).unwrap(),
+                ["one", "two"][..length / first.len()]
+            );
         }
         assert!(decode::<u8>(&log).unwrap_err().contains("as `u8`"));
     }

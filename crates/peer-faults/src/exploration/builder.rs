@@ -145,10 +145,22 @@ impl Exploration {
     /// Creates an exploration of a node that has the option [`disk`](peer_runtime::StartOptions::disk). The syncs that the
     /// node makes before [`run`](Self::run) are not explored.
     pub fn new(node: &Peer) -> Self {
-        let (seed, cores) = (UnwrapErr(SysRng).next_u32().into(), std::thread::available_parallelism());
+        let (seed, cores) = (
+            UnwrapErr(SysRng).next_u32().into(),
+            std::thread::available_parallelism(),
+        );
         let parallel = cores.map_or(1, usize::from);
-        let settings = Settings { seed, budget: BUDGET, states_per_sync: STATES_PER_SYNC, parallel };
-        Self { node: node.clone(), settings, check_timeout: CHECK_TIMEOUT }
+        let settings = Settings {
+            seed,
+            budget: BUDGET,
+            states_per_sync: STATES_PER_SYNC,
+            parallel,
+        };
+        Self {
+            node: node.clone(),
+            settings,
+            check_timeout: CHECK_TIMEOUT,
+        }
     }
 
     /// Sets for how long new checks begin. The default is 20 s. The remaining states are skipped and counted.
@@ -165,7 +177,10 @@ impl Exploration {
     ///
     /// This limit cannot end a check that blocks its thread. A remote call in the check also has its own limit of 5 s.
     pub fn check_timeout(self, check_timeout: Duration) -> Self {
-        Self { check_timeout, ..self }
+        Self {
+            check_timeout,
+            ..self
+        }
     }
 
     /// Sets the maximum number of crash states for each sync, from 1 to 10,000. The default is 32. With 1, each state
@@ -214,33 +229,50 @@ impl Exploration {
         async move {
             let typed = &check;
             let check: Check<'_> = Box::new(move |site, log| {
-                let state = CrashState { acknowledged: acks::decode(log)?, site };
+                let state = CrashState {
+                    acknowledged: acks::decode(log)?,
+                    site,
+                };
                 Ok(Box::pin(async move { typed(state).await }))
             });
-            let (run, replayed) = self.prepare().map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
+            let (run, replayed) = self
+                .prepare()
+                .map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
             let coverage = if let Some(saved) = replayed {
                 run.replay(saved, check).await
             } else {
-                let session = Session::begin(&run.test, &run.node).await.map_err(failure)?;
+                let session = Session::begin(&run.test, &run.node)
+                    .await
+                    .map_err(failure)?;
                 workload(Acks::new(session.log.clone())).await?;
                 run.explore(session, check).await
             };
             run.test.progress().finish();
-            coverage.inspect(|coverage| run.test.record_exploration(coverage.to_string())).map_err(failure)
+            coverage
+                .inspect(|coverage| run.test.record_exploration(coverage.to_string()))
+                .map_err(failure)
         }
     }
 
     /// Applies the environment variables, and validates the settings.
     fn prepare(self) -> Result<(Run, Option<SavedState>), String> {
-        let Self { node, mut settings, check_timeout } = self;
+        let Self {
+            node,
+            mut settings,
+            check_timeout,
+        } = self;
         let test = scope::scope();
         if !(1..=MOST_STATES_PER_SYNC).contains(&settings.states_per_sync) {
-            return Err(format!("`states_per_sync` must be between 1 and {MOST_STATES_PER_SYNC}"));
+            return Err(format!(
+                "`states_per_sync` must be between 1 and {MOST_STATES_PER_SYNC}"
+            ));
         }
         if settings.parallel == 0 || check_timeout.is_zero() {
             return Err("`parallel` and `check_timeout` must be greater than 0".to_owned());
         }
-        settings.seed = setting::seed().map_err(|error| error.to_string())?.unwrap_or(settings.seed);
+        settings.seed = setting::seed()
+            .map_err(|error| error.to_string())?
+            .unwrap_or(settings.seed);
         let jobs = setting::variable("PEER_JOBS", |text| setting::number(text, 1..=usize::MAX))
             .map_err(|error| error.to_string())?;
         settings.parallel = settings.parallel.min(jobs.unwrap_or(usize::MAX));
@@ -250,7 +282,16 @@ impl Exploration {
         if replayed.is_some() {
             variables::mark_used(saved::VARIABLE);
         }
-        Ok((Run { test, node, settings, timeout, ordinal }, replayed))
+        Ok((
+            Run {
+                test,
+                node,
+                settings,
+                timeout,
+                ordinal,
+            },
+            replayed,
+        ))
     }
 }
 
@@ -270,11 +311,23 @@ impl Run {
             self.test.incidents().raise(Doubt::NothingAcknowledged);
         }
         let (checker, mut hidden) = self.checker(check)?;
-        let coverage = Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await;
+        let coverage = Search {
+            checker,
+            recording,
+            log,
+            ordinal: self.ordinal,
+            settings: self.settings,
+        }
+        .run()
+        .await;
         let restored = hidden.restore();
-        let excused = crate::disk::device(&self.node, OPERATION)?.excuse_move().await;
+        let excused = crate::disk::device(&self.node, OPERATION)?
+            .excuse_move()
+            .await;
         let coverage = conclude(coverage, restored)?;
-        excused.map(|()| coverage).map_err(io_error("move the node's directory back"))
+        excused
+            .map(|()| coverage)
+            .map_err(io_error("move the node's directory back"))
     }
 
     async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {
@@ -286,20 +339,35 @@ impl Run {
 
     async fn check_saved(saved: SavedState, checker: Checker<'_>) -> Result<Coverage, Error> {
         let mut finding = match checker.apart(saved.disk.clone(), &saved.log).await? {
-            Checked::Passed => return Ok(Coverage { planned: 1, ran: 1, ..Coverage::default() }),
+            Checked::Passed => {
+                return Ok(Coverage {
+                    planned: 1,
+                    ran: 1,
+                    ..Coverage::default()
+                });
+            }
             Checked::Unused => return Err(unused_state()),
             Checked::Failed(finding) => finding,
         };
         if let Ok(Checked::Failed(again)) = checker.in_test(saved.disk, &saved.log).await {
             finding.update(again);
         }
-        Err(finding.report(&saved.description, &["this run replayed a saved state".into()]))
+        Err(finding.report(
+            &saved.description,
+            &["this run replayed a saved state".into()],
+        ))
     }
 
     fn checker<'a>(&self, check: Check<'a>) -> Result<(Checker<'a>, Hidden), Error> {
-        let original = Original::new(self.node.options(), &self.node.priv_dir()?, self.settings.parallel == 1)
-            .map_err(io_error("find the node's directory"))?;
-        let hidden = original.hide().map_err(io_error("move the node's directory aside"))?;
+        let original = Original::new(
+            self.node.options(),
+            &self.node.priv_dir()?,
+            self.settings.parallel == 1,
+        )
+        .map_err(io_error("find the node's directory"))?;
+        let hidden = original
+            .hide()
+            .map_err(io_error("move the node's directory aside"))?;
         Ok((
             Checker {
                 test: self.test.clone(),
@@ -319,6 +387,8 @@ fn conclude(checked: Result<Coverage, Error>, restored: io::Result<()>) -> Resul
     match (checked, restored) {
         (checked, Ok(())) => checked,
         (Ok(_), Err(why)) => Err(io_error("move the node's directory back")(why)),
-        (Err(error), Err(why)) => Err(error.hint(format!("the node's directory was not moved back: {why}"))),
+        (Err(error), Err(why)) => {
+            Err(error.hint(format!("the node's directory was not moved back: {why}")))
+        }
     }
 }

@@ -33,7 +33,8 @@ use super::state::Site;
 
 pub(super) type Running<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 /// The user's check, which takes a log of acknowledgements. It fails at once if it cannot decode that log.
-pub(super) type Check<'a> = Box<dyn Fn(Arc<Site>, &[u8]) -> Result<Running<'a, Result>, String> + 'a>;
+pub(super) type Check<'a> =
+    Box<dyn Fn(Arc<Site>, &[u8]) -> Result<Running<'a, Result>, String> + 'a>;
 
 pub(super) struct Checker<'a> {
     pub(super) test: Scope,
@@ -60,7 +61,10 @@ impl Checker<'_> {
     pub(super) async fn apart(&self, disk: DiskState, log: &[u8]) -> Result<Checked, Error> {
         let since = Instant::now();
         let nested = Nested::new(&self.test)?;
-        let (scope, checked) = (nested.scope().clone(), self.run(nested.scope(), disk, log).await);
+        let (scope, checked) = (
+            nested.scope().clone(),
+            self.run(nested.scope(), disk, log).await,
+        );
         nested.end().await;
         // A crash that was still in progress when the check returned is known only now.
         let checked = checked.map(|checked| match checked {
@@ -75,14 +79,22 @@ impl Checker<'_> {
 
     /// Gives the test the warnings of each kind from the first check that has any.
     fn pass_on(&self, check: &Scope, since: Instant) {
-        let mut warnings = check.incidents().judged(since, Context::Test, Policy::default());
+        let mut warnings = check
+            .incidents()
+            .judged(since, Context::Test, Policy::default());
         // No finding covers the crash of a peer that the node has started.
         warnings.retain(|it| {
             matches!(it.incident, Incident::Inner { .. })
-                || it.kind().is_some_and(|kind| !self.passed_on.borrow().contains(&kind))
+                || it
+                    .kind()
+                    .is_some_and(|kind| !self.passed_on.borrow().contains(&kind))
         });
-        self.passed_on.borrow_mut().extend(warnings.iter().filter_map(Judged::kind));
-        warnings.into_iter().for_each(|warning| self.test.incidents().add_of_check(warning));
+        self.passed_on
+            .borrow_mut()
+            .extend(warnings.iter().filter_map(Judged::kind));
+        warnings
+            .into_iter()
+            .for_each(|warning| self.test.incidents().add_of_check(warning));
     }
 
     /// Checks a state in the test's own scope. The test's report then has the output, the stacks and the files of the
@@ -99,15 +111,28 @@ impl Checker<'_> {
         let directory = scope.make_short_dir(&name)?;
         write(scope, disk, directory.clone()).await?;
         let (original, is_used) = (Arc::clone(&self.original), AtomicBool::new(false));
-        let site = Arc::new(Site { scope: scope.clone(), name, directory, original, is_used });
-        let check = (self.check)(Arc::clone(&site), log).map_err(|why| error(ErrorKind::Codec, why))?;
+        let site = Arc::new(Site {
+            scope: scope.clone(),
+            name,
+            directory,
+            original,
+            is_used,
+        });
+        let check =
+            (self.check)(Arc::clone(&site), log).map_err(|why| error(ErrorKind::Codec, why))?;
         let since = Instant::now();
         let ended = io_thread::within(Deadline::of_user(self.timeout), caught(scope, check)).await;
         scope.finish_crashes().await;
         io_thread::run(io_thread::arrived()).await;
         let failures = failures(scope, since);
         let is_panic = |it: &&Judged| matches!(it.incident, Incident::Printed(_));
-        let panic = || failures.iter().find(is_panic).cloned().map(Finding::NodePanicked);
+        let panic = || {
+            failures
+                .iter()
+                .find(is_panic)
+                .cloned()
+                .map(Finding::NodePanicked)
+        };
         let finding = match (crash(&failures), ended) {
             (Some(crash), _) => Some(crash),
             (None, Some(Err(finding))) => Some(finding),
@@ -115,8 +140,16 @@ impl Checker<'_> {
             (None, None) => panic().or(Some(Finding::Hung(self.timeout))),
         };
         let is_used = site.is_used.load(Ordering::Relaxed);
-        self.has_used_a_state.set(self.has_used_a_state.get() || is_used);
-        Ok(finding.map_or(if is_used { Checked::Passed } else { Checked::Unused }, Checked::Failed))
+        self.has_used_a_state
+            .set(self.has_used_a_state.get() || is_used);
+        Ok(finding.map_or(
+            if is_used {
+                Checked::Passed
+            } else {
+                Checked::Unused
+            },
+            Checked::Failed,
+        ))
     }
 }
 
@@ -124,8 +157,13 @@ impl Checker<'_> {
 pub(super) async fn write(scope: &Scope, disk: DiskState, directory: PathBuf) -> Result<(), Error> {
     // An ending scope waits for this guard before it removes its directory.
     let starting = scope.starting();
-    let written = io_thread::handle().spawn_blocking(move || (disk.write(&directory), drop(starting)).0).await;
-    written.map_err(std::io::Error::other).and_then(|written| written).map_err(io_error("write a crash state"))
+    let written = io_thread::handle()
+        .spawn_blocking(move || (disk.write(&directory), drop(starting)).0)
+        .await;
+    written
+        .map_err(std::io::Error::other)
+        .and_then(|written| written)
+        .map_err(io_error("write a crash state"))
 }
 
 /// Polls a check inside `scope`, and turns its error or panic into a finding.
@@ -146,19 +184,31 @@ fn panicked(payload: Box<dyn Any + Send>) -> Finding {
         resume_unwind(payload);
     }
     let message = panic::message(&*payload);
-    Finding::CheckPanicked { location: panic::when_and_where(&message).map(|(_, location)| location), message }
+    Finding::CheckPanicked {
+        location: panic::when_and_where(&message).map(|(_, location)| location),
+        message,
+    }
 }
 
 /// Returns the incidents that fail a check.
 fn failures(scope: &Scope, since: Instant) -> Vec<Judged> {
-    let all = scope.incidents().judged(since, Context::Recovery, Policy::default());
-    all.into_iter().filter(|it| it.verdict == Judgement::Fails(None)).collect()
+    let all = scope
+        .incidents()
+        .judged(since, Context::Recovery, Policy::default());
+    all.into_iter()
+        .filter(|it| it.verdict == Judgement::Fails(None))
+        .collect()
 }
 
 /// Returns the first crash among `failures`. The test receives that crash as the error of the exploration.
 fn crash(failures: &[Judged]) -> Option<Finding> {
-    let exits =
-        failures.iter().filter_map(|it| if let Incident::Exit(exit) = &it.incident { Some(exit) } else { None });
+    let exits = failures.iter().filter_map(|it| {
+        if let Incident::Exit(exit) = &it.incident {
+            Some(exit)
+        } else {
+            None
+        }
+    });
     let first = exits.min_by_key(|exit| exit.at)?;
     first.observations.add(Observation::Error);
     Some(Finding::Crashed(Arc::clone(first)))

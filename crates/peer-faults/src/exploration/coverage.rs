@@ -51,26 +51,52 @@ impl Coverage {
     }
 
     pub(super) fn progress(&self) -> String {
-        format!("checked {} of {}", self.ran, count(self.planned as u64, "crash state"))
+        format!(
+            "checked {} of {}",
+            self.ran,
+            count(self.planned as u64, "crash state")
+        )
     }
 }
 
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(seed) = self.seed else { return f.write_str("checked only the replayed crash state, which passed") };
-        let [states, syncs] = [count(self.checked() as u64, "crash state"), count(self.syncs as u64, "sync")];
-        write!(f, "checked {states} of {syncs} in {}, and skipped {}", timeouts::tenths(self.took), self.skipped())?;
+        let Some(seed) = self.seed else {
+            return f.write_str("checked only the replayed crash state, which passed");
+        };
+        let [states, syncs] = [
+            count(self.checked() as u64, "crash state"),
+            count(self.syncs as u64, "sync"),
+        ];
+        write!(
+            f,
+            "checked {states} of {syncs} in {}, and skipped {}",
+            timeouts::tenths(self.took),
+            self.skipped()
+        )?;
         if self.ran < self.planned {
             f.write_str("; raise `budget` to check more")?;
         }
         if self.unused > 0 {
-            write!(f, "; the check did not look at {}", count(self.unused as u64, "state"))?;
+            write!(
+                f,
+                "; the check did not look at {}",
+                count(self.unused as u64, "state")
+            )?;
         }
         if self.unrecorded > 0 {
-            write!(f, "; {} could not be recorded", count(self.unrecorded as u64, "sync"))?;
+            write!(
+                f,
+                "; {} could not be recorded",
+                count(self.unrecorded as u64, "sync")
+            )?;
         }
         if self.sampled > 0 {
-            write!(f, "; `states_per_sync` limited the choice at {}", count(self.sampled as u64, "sync"))?;
+            write!(
+                f,
+                "; `states_per_sync` limited the choice at {}",
+                count(self.sampled as u64, "sync")
+            )?;
         }
         write!(f, " (seed {seed})")
     }

@@ -23,13 +23,19 @@ pub(super) fn io_error(doing: &str) -> impl FnOnce(std::io::Error) -> Error {
 }
 
 pub(super) fn unused_state() -> Error {
-    error(ErrorKind::Returned, "the check passed without looking at its crash state")
-        .hint("recover the state with `state.start().await`")
+    error(
+        ErrorKind::Returned,
+        "the check passed without looking at its crash state",
+    )
+    .hint("recover the state with `state.start().await`")
 }
 
 pub(super) enum Finding {
     Returned(Failure),
-    CheckPanicked { message: String, location: Option<String> },
+    CheckPanicked {
+        message: String,
+        location: Option<String>,
+    },
     Hung(Duration),
     Crashed(Arc<UnexpectedExit>),
     NodePanicked(Judged),
@@ -48,28 +54,56 @@ impl Finding {
 
     pub(super) fn is_timeout(&self) -> bool {
         match self {
-            Self::Returned(failure) => failure.error().downcast_ref().is_some_and(Error::is_timeout),
+            Self::Returned(failure) => failure
+                .error()
+                .downcast_ref()
+                .is_some_and(Error::is_timeout),
             finding => matches!(finding, Self::Hung(_)),
         }
     }
 
     /// Builds the error of an exploration. `state` describes the crash state, and `remarks` follow the finding.
     pub(super) fn report(&self, state: &str, remarks: &[String]) -> Error {
-        let text =
-            [&[format!("recovery fails after {state}"), self.to_string().replace('\n', "\n  ")], remarks].concat();
+        let text = [
+            &[
+                format!("recovery fails after {state}"),
+                self.to_string().replace('\n', "\n  "),
+            ],
+            remarks,
+        ]
+        .concat();
         // After a time-out, the test's report says where the recovering node waits.
-        error(if self.is_timeout() { ErrorKind::Timeout } else { ErrorKind::Returned }, text.join("\n"))
+        error(
+            if self.is_timeout() {
+                ErrorKind::Timeout
+            } else {
+                ErrorKind::Returned
+            },
+            text.join("\n"),
+        )
     }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Returned(failure) => write!(f, "the check failed at {}:\n{failure}", failure.location()),
-            Self::CheckPanicked { message, location: Some(at) } => write!(f, "the check panicked at {at}:\n{message}"),
-            Self::CheckPanicked { message, location: None } => write!(f, "the check panicked:\n{message}"),
+            Self::Returned(failure) => {
+                write!(f, "the check failed at {}:\n{failure}", failure.location())
+            }
+            Self::CheckPanicked {
+                message,
+                location: Some(at),
+            } => write!(f, "the check panicked at {at}:\n{message}"),
+            Self::CheckPanicked {
+                message,
+                location: None,
+            } => write!(f, "the check panicked:\n{message}"),
             Self::Hung(limit) => {
-                write!(f, "the check did not end within its `check_timeout` of {}", timeouts::display(*limit))
+                write!(
+                    f,
+                    "the check did not end within its `check_timeout` of {}",
+                    timeouts::display(*limit)
+                )
             }
             Self::Crashed(exit) => exit.fmt(f),
             Self::NodePanicked(panic) => panic.fmt(f),
@@ -82,10 +116,18 @@ pub(super) fn describe(recording: &Recording, index: usize, losses: &[Loss], log
     let point = &recording.points[index];
     let acknowledged = count(acks::records(log).count() as u64, "acknowledgement");
     let moment = match &point.sync {
-        Some(SyncCall { number, name, path, stack }) => format!(
+        Some(SyncCall {
+            number,
+            name,
+            path,
+            stack,
+        }) => format!(
             "during sync {number} of {}, with {acknowledged}\nthe sync is `{name}` of {path:?}{}",
             recording.syncs,
-            stack.path().map(|path| format!(" {path}")).unwrap_or_default(),
+            stack
+                .path()
+                .map(|path| format!(" {path}"))
+                .unwrap_or_default(),
         ),
         None => format!("at the end of the workload, with {acknowledged}"),
     };

@@ -30,15 +30,26 @@ impl Original {
     /// `given` is the path of the node's directory as the test knows it, which may be a symbolic link.
     pub(super) fn new(options: &StartOptions, given: &Path, is_serial: bool) -> io::Result<Self> {
         let directory = given.canonicalize()?;
-        let is_exclusive = is_serial || is_server(options) || mentions(options, given) || mentions(options, &directory);
+        let is_exclusive = is_serial
+            || is_server(options)
+            || mentions(options, given)
+            || mentions(options, &directory);
         // The crash state has the files already, unless the workload has deleted them.
         let options = options.clone().files(Vec::<PathBuf>::new());
-        Ok(Self { options, directory, is_exclusive, is_serial: AtomicBool::new(false) })
+        Ok(Self {
+            options,
+            directory,
+            is_exclusive,
+            is_serial: AtomicBool::new(false),
+        })
     }
 
     pub(super) fn hide(&self) -> io::Result<Hidden> {
         let aside = self.directory.with_file_name(random_name("workload"));
-        fs::rename(&self.directory, &aside).map(|()| Hidden { directory: self.directory.clone(), aside: Some(aside) })
+        fs::rename(&self.directory, &aside).map(|()| Hidden {
+            directory: self.directory.clone(),
+            aside: Some(aside),
+        })
     }
 
     /// Whether the directory was moved for another user, who must also be able to reach each crash state.
@@ -67,15 +78,25 @@ impl Original {
 impl Hidden {
     /// Gives the directory its name back. After an error, it stays in the test's directory under its other name.
     pub(super) fn restore(&mut self) -> io::Result<()> {
-        let Some(aside) = self.aside.take() else { return Ok(()) };
-        vacate(&self.directory).and_then(|()| fs::rename(&aside, &self.directory)).map_err(|error| {
-            let cause = if error.kind() == io::ErrorKind::DirectoryNotEmpty {
-                format!("a check has written into {:?}, but must use `state.directory()`", self.directory)
-            } else {
-                error.to_string()
-            };
-            io::Error::new(error.kind(), format!("{cause}; the files of the workload are in {aside:?}"))
-        })
+        let Some(aside) = self.aside.take() else {
+            return Ok(());
+        };
+        vacate(&self.directory)
+            .and_then(|()| fs::rename(&aside, &self.directory))
+            .map_err(|error| {
+                let cause = if error.kind() == io::ErrorKind::DirectoryNotEmpty {
+                    format!(
+                        "a check has written into {:?}, but must use `state.directory()`",
+                        self.directory
+                    )
+                } else {
+                    error.to_string()
+                };
+                io::Error::new(
+                    error.kind(),
+                    format!("{cause}; the files of the workload are in {aside:?}"),
+                )
+            })
     }
 }
 

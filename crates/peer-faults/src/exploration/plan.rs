@@ -29,11 +29,22 @@ impl StatePlan {
             let (pass, count) = (point % passes, recipes.len());
             recipes.rotate_left(pass % count);
             recipes.retain(|recipe| point != end || !recipe.losses(snapshot).is_empty());
-            states.extend(recipes.into_iter().enumerate().map(|(round, recipe)| ((round, pass), point, recipe)));
+            states.extend(
+                recipes
+                    .into_iter()
+                    .enumerate()
+                    .map(|(round, recipe)| ((round, pass), point, recipe)),
+            );
         }
         states.sort_by_key(|(order, ..)| *order);
         let states = states.into_iter().map(|(_, point, recipe)| (point, recipe));
-        Self { states: [(end, Recipe::LOSE_NOTHING)].into_iter().chain(states).collect(), sampled }
+        Self {
+            states: [(end, Recipe::LOSE_NOTHING)]
+                .into_iter()
+                .chain(states)
+                .collect(),
+            sampled,
+        }
     }
 }
 
@@ -53,9 +64,18 @@ pub(super) mod tests {
             for page in 0..pages {
                 content.write(page, &[byte; PAGE_BYTES]);
             }
-            Version { paths: vec!["db".into()], content }
+            Version {
+                paths: vec!["db".into()],
+                content,
+            }
         };
-        let attributes = Attributes { kind: Kind::File, mode: 0o600, user: 0, group: 0, extended: Vec::new() };
+        let attributes = Attributes {
+            kind: Kind::File,
+            mode: 0o600,
+            user: 0,
+            group: 0,
+            extended: Vec::new(),
+        };
         Snapshot::new(vec![Versions::new(attributes, filled(1), filled(2), None)])
     }
 
@@ -63,9 +83,23 @@ pub(super) mod tests {
     fn a_short_budget_reaches_all_parts_of_the_workload_and_torn_states() {
         let snapshot = overwritten(6);
         let StatePlan { states, sampled } = StatePlan::new(&[&snapshot; 640], 1, 10);
-        assert_eq!((states[0], states.len(), sampled), ((639, Recipe::LOSE_NOTHING), 6400, 639));
+        assert_eq!(
+            (states[0], states.len(), sampled),
+            ((639, Recipe::LOSE_NOTHING), 6400, 639)
+        );
         assert!(states[1..=64].iter().any(|(point, _)| *point > 600));
-        assert!(states[..200].iter().any(|(_, recipe)| (1..6).contains(&recipe.losses(&snapshot).len())));
-        assert_eq!(states[1..=640].iter().map(|(point, _)| point).collect::<HashSet<_>>().len(), 640);
+        assert!(
+            states[..200]
+                .iter()
+                .any(|(_, recipe)| (1..6).contains(&recipe.losses(&snapshot).len()))
+        );
+        assert_eq!(
+            states[1..=640]
+                .iter()
+                .map(|(point, _)| point)
+                .collect::<HashSet<_>>()
+                .len(),
+            640
+        );
     }
 }

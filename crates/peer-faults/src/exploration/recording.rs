@@ -33,9 +33,20 @@ impl<'a> Session<'a> {
     pub(super) async fn begin(test: &'a Scope, node: &'a Peer) -> Result<Self, Error> {
         let device = crate::disk::device(node, OPERATION)?;
         let log = scope::priv_dir()?.join(random_name("acks"));
-        let file = File::create_new(&log).map_err(io_error("create the log of acknowledgements"))?;
-        let session = Self { node, device, strays: Strays::list(test, &log), log, test };
-        session.device.record(file).await.map_err(io_error("record the workload"))?;
+        let file =
+            File::create_new(&log).map_err(io_error("create the log of acknowledgements"))?;
+        let session = Self {
+            node,
+            device,
+            strays: Strays::list(test, &log),
+            log,
+            test,
+        };
+        session
+            .device
+            .record(file)
+            .await
+            .map_err(io_error("record the workload"))?;
         Ok(session)
     }
 
@@ -43,19 +54,35 @@ impl<'a> Session<'a> {
     pub(super) async fn finish(self) -> Result<(Recording, Vec<u8>), Error> {
         let current = self.node.handle.current();
         current.kill(OPERATION).await;
-        if let Some(exit) = current.life.unexpected_exit().filter(|it| it.is_unknown_crash()) {
+        if let Some(exit) = current
+            .life
+            .unexpected_exit()
+            .filter(|it| it.is_unknown_crash())
+        {
             exit.observations.add(Observation::Error);
-            return Err(error(ErrorKind::Returned, format!("during the workload, {exit}")));
+            return Err(error(
+                ErrorKind::Returned,
+                format!("during the workload, {exit}"),
+            ));
         }
-        let recording = self.device.finish_recording().await.map_err(io_error("record the workload"))?;
+        let recording = self
+            .device
+            .finish_recording()
+            .await
+            .map_err(io_error("record the workload"))?;
         if recording.syncs == 0 {
             let what = "the node made no sync in its directory during the workload, so there is no sync to crash at";
-            return Err(error(ErrorKind::Returned, what).on(self.node.node()).hint(why_no_sync(&recording)));
+            return Err(error(ErrorKind::Returned, what)
+                .on(self.node.node())
+                .hint(why_no_sync(&recording)));
         }
         if let Some(path) = Strays::list(self.test, &self.log).first_changed(&self.strays) {
             self.test.incidents().raise(Doubt::StrayFile(path));
         }
-        Ok((recording, fs::read(&self.log).map_err(io_error("read the log of acknowledgements"))?))
+        Ok((
+            recording,
+            fs::read(&self.log).map_err(io_error("read the log of acknowledgements"))?,
+        ))
     }
 }
 
@@ -65,10 +92,20 @@ impl Drop for Session<'_> {
     }
 }
 
-fn why_no_sync(Recording { points, synced_outside, exempt, .. }: &Recording) -> String {
+fn why_no_sync(
+    Recording {
+        points,
+        synced_outside,
+        exempt,
+        ..
+    }: &Recording,
+) -> String {
     if let Some(path) = synced_outside {
         format!("the node synced {path:?}; make it keep its data in its working directory")
-    } else if let Some(path) = points.last().and_then(|point| point.snapshot.range_synced()) {
+    } else if let Some(path) = points
+        .last()
+        .and_then(|point| point.snapshot.range_synced())
+    {
         format!("{path:?} was never synced: {RANGE_SYNC}")
     } else if let Some(path) = exempt {
         format!(

@@ -46,8 +46,12 @@ impl SavedState {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ReplayError> {
-        let bytes = bytes.strip_prefix(MAGIC.as_bytes()).ok_or(ReplayError::Format)?;
-        let bytes = bytes.strip_prefix(VERSION.as_bytes()).ok_or(ReplayError::Version)?;
+        let bytes = bytes
+            .strip_prefix(MAGIC.as_bytes())
+            .ok_or(ReplayError::Format)?;
+        let bytes = bytes
+            .strip_prefix(VERSION.as_bytes())
+            .ok_or(ReplayError::Version)?;
         match postcard::take_from_bytes::<Self>(bytes) {
             Ok((saved, [])) if saved.disk.is_tree() => Ok(saved),
             _ => Err(ReplayError::Damaged),
@@ -56,13 +60,22 @@ impl SavedState {
 
     /// Reads the state that the environment asks the test `test` to replay.
     pub(super) fn requested(test: &str) -> Result<Option<Self>, String> {
-        let Some(path) = setting::file(VARIABLE, FILE) else { return Ok(None) };
-        let saved = read(&path).map_err(ReplayError::Io).and_then(|bytes| Self::decode(&bytes));
+        let Some(path) = setting::file(VARIABLE, FILE) else {
+            return Ok(None);
+        };
+        let saved = read(&path)
+            .map_err(ReplayError::Io)
+            .and_then(|bytes| Self::decode(&bytes));
         let saved = saved.and_then(|saved| match saved.test == test {
             true => Ok(Some(saved)),
             false => Err(ReplayError::OtherTest(saved.test)),
         });
-        saved.map_err(|why| format!("cannot replay `{}`, which {VARIABLE} names: {why}", path.display()))
+        saved.map_err(|why| {
+            format!(
+                "cannot replay `{}`, which {VARIABLE} names: {why}",
+                path.display()
+            )
+        })
     }
 }
 
@@ -92,7 +105,10 @@ mod tests {
 
     #[test]
     fn version_1_is_read_and_written() {
-        let (saved, root) = (SavedState::decode(&pinned()).unwrap(), peer_runtime::priv_dir().unwrap().join("pinned"));
+        let (saved, root) = (
+            SavedState::decode(&pinned()).unwrap(),
+            peer_runtime::priv_dir().unwrap().join("pinned"),
+        );
         std::fs::create_dir(&root).unwrap();
         saved.disk.write(&root).unwrap();
         assert_eq!(std::fs::read(root.join("ln/f")).unwrap(), b"hi");
@@ -102,9 +118,15 @@ mod tests {
 
     #[test]
     fn damage_and_paths_that_could_leave_the_directory_are_refused() {
-        let at = pinned().windows(4).position(|bytes| bytes == b"ab/f").unwrap();
+        let at = pinned()
+            .windows(4)
+            .position(|bytes| bytes == b"ab/f")
+            .unwrap();
         for path in [b"../f", b"/a/f", b"ln/f", b"xy/f", b"ab/."] {
-            assert!(SavedState::decode(&[&pinned()[..at], path, &pinned()[at + 4..]].concat()).is_err(), "{path:?}");
+            assert!(
+                SavedState::decode(&[&pinned()[..at], path, &pinned()[at + 4..]].concat()).is_err(),
+                "{path:?}"
+            );
         }
         assert!((0..200).all(|length| SavedState::decode(&pinned()[..length]).is_err()));
     }

@@ -50,9 +50,19 @@ struct Bad {
 
 impl Search<'_> {
     pub(super) async fn run(&self) -> Result<Coverage, Error> {
-        let (Recording { points, syncs, .. }, Settings { seed, states_per_sync, .. }) =
-            (&self.recording, self.settings);
-        let plan = StatePlan::new(&Vec::from_iter(points.iter().map(|point| &point.snapshot)), seed, states_per_sync);
+        let (
+            Recording { points, syncs, .. },
+            Settings {
+                seed,
+                states_per_sync,
+                ..
+            },
+        ) = (&self.recording, self.settings);
+        let plan = StatePlan::new(
+            &Vec::from_iter(points.iter().map(|point| &point.snapshot)),
+            seed,
+            states_per_sync,
+        );
         let mut coverage = Coverage {
             syncs: *syncs,
             unrecorded: syncs + 1 - points.len(),
@@ -65,12 +75,16 @@ impl Search<'_> {
             Some(bad) => Err(self.explain(bad, &coverage).await?),
             None if coverage.reached == 0 => Err(error(
                 ErrorKind::Returned,
-                format!("no crash state of any sync was checked, at most the end of the workload: {coverage}"),
+                format!(
+                    "no crash state of any sync was checked, at most the end of the workload: {coverage}"
+                ),
             )),
             None => {
                 if coverage.skipped() > 0 {
-                    let doubt =
-                        Doubt::StatesSkipped { states: coverage.skipped(), whole_syncs: syncs - coverage.reached };
+                    let doubt = Doubt::StatesSkipped {
+                        states: coverage.skipped(),
+                        whole_syncs: syncs - coverage.reached,
+                    };
                     self.checker.test.incidents().raise(doubt);
                 }
                 Ok(coverage)
@@ -81,41 +95,81 @@ impl Search<'_> {
     /// Returns the first state of the plan that fails within the budget.
     async fn find(&self, plan: &StatePlan, coverage: &mut Coverage) -> Result<Option<Bad>, Error> {
         let (began, deadline) = (timeouts::now(), Deadline::of_user(self.settings.budget));
-        let (mut states, mut running, mut failed) =
-            (plan.states.iter().enumerate(), Vec::<Running<'_, _>>::new(), Vec::new());
+        let (mut states, mut running, mut failed) = (
+            plan.states.iter().enumerate(),
+            Vec::<Running<'_, _>>::new(),
+            Vec::new(),
+        );
         self.checker.test.progress().update(coverage.progress());
         let mut reached = HashSet::new();
         loop {
             // The first check runs alone. It shows whether the check works at all, and whether checks can overlap.
-            let width = if coverage.ran == 0 || self.checker.original.is_serial() { 1 } else { self.settings.parallel };
-            let room =
-                if failed.is_empty() && !deadline.left().is_zero() { width.saturating_sub(running.len()) } else { 0 };
+            let width = if coverage.ran == 0 || self.checker.original.is_serial() {
+                1
+            } else {
+                self.settings.parallel
+            };
+            let room = if failed.is_empty() && !deadline.left().is_zero() {
+                width.saturating_sub(running.len())
+            } else {
+                0
+            };
             for (index, &(point, recipe)) in states.by_ref().take(room) {
                 let losses = recipe.losses(&self.recording.points[point].snapshot);
-                running.push(Box::pin(async move { (index, point, self.check(point, &losses).await, losses) }));
+                running.push(Box::pin(async move {
+                    (index, point, self.check(point, &losses).await, losses)
+                }));
             }
-            let Some((index, point, checked, losses)) = io_thread::next(&mut running).await else { break };
+            let Some((index, point, checked, losses)) = io_thread::next(&mut running).await else {
+                break;
+            };
             match checked? {
-                Checked::Failed(finding) => failed.push((index, Bad { point, losses, finding })),
+                Checked::Failed(finding) => failed.push((
+                    index,
+                    Bad {
+                        point,
+                        losses,
+                        finding,
+                    },
+                )),
                 Checked::Unused if index == 0 => return Err(unused_state()),
                 Checked::Unused => coverage.unused += 1,
                 Checked::Passed => {
-                    reached.extend(self.recording.points[point].sync.as_ref().map(|sync| sync.number));
+                    reached.extend(
+                        self.recording.points[point]
+                            .sync
+                            .as_ref()
+                            .map(|sync| sync.number),
+                    );
                     coverage.reached = reached.len();
                 }
             }
             (coverage.ran, coverage.took) = (coverage.ran + 1, timeouts::now() - began);
             self.checker.test.progress().update(coverage.progress());
         }
-        Ok(failed.into_iter().min_by_key(|(index, _)| *index).map(|(_, bad)| bad))
+        Ok(failed
+            .into_iter()
+            .min_by_key(|(index, _)| *index)
+            .map(|(_, bad)| bad))
     }
 
     /// Shrinks a bad state, saves it, and checks it once more for the test's report.
-    async fn explain(&self, Bad { point, mut losses, mut finding }: Bad, coverage: &Coverage) -> Result<Error, Error> {
+    async fn explain(
+        &self,
+        Bad {
+            point,
+            mut losses,
+            mut finding,
+        }: Bad,
+        coverage: &Coverage,
+    ) -> Result<Error, Error> {
         let progress = self.checker.test.progress();
         // Save the state now, in case the test's time limit ends the shrinking.
         self.save(point, &losses)?;
-        progress.announce(format!("{}, and one fails; shrinking it", coverage.progress()));
+        progress.announce(format!(
+            "{}, and one fails; shrinking it",
+            coverage.progress()
+        ));
         let deadline = Deadline::of_user(LEAST_SHRINKING.max(self.settings.budget / 2));
         let mut remarks = Vec::new();
         let fails = async |candidate: &[Loss]| {
@@ -123,13 +177,25 @@ impl Search<'_> {
                 return None;
             }
             progress.update("shrinking the crash state that fails".to_owned());
-            match self.check(point, candidate).await.map_err(|error| remarks.push(error.to_string())).ok()? {
+            match self
+                .check(point, candidate)
+                .await
+                .map_err(|error| remarks.push(error.to_string()))
+                .ok()?
+            {
                 Checked::Failed(again) => Some(finding.update(again)),
                 Checked::Passed | Checked::Unused => Some(false),
             }
         };
-        let is_shrunk = shrink(&self.recording.points[point].snapshot, &mut losses, fails).await.is_some();
-        let SavedState { description, disk, log, .. } = self.save(point, &losses)?;
+        let is_shrunk = shrink(&self.recording.points[point].snapshot, &mut losses, fails)
+            .await
+            .is_some();
+        let SavedState {
+            description,
+            disk,
+            log,
+            ..
+        } = self.save(point, &losses)?;
         match self.checker.in_test(disk, &log).await {
             Ok(Checked::Failed(again)) => _ = finding.update(again),
             Err(error) => remarks.push(error.to_string()),
@@ -139,10 +205,26 @@ impl Search<'_> {
                     .to_owned(),
             ),
         }
-        remarks.extend(self.first_check_hint(&finding).filter(|_| coverage.ran == 1).map(str::to_owned));
-        remarks.extend((!is_shrunk).then(|| "shrinking stopped early, so fewer losses may also fail".to_owned()));
-        remarks.push(format!("{} with seed {}", coverage.progress(), self.settings.seed));
-        remarks.extend(self.keep_files(self.state(point, &losses)).await.err().map(|error| error.to_string()));
+        remarks.extend(
+            self.first_check_hint(&finding)
+                .filter(|_| coverage.ran == 1)
+                .map(str::to_owned),
+        );
+        remarks.extend(
+            (!is_shrunk)
+                .then(|| "shrinking stopped early, so fewer losses may also fail".to_owned()),
+        );
+        remarks.push(format!(
+            "{} with seed {}",
+            coverage.progress(),
+            self.settings.seed
+        ));
+        remarks.extend(
+            self.keep_files(self.state(point, &losses))
+                .await
+                .err()
+                .map(|error| error.to_string()),
+        );
         Ok(finding.report(&description, &remarks))
     }
 
@@ -156,7 +238,8 @@ impl Search<'_> {
         }
         let hint = "if the store or the check uses the absolute path of the node's directory, set `parallel(1)`, and \
             `state.start()` makes that path lead to the state";
-        (self.settings.parallel > 1 && !self.checker.original.is_serial() && !finding.is_timeout()).then_some(hint)
+        (self.settings.parallel > 1 && !self.checker.original.is_serial() && !finding.is_timeout())
+            .then_some(hint)
     }
 
     /// Adds a state to the bundle that the test leaves if it fails.
@@ -169,20 +252,32 @@ impl Search<'_> {
             log: log.to_vec(),
             disk: self.state(point, losses),
         };
-        test.attach(saved::FILE, saved.encode().map_err(|why| error(ErrorKind::Codec, why.to_string()))?);
-        test.set_replayable(Replayable { variable: saved::VARIABLE, file: saved::FILE, seed: self.settings.seed });
+        test.attach(
+            saved::FILE,
+            saved
+                .encode()
+                .map_err(|why| error(ErrorKind::Codec, why.to_string()))?,
+        );
+        test.set_replayable(Replayable {
+            variable: saved::VARIABLE,
+            file: saved::FILE,
+            seed: self.settings.seed,
+        });
         Ok(saved)
     }
 
     /// Leaves the files of a state in the test's directory, as they are before any recovery.
     async fn keep_files(&self, disk: DiskState) -> Result<(), Error> {
         let test = &self.checker.test;
-        resources::remove(&test.make_dir(DIRECTORY)?).map_err(io_error("remove an earlier crash state"))?;
+        resources::remove(&test.make_dir(DIRECTORY)?)
+            .map_err(io_error("remove an earlier crash state"))?;
         checker::write(test, disk, test.make_dir(DIRECTORY)?).await
     }
 
     async fn check(&self, point: usize, losses: &[Loss]) -> Result<Checked, Error> {
-        self.checker.apart(self.state(point, losses), self.log_at(point)).await
+        self.checker
+            .apart(self.state(point, losses), self.log_at(point))
+            .await
     }
 
     fn state(&self, point: usize, losses: &[Loss]) -> DiskState {
@@ -190,6 +285,9 @@ impl Search<'_> {
     }
 
     fn log_at(&self, point: usize) -> &[u8] {
-        &self.log[..self.log.len().min(self.recording.points[point].log_length as usize)]
+        &self.log[..self
+            .log
+            .len()
+            .min(self.recording.points[point].log_length as usize)]
     }
 }

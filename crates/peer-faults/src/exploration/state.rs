@@ -79,8 +79,15 @@ impl<T> CrashState<T> {
     pub fn start_with(&self, options: impl Into<StartOptions>) -> Start {
         let mut options = options.into().name(&self.site.name).disk(true);
         options.network.get_or_insert(None);
-        let membership = Membership { linked: true, label: Some("recovery".into()), loan: None };
-        let (site, start) = (Arc::clone(&self.site), self.site.scope.start(options, membership));
+        let membership = Membership {
+            linked: true,
+            label: Some("recovery".into()),
+            loan: None,
+        };
+        let (site, start) = (
+            Arc::clone(&self.site),
+            self.site.scope.start(options, membership),
+        );
         Start::new(async move {
             site.is_used.store(true, Ordering::Relaxed);
             start.await

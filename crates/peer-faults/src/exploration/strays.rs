@@ -15,14 +15,23 @@ pub(super) struct Strays(BTreeMap<PathBuf, (Option<SystemTime>, u64)>);
 impl Strays {
     /// Leaves out what cannot be read, because only a caveat depends on the result.
     pub(super) fn list(test: &Scope, log: &Path) -> Self {
-        let peers = test.peers().into_iter().filter_map(|peer| test.planned_dir(peer.name()));
+        let peers = test
+            .peers()
+            .into_iter()
+            .filter_map(|peer| test.planned_dir(peer.name()));
         let known: HashSet<_> = peers.chain([log.to_owned()]).collect();
         let (mut files, mut directories) = (BTreeMap::new(), Vec::from_iter(test.directory()));
         while let Some(directory) = directories.pop() {
             for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-                match entry.metadata().ok().filter(|_| !known.contains(&entry.path())) {
+                match entry
+                    .metadata()
+                    .ok()
+                    .filter(|_| !known.contains(&entry.path()))
+                {
                     Some(it) if it.is_dir() => directories.push(entry.path()),
-                    Some(it) if it.is_file() => _ = files.insert(entry.path(), (it.modified().ok(), it.len())),
+                    Some(it) if it.is_file() => {
+                        _ = files.insert(entry.path(), (it.modified().ok(), it.len()))
+                    }
                     _ => {}
                 }
             }
@@ -31,6 +40,9 @@ impl Strays {
     }
 
     pub(super) fn first_changed(self, before: &Self) -> Option<PathBuf> {
-        self.0.into_iter().find(|(path, stamp)| before.0.get(path) != Some(stamp)).map(|(path, _)| path)
+        self.0
+            .into_iter()
+            .find(|(path, stamp)| before.0.get(path) != Some(stamp))
+            .map(|(path, _)| path)
     }
 }

@@ -15,10 +15,18 @@ pub fn histories(input: &[u8]) -> bool {
 }
 
 fn history<C: Checker>(input: &[u8]) -> bool {
-    let Ok(saved) = file::decode::<C>(input) else { return false };
-    let again =
-        file::encode::<C>(&saved.0, saved.1).and_then(|bytes| file::decode::<C>(&bytes)).expect("a saved history");
-    let verdict = |saved| History::<C>::of(saved).time_limit(Duration::MAX).memory_limit(1 << 20).verdict();
+    let Ok(saved) = file::decode::<C>(input) else {
+        return false;
+    };
+    let again = file::encode::<C>(&saved.0, saved.1)
+        .and_then(|bytes| file::decode::<C>(&bytes))
+        .expect("a saved history");
+    let verdict = |saved| {
+        History::<C>::of(saved)
+            .time_limit(Duration::MAX)
+            .memory_limit(1 << 20)
+            .verdict()
+    };
     assert_eq!(verdict(saved), verdict(again));
     true
 }
@@ -35,7 +43,9 @@ pub fn schedules(input: &[u8]) -> bool {
 
 /// Checks that a crash state that loads is unchanged by saving and loading it again.
 pub fn crash_states(input: &[u8]) -> bool {
-    let Ok(state) = SavedState::decode(input) else { return false };
+    let Ok(state) = SavedState::decode(input) else {
+        return false;
+    };
     let saved = state.encode().expect("a saved state");
     assert!(SavedState::decode(&saved).is_ok_and(|again| again.encode() == Ok(saved)));
     true

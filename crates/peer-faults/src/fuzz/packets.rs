@@ -12,17 +12,34 @@ use peer_switch::subnet::Subnet;
 pub fn packets(frame: &[u8]) -> bool {
     let mut forwarder = Forwarder::new(Subnet(1), 0);
     forwarder.hosts = [1, 2, 3].into();
-    let slow = Effect { jitter: Some(Duration::from_secs(1)), rate: Some(1), ..Effect::default() };
+    let slow = Effect {
+        jitter: Some(Duration::from_secs(1)),
+        rate: Some(1),
+        ..Effect::default()
+    };
     for (other, port, effect) in [(3, None, Effect::cut()), (2, Some(80), slow)] {
-        forwarder.inject(Rule { sides: vec![[1].into(), [other].into()], port, effect, ..Rule::default() });
+        forwarder.inject(Rule {
+            sides: vec![[1].into(), [other].into()],
+            port,
+            effect,
+            ..Rule::default()
+        });
     }
     let mut transmit = |host, sent: &[u8]| {
         assert!(host == 1 && Headers::of(sent).is_some() || host == 2 && sent == frame);
         true
     };
     forwarder.receive(1, frame, Instant::now(), &mut transmit);
-    let Some(headers) = Headers::of(frame) else { return false };
-    forwarder.reset(1, headers.source, headers.destination, PROBES[0], &mut transmit);
+    let Some(headers) = Headers::of(frame) else {
+        return false;
+    };
+    forwarder.reset(
+        1,
+        headers.source,
+        headers.destination,
+        PROBES[0],
+        &mut transmit,
+    );
     forwarder.receive(1, frame, Instant::now(), &mut transmit);
     while let Some(at) = forwarder.next_arrival() {
         forwarder.release(at, &mut transmit);
@@ -35,5 +52,7 @@ pub fn packets(frame: &[u8]) -> bool {
 pub(super) fn seeds() -> Vec<Vec<u8>> {
     use peer_switch::frame::{Segment, segment};
     let at = |host| std::net::SocketAddrV4::new(Subnet(1).ip(host), 80);
-    [2, 3, 255].map(|to| segment(at(1), at(to), Segment::Syn)).into()
+    [2, 3, 255]
+        .map(|to| segment(at(1), at(to), Segment::Syn))
+        .into()
 }

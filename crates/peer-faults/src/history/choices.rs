@@ -20,12 +20,25 @@ pub(super) struct Choices {
 
 impl Choices {
     pub(super) fn new(has_transactions: bool) -> Self {
-        let keys = Keys::new(if has_transactions { TRANSACTIONS_PER_KEY } else { SUCCESSES_PER_KEY });
-        Self { generators: HashMap::new(), last_unique: 0, keys }
+        let keys = Keys::new(if has_transactions {
+            TRANSACTIONS_PER_KEY
+        } else {
+            SUCCESSES_PER_KEY
+        });
+        Self {
+            generators: HashMap::new(),
+            last_unique: 0,
+            keys,
+        }
     }
 
     /// Returns a number below `count`, which must not be 0. `seed` is called for the first number of each client.
-    pub(super) fn random(&mut self, client: usize, count: usize, seed: impl FnOnce() -> u64) -> usize {
+    pub(super) fn random(
+        &mut self,
+        client: usize,
+        count: usize,
+        seed: impl FnOnce() -> u64,
+    ) -> usize {
         let generator = self.generators.entry(client).or_insert_with(|| {
             let mixed = Xoshiro256PlusPlus::seed_from_u64(seed()).next_u64();
             Xoshiro256PlusPlus::seed_from_u64(mixed ^ client as u64)

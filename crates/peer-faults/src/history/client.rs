@@ -50,13 +50,28 @@ struct ClientState<C: Checker> {
 impl<C: Checker> Client<C> {
     pub(super) fn new(log: SharedLog<C>, history: usize, rank: usize, timeout: Duration) -> Self {
         let (had_error, aborts_in_a_row) = Default::default();
-        Self(Arc::new(ClientState { log, history, rank, timeout, is_final: false, had_error, aborts_in_a_row }))
+        Self(Arc::new(ClientState {
+            log,
+            history,
+            rank,
+            timeout,
+            is_final: false,
+            had_error,
+            aborts_in_a_row,
+        }))
     }
 
     /// Returns a client of the same rank for the final phase.
     pub(super) fn into_final(self, timeout: Duration) -> Self {
         let (log, (had_error, aborts_in_a_row)) = (Arc::clone(&self.0.log), Default::default());
-        Self(Arc::new(ClientState { log, timeout, is_final: true, had_error, aborts_in_a_row, ..*self.0 }))
+        Self(Arc::new(ClientState {
+            log,
+            timeout,
+            is_final: true,
+            had_error,
+            aborts_in_a_row,
+            ..*self.0
+        }))
     }
 
     /// Returns the number of this client, from 0.
@@ -72,7 +87,11 @@ impl<C: Checker> Client<C> {
     pub fn key(&self) -> String {
         let log = &mut *self.0.log.lock();
         let die = log.random(self.0.rank, keys::SIDES);
-        format!("k{}-{}", self.0.history, log.choices.keys.choose(log.successes, die))
+        format!(
+            "k{}-{}",
+            self.0.history,
+            log.choices.keys.choose(log.successes, die)
+        )
     }
 
     /// Returns a number that is unique among all clients of this history. The numbers start at 1.
@@ -120,7 +139,11 @@ impl<C: Checker> Client<C> {
     pub fn invoke(&self, key: &str, input: C::Input) -> Invocation<C> {
         let mut log = self.0.log.lock();
         let _consuming = log.owner.as_ref().map(|owner| owner.consumers.begin());
-        Invocation { index: log.begin(self.0.rank, key, input, self.0.is_final), client: self.clone(), _consuming }
+        Invocation {
+            index: log.begin(self.0.rank, key, input, self.0.is_final),
+            client: self.clone(),
+            _consuming,
+        }
     }
 
     pub(super) async fn record<T, E: Into<RequestError>>(
@@ -139,13 +162,22 @@ impl<C: Checker> Client<C> {
                 return Some(reply);
             }
             Ok(Err(error)) => match error.into() {
-                RequestError { is_aborted: true, why } => {
-                    let is_stuck = self.0.aborts_in_a_row.fetch_add(1, Ordering::Relaxed) + 1 >= ABORTS_IN_A_ROW;
+                RequestError {
+                    is_aborted: true,
+                    why,
+                } => {
+                    let is_stuck = self.0.aborts_in_a_row.fetch_add(1, Ordering::Relaxed) + 1
+                        >= ABORTS_IN_A_ROW;
                     invocation.error(Outcome::Fail, &why, is_stuck);
                 }
-                RequestError { is_aborted: false, why } => invocation.unknown(why),
+                RequestError {
+                    is_aborted: false,
+                    why,
+                } => invocation.unknown(why),
             },
-            Err(waited) => invocation.unknown(format_args!("no reply after {}", timeouts::display(waited))),
+            Err(waited) => {
+                invocation.unknown(format_args!("no reply after {}", timeouts::display(waited)))
+            }
         }
         None
     }
@@ -156,7 +188,9 @@ impl<C: Checker> Client<C> {
         let (mut waited, mut patience) = (Duration::ZERO, None);
         loop {
             // A patient client asks again after each time-out, because its schedule may have ended.
-            let time = patience.as_ref().map_or(timeout, |(left, _)| timeout.min(*left));
+            let time = patience
+                .as_ref()
+                .map_or(timeout, |(left, _)| timeout.min(*left));
             if let Some(reply) = io_thread::within(Deadline::of_user(time), &mut request).await {
                 return Ok(reply);
             }
@@ -180,7 +214,9 @@ impl<C: Checker> Clone for Client<C> {
 
 impl<C: Checker> fmt::Debug for Client<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("rank", &self.0.rank).finish_non_exhaustive()
+        f.debug_struct("Client")
+            .field("rank", &self.0.rank)
+            .finish_non_exhaustive()
     }
 }
 
@@ -213,7 +249,11 @@ pub struct Invocation<C: Checker> {
 impl<C: Checker> Invocation<C> {
     /// Records that the operation took effect, with this reply.
     pub fn ok(self, output: C::Output) {
-        self.client.0.log.lock().end(self.index, Outcome::Ok(output));
+        self.client
+            .0
+            .log
+            .lock()
+            .end(self.index, Outcome::Ok(output));
     }
 
     /// Records that the operation has not taken effect, and never will.
@@ -228,7 +268,14 @@ impl<C: Checker> Invocation<C> {
 
     fn error(self, outcome: fn(String) -> Outcome<C::Output>, why: &str, needs_pause: bool) {
         let why = truncate::start(why.lines().next().unwrap_or_default(), ERROR_BYTES);
-        self.client.0.had_error.fetch_or(needs_pause, Ordering::Relaxed);
-        self.client.0.log.lock().end(self.index, outcome(why.to_owned()));
+        self.client
+            .0
+            .had_error
+            .fetch_or(needs_pause, Ordering::Relaxed);
+        self.client
+            .0
+            .log
+            .lock()
+            .end(self.index, outcome(why.to_owned()));
     }
 }

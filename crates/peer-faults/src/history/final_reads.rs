@@ -45,8 +45,16 @@ impl<C: Checker> History<C> {
     /// A fault cannot be healed, or a client cannot read a key within the [`recovery`](Self::recovery) time. The error
     /// names each such client.
     #[track_caller]
-    pub fn finally<T>(&self, count: usize, read: impl AsyncFn(Client<C>, &str) -> T) -> impl Future<Output = Result> {
-        self.finally_with(count, |_| (), async move |client, key, ()| read(client, key).await)
+    pub fn finally<T>(
+        &self,
+        count: usize,
+        read: impl AsyncFn(Client<C>, &str) -> T,
+    ) -> impl Future<Output = Result> {
+        self.finally_with(
+            count,
+            |_| (),
+            async move |client, key, ()| read(client, key).await,
+        )
     }
 
     /// Like [`finally`](Self::finally), but each client keeps a state from read to read, as in
@@ -62,37 +70,69 @@ impl<C: Checker> History<C> {
         let error = |kind, what: String| Error::new(kind, "the final phase", what);
         let phase = async move {
             if count == 0 {
-                return Err(error(ErrorKind::BadOption, "it needs at least one client".to_owned()));
+                return Err(error(
+                    ErrorKind::BadOption,
+                    "it needs at least one client".to_owned(),
+                ));
             }
             let heal = self.log.lock().owner.as_ref().map(|owner| owner.heal);
             if let Some(heal) = heal {
                 heal().await?;
             }
-            let (mut states, since): (Vec<S>, _) = ((0..count).map(state).collect(), self.log.lock().operations.len());
-            let timed_out =
-                |why| error(ErrorKind::Timeout, why).hint("if the cluster needs more time, raise `History::recovery`");
-            self.read_everywhere(&self.keys(), &mut states, &read).await.map_err(timed_out)?;
+            let (mut states, since): (Vec<S>, _) = (
+                (0..count).map(state).collect(),
+                self.log.lock().operations.len(),
+            );
+            let timed_out = |why| {
+                error(ErrorKind::Timeout, why)
+                    .hint("if the cluster needs more time, raise `History::recovery`")
+            };
+            self.read_everywhere(&self.keys(), &mut states, &read)
+                .await
+                .map_err(timed_out)?;
             // Concurrent reads may differ because an operation with an unknown outcome took effect between them. Only
             // later reads tell that from replicas that have diverged.
-            self.read_everywhere(&self.disputed_keys(since), &mut states, &read).await.map_err(timed_out)
+            self.read_everywhere(&self.disputed_keys(since), &mut states, &read)
+                .await
+                .map_err(timed_out)
         };
-        async move { Poller::Library.runs(phase).await.map_err(|error| Failure::from(error).located(caller)) }
+        async move {
+            Poller::Library
+                .runs(phase)
+                .await
+                .map_err(|error| Failure::from(error).located(caller))
+        }
     }
 
     /// Returns the keys of all operations, in the order of their first use.
     fn keys(&self) -> Vec<String> {
         let (log, mut seen) = (self.log.lock(), HashSet::new());
-        log.operations.iter().flat_map(C::keys).filter(|key| seen.insert(*key)).map(str::to_owned).collect()
+        log.operations
+            .iter()
+            .flat_map(C::keys)
+            .filter(|key| seen.insert(*key))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns the keys whose reads have different replies, or lack a part of an unknown transaction, among the
     /// operations from the index `since` on.
     fn disputed_keys(&self, since: usize) -> Vec<String> {
         let (log, mut replies, mut disputed) = (self.log.lock(), HashMap::new(), BTreeSet::new());
-        for (read, reply) in log.operations[since..].iter().filter_map(|read| Some((read, read.output()?))) {
-            disputed.extend(C::keys(read).into_iter().filter(|key| *replies.entry(*key).or_insert(reply) != reply));
+        for (read, reply) in log.operations[since..]
+            .iter()
+            .filter_map(|read| Some((read, read.output()?)))
+        {
+            disputed.extend(
+                C::keys(read)
+                    .into_iter()
+                    .filter(|key| *replies.entry(*key).or_insert(reply) != reply),
+            );
         }
-        disputed.extend(C::keys_of_missing_parts(&log.operations[..since], &log.operations[since..]));
+        disputed.extend(C::keys_of_missing_parts(
+            &log.operations[..since],
+            &log.operations[since..],
+        ));
         disputed.into_iter().map(str::to_owned).collect()
     }
 
@@ -111,8 +151,15 @@ impl<C: Checker> History<C> {
             problems.extend(result.err());
         }
         problems.sort();
-        let lines: Vec<String> = problems.into_iter().map(|(rank, why)| format!("client {rank} {why}")).collect();
-        if lines.is_empty() { Ok(()) } else { Err(lines.join("\n")) }
+        let lines: Vec<String> = problems
+            .into_iter()
+            .map(|(rank, why)| format!("client {rank} {why}"))
+            .collect();
+        if lines.is_empty() {
+            Ok(())
+        } else {
+            Err(lines.join("\n"))
+        }
     }
 
     /// Reads all keys through one client. The error has the client's rank, and says which key it could not read.
@@ -126,30 +173,44 @@ impl<C: Checker> History<C> {
         for key in keys {
             let since = self.log.lock().operations.len();
             let is_read = |operation: &&Op<C>| {
-                operation.client == rank && C::observes(&operation.input) && C::keys(operation).contains(&key.as_str())
+                operation.client == rank
+                    && C::observes(&operation.input)
+                    && C::keys(operation).contains(&key.as_str())
             };
             let attempts = async {
                 for attempt in 0.. {
                     let timeout = self.timeout.saturating_mul(1 << DOUBLINGS.min(attempt));
                     read(self.client(rank).into_final(timeout), key, state).await;
-                    if self.log.lock().operations[since..].iter().filter(is_read).any(Op::<C>::is_ok) {
+                    if self.log.lock().operations[since..]
+                        .iter()
+                        .filter(is_read)
+                        .any(Op::<C>::is_ok)
+                    {
                         break;
                     }
                     io_thread::sleep(AFTER_ERROR).await;
                 }
             };
             let limit = scaled(self.recovery);
-            if io_thread::within(Deadline::after(limit), attempts).await.is_none() {
+            if io_thread::within(Deadline::after(limit), attempts)
+                .await
+                .is_none()
+            {
                 let log = self.log.lock();
                 let reads = || log.operations[since..].iter().filter(is_read);
-                let last = reads().rfind(|operation| operation.is_error()).or_else(|| reads().next_back());
+                let last = reads()
+                    .rfind(|operation| operation.is_error())
+                    .or_else(|| reads().next_back());
                 let why = match last.map(peer_history::in_full::<C>) {
                     Some(last) => format!("the last attempt: {last}"),
                     None => "it recorded no read of that key".to_owned(),
                 };
                 return Err((
                     rank,
-                    format!("could not read the key {key:?} within {}; {why}", timeouts::display(limit)),
+                    format!(
+                        "could not read the key {key:?} within {}; {why}",
+                        timeouts::display(limit)
+                    ),
                 ));
             }
         }

@@ -9,7 +9,9 @@ use std::{fmt, fs, io};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_history::{Checker, Counterexample, Isolation, Limits, Lists, Log, Op, Operation, Verdict, file};
+use peer_history::{
+    Checker, Counterexample, Isolation, Limits, Lists, Log, Op, Operation, Verdict, file,
+};
 use peer_node::diag::failure::{Failure, Result};
 use tokio::sync::oneshot;
 
@@ -79,14 +81,26 @@ impl<C: Checker> History<C> {
         static CREATED: AtomicUsize = AtomicUsize::new(0);
         let is_new = operations.is_empty();
         let log = Arc::new(Mutex::new(OperationLog::new(operations, rules)));
-        if let Some(owner) = OBSERVER.get().and_then(|observer| observer(log.clone())).filter(|_| is_new) {
+        if let Some(owner) = OBSERVER
+            .get()
+            .and_then(|observer| observer(log.clone()))
+            .filter(|_| is_new)
+        {
             let mut log = log.lock();
             log.offset = log.since - owner.since;
             log.owner = Some(owner);
         }
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         let limits = log.lock().limits;
-        Self { log, number, timeout: TIMEOUT, interval: INTERVAL, recovery: RECOVERY, rules, limits }
+        Self {
+            log,
+            number,
+            timeout: TIMEOUT,
+            interval: INTERVAL,
+            recovery: RECOVERY,
+            rules,
+            limits,
+        }
     }
 
     fn with_rules(self, rules: C::Rules) -> Self {
@@ -159,14 +173,23 @@ impl<C: Checker> History<C> {
                 drop(sender.send(catch_unwind(AssertUnwindSafe(|| history.verdict()))))
             })?;
             let verdict = verdict.await?.unwrap_or_else(|panic| resume_unwind(panic));
-            verdict.into_problem().map_or(Ok(()), |why| Err(Failure::from(why).located(caller)))
+            verdict
+                .into_problem()
+                .map_or(Ok(()), |why| Err(Failure::from(why).located(caller)))
         }
     }
 
     /// Checks the operations recorded so far, on the calling thread.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
-        recording::check(&self.log, self.rules, Limits { time: recording::scaled(self.limits.time), ..self.limits })
+        recording::check(
+            &self.log,
+            self.rules,
+            Limits {
+                time: recording::scaled(self.limits.time),
+                ..self.limits
+            },
+        )
     }
 
     /// Checks the operations recorded so far with your own `rules` instead of those of `C`, on the calling thread. The
@@ -201,7 +224,9 @@ impl<C: Checker> History<C> {
     /// The file cannot be written, or a value cannot be serialized.
     pub fn save(&self, path: impl AsRef<Path>) -> io::Result<()> {
         let bytes = file::encode::<C>(&self.log.lock().operations, self.rules);
-        bytes.and_then(|bytes| fs::write(&path, bytes)).map_err(|error| named("save", path.as_ref(), &error))
+        bytes
+            .and_then(|bytes| fs::write(&path, bytes))
+            .map_err(|error| named("save", path.as_ref(), &error))
     }
 
     /// Reads a saved history, to check it again.
@@ -210,7 +235,9 @@ impl<C: Checker> History<C> {
     /// The file cannot be read, is damaged, or has the operations of another checker.
     pub fn load(path: impl AsRef<Path>) -> io::Result<Self> {
         let operations = fs::read(&path).and_then(|bytes| file::decode::<C>(&bytes));
-        operations.map(Self::of).map_err(|error| named("load", path.as_ref(), &error))
+        operations
+            .map(Self::of)
+            .map_err(|error| named("load", path.as_ref(), &error))
     }
 }
 
@@ -234,7 +261,10 @@ where
 }
 
 fn named(verb: &str, path: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("cannot {verb} the history `{}`: {error}", path.display()))
+    io::Error::new(
+        error.kind(),
+        format!("cannot {verb} the history `{}`: {error}", path.display()),
+    )
 }
 
 impl<C: Checker> Default for History<C> {
@@ -245,12 +275,17 @@ impl<C: Checker> Default for History<C> {
 
 impl<C: Checker> Clone for History<C> {
     fn clone(&self) -> Self {
-        Self { log: Arc::clone(&self.log), ..*self }
+        Self {
+            log: Arc::clone(&self.log),
+            ..*self
+        }
     }
 }
 
 impl<C: Checker> fmt::Debug for History<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("History").field("operations", &self.log.lock().operations.len()).finish_non_exhaustive()
+        f.debug_struct("History")
+            .field("operations", &self.log.lock().operations.len())
+            .finish_non_exhaustive()
     }
 }

@@ -20,7 +20,11 @@ pub(super) struct Keys {
 
 impl Keys {
     pub(super) fn new(successes_per_key: usize) -> Self {
-        Self { successes_per_key, unvisited: 0, sampled: 0 }
+        Self {
+            successes_per_key,
+            unvisited: 0,
+            sampled: 0,
+        }
     }
 
     /// Makes half of the next choices go through the old keys. The newest come first, since a fault hits those most.
@@ -50,14 +54,19 @@ mod tests {
     use super::*;
 
     fn chosen(keys: &mut Keys, successes: usize, count: usize) -> BTreeSet<usize> {
-        (0..count).map(|turn| keys.choose(successes, turn % SIDES)).collect()
+        (0..count)
+            .map(|turn| keys.choose(successes, turn % SIDES))
+            .collect()
     }
 
     #[test]
     fn every_old_key_is_revisited_after_a_fault() {
         let mut keys = Keys::new(10);
         assert_eq!(chosen(&mut keys, 9, SIDES), BTreeSet::from([0, 1, 2]));
-        assert_eq!(chosen(&mut keys, 500, SIDES), BTreeSet::from([1, 2, 3, 50, 51, 52]));
+        assert_eq!(
+            chosen(&mut keys, 500, SIDES),
+            BTreeSet::from([1, 2, 3, 50, 51, 52])
+        );
         keys.revisit(500);
         assert_eq!(chosen(&mut keys, 500, 3 * SIDES), (0..53).collect());
     }

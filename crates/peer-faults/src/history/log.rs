@@ -14,7 +14,11 @@ use peer_runtime::verdicts::observation::Consumers;
 
 use super::choices::Choices;
 
-const LIMITS: Limits = Limits { time: Duration::from_secs(20), bytes: 512 << 20, is_cut_short: false };
+const LIMITS: Limits = Limits {
+    time: Duration::from_secs(20),
+    bytes: 512 << 20,
+    is_cut_short: false,
+};
 
 /// How a schedule changes the behaviour of the clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -85,7 +89,11 @@ impl<C: Checker> OperationLog<C> {
         Self {
             since: Instant::now(),
             offset: Duration::ZERO,
-            latest: operations.iter().map(|operation| operation.end).max().unwrap_or_default(),
+            latest: operations
+                .iter()
+                .map(|operation| operation.end)
+                .max()
+                .unwrap_or_default(),
             operations,
             successes: 0,
             last_successes: HashMap::new(),
@@ -103,19 +111,31 @@ impl<C: Checker> OperationLog<C> {
 
     /// Returns the timestamp for a new event. Timestamps increase strictly, even with a coarse clock.
     fn now(&mut self) -> Duration {
-        self.latest = self.since.elapsed().max(self.latest + Duration::from_nanos(1));
+        self.latest = self
+            .since
+            .elapsed()
+            .max(self.latest + Duration::from_nanos(1));
         self.latest
     }
 
     fn raise(&self, doubt: Doubt) -> Option<Caveat> {
-        self.owner.as_ref().map(|owner| owner.incidents.raise(doubt))
+        self.owner
+            .as_ref()
+            .map(|owner| owner.incidents.raise(doubt))
     }
 
     /// Records the start of an operation, and returns the operation's index.
-    pub(super) fn begin(&mut self, client: usize, key: &str, input: C::Input, is_final: bool) -> usize {
+    pub(super) fn begin(
+        &mut self,
+        client: usize,
+        key: &str,
+        input: C::Input,
+        is_final: bool,
+    ) -> usize {
         if self.warnings.unchecked.is_none() {
-            self.warnings.unchecked =
-                self.raise(Doubt::UncheckedHistory { was_checked_before: self.checked.is_some() });
+            self.warnings.unchecked = self.raise(Doubt::UncheckedHistory {
+                was_checked_before: self.checked.is_some(),
+            });
         }
         let mut operation = Operation::begun(client, key, input, self.now());
         operation.is_final = is_final;
@@ -131,21 +151,29 @@ impl<C: Checker> OperationLog<C> {
             self.successes += 1;
             let last = self.last_successes.entry(operation.client).or_default();
             *last = operation.begin.max(*last);
-            self.warnings.silent.remove(&operation.client).inspect(Caveat::withdraw);
+            self.warnings
+                .silent
+                .remove(&operation.client)
+                .inspect(Caveat::withdraw);
         }
     }
 
     /// Returns a random number below `count`, from the sequence of this client.
     pub(super) fn random(&mut self, client: usize, count: usize) -> usize {
-        self.choices.random(client, count, || self.owner.as_ref().map_or(0, |owner| (owner.seed)()))
+        self.choices.random(client, count, || {
+            self.owner.as_ref().map_or(0, |owner| (owner.seed)())
+        })
     }
 
     /// Returns for how much longer a request may wait, although it has exceeded its time-out. It must hold the `Arc`
     /// meanwhile.
     pub(super) fn patience_after(&self, waited: Duration) -> Option<(Duration, Arc<()>)> {
-        let (limit, has_room) =
-            (self.manner.patience?, Arc::strong_count(&self.patient) <= *self.workload.upgrade()? / 2);
-        (has_room && !waited.is_zero() && waited < limit).then(|| (limit - waited, Arc::clone(&self.patient)))
+        let (limit, has_room) = (
+            self.manner.patience?,
+            Arc::strong_count(&self.patient) <= *self.workload.upgrade()? / 2,
+        );
+        (has_room && !waited.is_zero() && waited < limit)
+            .then(|| (limit - waited, Arc::clone(&self.patient)))
     }
 
     pub(super) fn is_unchecked(&self) -> bool {
@@ -159,7 +187,10 @@ impl<C: Checker> OperationLog<C> {
 
     pub(super) fn end_check(&mut self, checked: Checked) {
         self.warnings.of_check.iter().for_each(Caveat::withdraw);
-        let doubts = checked.doubts.iter().map(|doubt| Doubt::InHistory(doubt.to_string()));
+        let doubts = checked
+            .doubts
+            .iter()
+            .map(|doubt| Doubt::InHistory(doubt.to_string()));
         self.warnings.of_check = doubts.filter_map(|doubt| self.raise(doubt)).collect();
         self.checked = Some(checked);
     }
@@ -168,16 +199,29 @@ impl<C: Checker> OperationLog<C> {
     pub(super) fn silent_clients(&self, since: Instant) -> Vec<usize> {
         let since = since.saturating_duration_since(self.since);
         let all = 0..self.workload.upgrade().map_or(0, |count| *count);
-        all.filter(|client| self.last_successes.get(client).is_none_or(|last| *last < since)).collect()
+        all.filter(|client| {
+            self.last_successes
+                .get(client)
+                .is_none_or(|last| *last < since)
+        })
+        .collect()
     }
 
     /// Raises a warning for each of the silent clients, which `what` describes. A client's next success withdraws it.
     pub(super) fn doubt_silent_clients(&mut self, since: Instant, what: &str) {
         for client in self.silent_clients(since) {
-            let last = self.operations.iter().rfind(|operation| operation.client == client && operation.is_error());
-            let doubt =
-                Doubt::SilentClient { client, what: what.to_owned(), last: last.map(peer_history::in_full::<C>) };
-            let replaced = self.raise(doubt).and_then(|caveat| self.warnings.silent.insert(client, caveat));
+            let last = self
+                .operations
+                .iter()
+                .rfind(|operation| operation.client == client && operation.is_error());
+            let doubt = Doubt::SilentClient {
+                client,
+                what: what.to_owned(),
+                last: last.map(peer_history::in_full::<C>),
+            };
+            let replaced = self
+                .raise(doubt)
+                .and_then(|caveat| self.warnings.silent.insert(client, caveat));
             replaced.inspect(Caveat::withdraw);
         }
     }

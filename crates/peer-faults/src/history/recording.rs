@@ -58,12 +58,21 @@ pub(crate) trait Recording: Send + Sync {
 pub(crate) async fn violation(history: Arc<dyn Recording>) -> Option<String> {
     let (sender, violation) = oneshot::channel();
     // The receiver is gone if the check took too long, or if the test has timed out.
-    threads::spawn("peer-check", move || drop(sender.send(history.check_late()))).ok()?;
-    io_thread::within(Deadline::after(LATE_CHECK * 2), violation).await?.ok()?
+    threads::spawn("peer-check", move || {
+        drop(sender.send(history.check_late()))
+    })
+    .ok()?;
+    io_thread::within(Deadline::after(LATE_CHECK * 2), violation)
+        .await?
+        .ok()?
 }
 
 /// Checks the operations recorded so far, and keeps the result for the report.
-pub(super) fn check<C: Checker>(log: &Mutex<OperationLog<C>>, rules: C::Rules, limits: Limits) -> Verdict {
+pub(super) fn check<C: Checker>(
+    log: &Mutex<OperationLog<C>>,
+    rules: C::Rules,
+    limits: Limits,
+) -> Verdict {
     // Search a copy of the operations, to avoid holding the lock. If the test times out during the search, the
     // test's report needs that lock.
     let (operations, offset) = {
@@ -91,7 +100,10 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
 
     fn changes(&self, skipped: usize) -> Changes {
         let mut changes = Changes::default();
-        for operation in self.lock().operations[skipped..].iter().filter(|it| C::changes(&it.input, it.output())) {
+        for operation in self.lock().operations[skipped..]
+            .iter()
+            .filter(|it| C::changes(&it.input, it.output()))
+        {
             changes.accepted += usize::from(operation.is_ok());
             changes.failed += usize::from(operation.is_error());
             changes.running += usize::from(!operation.is_ok() && !operation.is_error());
@@ -105,7 +117,11 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
     }
 
     fn last_error(&self) -> Option<String> {
-        self.lock().operations.iter().rfind(|operation| operation.is_error()).map(peer_history::in_full::<C>)
+        self.lock()
+            .operations
+            .iter()
+            .rfind(|operation| operation.is_error())
+            .map(peer_history::in_full::<C>)
     }
 
     fn set_manner(&self, manner: Manner) {
@@ -113,7 +129,10 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
     }
 
     fn errors(&self, skipped: usize) -> usize {
-        self.lock().operations[skipped..].iter().filter(|operation| operation.is_error()).count()
+        self.lock().operations[skipped..]
+            .iter()
+            .filter(|operation| operation.is_error())
+            .count()
     }
 
     fn fault_ended(&self) {
@@ -126,8 +145,10 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
     }
 
     fn doubt_silent_clients(&self, since: Instant, after: &str) {
-        self.lock()
-            .doubt_silent_clients(since, &format!("never recovered: none of its operations succeeded after {after}"));
+        self.lock().doubt_silent_clients(
+            since,
+            &format!("never recovered: none of its operations succeeded after {after}"),
+        );
     }
 
     fn is_unchecked(&self) -> bool {
@@ -139,7 +160,15 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
             let log = self.lock();
             (log.rules, log.limits)
         };
-        match check(self, rules, Limits { time: limits.time.min(LATE_CHECK), is_cut_short: true, ..limits }) {
+        match check(
+            self,
+            rules,
+            Limits {
+                time: limits.time.min(LATE_CHECK),
+                is_cut_short: true,
+                ..limits
+            },
+        ) {
             Verdict::Invalid(why) => Some(why),
             _ => None,
         }
@@ -157,10 +186,19 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
     fn listing(&self) -> String {
         let log = self.lock();
         let line = |operation: &Op<C>| {
-            let times = peer_history::times(operation.begin + log.offset, operation.end + log.offset);
-            let key = if C::SPANS_KEYS { String::new() } else { format!("{:?}  ", operation.key) };
+            let times =
+                peer_history::times(operation.begin + log.offset, operation.end + log.offset);
+            let key = if C::SPANS_KEYS {
+                String::new()
+            } else {
+                format!("{:?}  ", operation.key)
+            };
             let phase = if operation.is_final { "  (final)" } else { "" };
-            format!("{times}  client {}  {key}{}{phase}\n", operation.client, peer_history::in_full::<C>(operation))
+            format!(
+                "{times}  client {}  {key}{}{phase}\n",
+                operation.client,
+                peer_history::in_full::<C>(operation)
+            )
         };
         log.operations.iter().map(line).collect()
     }

@@ -32,12 +32,18 @@ impl RequestError {
     /// Says that the request has not taken effect, and never will. A commit that timed out, or that lost its connection,
     /// is not aborted.
     pub fn aborted(why: impl Display) -> Self {
-        Self { is_aborted: true, why: why.to_string() }
+        Self {
+            is_aborted: true,
+            why: why.to_string(),
+        }
     }
 }
 
 impl<E: Display> From<E> for RequestError {
     fn from(error: E) -> Self {
-        Self { is_aborted: false, why: error.to_string() }
+        Self {
+            is_aborted: false,
+            why: error.to_string(),
+        }
     }
 }

@@ -17,14 +17,19 @@ use super::client::Client;
 use super::request_error::RequestError;
 
 /// Each of these methods records `request` as [`call`](Self::call) does.
-impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Registers<V>> {
+impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static>
+    Client<Registers<V>>
+{
     /// Records a read. `request` returns `None` for an empty register.
     pub async fn read<E: Display>(
         &self,
         key: &str,
         request: impl Future<Output = Result<Option<V>, E>>,
     ) -> Option<Option<V>> {
-        self.record(key, Read, request, |value| value.clone().map_or(Empty, Value)).await
+        self.record(key, Read, request, |value| {
+            value.clone().map_or(Empty, Value)
+        })
+        .await
     }
 
     /// Records a write.
@@ -38,7 +43,11 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     }
 
     /// Records a delete.
-    pub async fn delete<E: Display>(&self, key: &str, request: impl Future<Output = Result<(), E>>) -> Option<()> {
+    pub async fn delete<E: Display>(
+        &self,
+        key: &str,
+        request: impl Future<Output = Result<(), E>>,
+    ) -> Option<()> {
         self.record(key, Delete, request, |()| Done).await
     }
 
@@ -50,15 +59,23 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         new: V,
         request: impl Future<Output = Result<bool, E>>,
     ) -> Option<bool> {
-        self.record(key, CompareAndSet(old, new), request, |matched| if *matched { Done } else { Mismatch }).await
+        self.record(key, CompareAndSet(old, new), request, |matched| {
+            if *matched { Done } else { Mismatch }
+        })
+        .await
     }
 }
 
 /// Each of these methods records `request` as [`call`](Self::call) does.
 impl Client<KeyValue> {
     /// Records a get. `request` returns `""` for a missing key.
-    pub async fn get<E: Display>(&self, key: &str, request: impl Future<Output = Result<String, E>>) -> Option<String> {
-        self.record(key, Get, request, |value| Some(value.clone())).await
+    pub async fn get<E: Display>(
+        &self,
+        key: &str,
+        request: impl Future<Output = Result<String, E>>,
+    ) -> Option<String> {
+        self.record(key, Get, request, |value| Some(value.clone()))
+            .await
     }
 
     /// Records a put.
@@ -68,7 +85,8 @@ impl Client<KeyValue> {
         value: &str,
         request: impl Future<Output = Result<(), E>>,
     ) -> Option<()> {
-        self.record(key, Put(value.to_owned()), request, |()| None).await
+        self.record(key, Put(value.to_owned()), request, |()| None)
+            .await
     }
 
     /// Records an append.
@@ -78,7 +96,8 @@ impl Client<KeyValue> {
         value: &str,
         request: impl Future<Output = Result<(), E>>,
     ) -> Option<()> {
-        self.record(key, Append(value.to_owned()), request, |()| None).await
+        self.record(key, Append(value.to_owned()), request, |()| None)
+            .await
     }
 }
 
@@ -91,7 +110,8 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         element: T,
         request: impl Future<Output = Result<(), E>>,
     ) -> Option<()> {
-        self.record(key, SetInput::Add(element), request, |()| Vec::new()).await
+        self.record(key, SetInput::Add(element), request, |()| Vec::new())
+            .await
     }
 
     /// Records a read of all elements.
@@ -113,7 +133,10 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         value: V,
         request: impl Future<Output = Result<O, E>>,
     ) -> Option<O> {
-        self.record(key, LogInput::Append(value), request, |offset| LogOutput::Appended((*offset).into())).await
+        self.record(key, LogInput::Append(value), request, |offset| {
+            LogOutput::Appended((*offset).into())
+        })
+        .await
     }
 
     /// Records a poll. `request` returns the offsets and values of any number of records, beginning with the first one at
@@ -124,7 +147,10 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         from: u64,
         request: impl Future<Output = Result<Vec<(u64, V)>, E>>,
     ) -> Option<Vec<(u64, V)>> {
-        self.record(key, LogInput::Poll(from), request, |records| LogOutput::Records(records.clone())).await
+        self.record(key, LogInput::Poll(from), request, |records| {
+            LogOutput::Records(records.clone())
+        })
+        .await
     }
 
     /// Records a read of the whole log. `request` returns the offsets and values of all records. If the server has no
@@ -134,7 +160,10 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         key: &str,
         request: impl Future<Output = Result<Vec<(u64, V)>, E>>,
     ) -> Option<Vec<(u64, V)>> {
-        self.record(key, LogInput::Read, request, |records| LogOutput::Records(records.clone())).await
+        self.record(key, LogInput::Read, request, |records| {
+            LogOutput::Records(records.clone())
+        })
+        .await
     }
 }
 
@@ -146,10 +175,18 @@ impl Client<Lists> {
     /// If `lengths` is empty.
     #[track_caller]
     pub fn steps(&self, lengths: RangeInclusive<usize>) -> Vec<Step> {
-        assert!(!lengths.is_empty(), "the range {lengths:?} has no number of steps");
+        assert!(
+            !lengths.is_empty(),
+            "the range {lengths:?} has no number of steps"
+        );
         let length = lengths.start() + self.random(lengths.end() - lengths.start() + 1);
-        let step =
-            |_| if self.random(2) == 0 { Step::Read(self.key()) } else { Step::Append(self.key(), self.unique()) };
+        let step = |_| {
+            if self.random(2) == 0 {
+                Step::Read(self.key())
+            } else {
+                Step::Append(self.key(), self.unique())
+            }
+        };
         (0..length).map(step).collect()
     }
 

@@ -61,9 +61,10 @@ impl<C: Checker, F: Future<Output = Result>> Workload<C, F> {
     pub async fn lasting(mut self, duration: Duration) -> Result {
         let since = Instant::now();
         let ended = io_thread::within(Deadline::after(duration), &mut self.clients).await;
-        self.log
-            .lock()
-            .doubt_silent_clients(since + since.elapsed() / 2, "had no success in the second half of the workload");
+        self.log.lock().doubt_silent_clients(
+            since + since.elapsed() / 2,
+            "had no success in the second half of the workload",
+        );
         ended.unwrap_or(Ok(()))
     }
 }
@@ -85,7 +86,11 @@ impl<C: Checker, F> fmt::Debug for Workload<C, F> {
 impl<C: Checker> History<C> {
     /// Returns a workload of `count` concurrent clients, each of which repeats `round`. All clients share one task, so
     /// `round` must not block.
-    pub fn clients(&self, count: usize, round: impl AsyncFn(Client<C>)) -> Workload<C, impl Future<Output = Result>> {
+    pub fn clients(
+        &self,
+        count: usize,
+        round: impl AsyncFn(Client<C>),
+    ) -> Workload<C, impl Future<Output = Result>> {
         let clients = async move {
             let repeat = async |client: Client<C>| {
                 loop {
@@ -93,9 +98,13 @@ impl<C: Checker> History<C> {
                     self.pause(&client).await;
                 }
             };
-            self.run((0..count).map(|rank| repeat(self.client(rank)))).await
+            self.run((0..count).map(|rank| repeat(self.client(rank))))
+                .await
         };
-        Workload { log: Arc::clone(&self.log), clients: Box::pin(clients) }
+        Workload {
+            log: Arc::clone(&self.log),
+            clients: Box::pin(clients),
+        }
     }
 
     /// Like [`clients`](Self::clients), but each client keeps a state from round to round, such as a connection or the
@@ -113,9 +122,13 @@ impl<C: Checker> History<C> {
                     self.pause(&client).await;
                 }
             };
-            self.run((0..count).map(|rank| repeat(self.client(rank), state(rank)))).await
+            self.run((0..count).map(|rank| repeat(self.client(rank), state(rank))))
+                .await
         };
-        Workload { log: Arc::clone(&self.log), clients: Box::pin(clients) }
+        Workload {
+            log: Arc::clone(&self.log),
+            clients: Box::pin(clients),
+        }
     }
 
     async fn run(&self, clients: impl Iterator<Item: Future<Output = ()>>) -> Result {
@@ -133,6 +146,11 @@ impl<C: Checker> History<C> {
 
     async fn pause(&self, client: &Client<C>) {
         let interval = self.interval / self.log.lock().manner.pace.unwrap_or(1);
-        io_thread::sleep(if client.take_error() { interval.max(AFTER_ERROR) } else { interval }).await;
+        io_thread::sleep(if client.take_error() {
+            interval.max(AFTER_ERROR)
+        } else {
+            interval
+        })
+        .await;
     }
 }

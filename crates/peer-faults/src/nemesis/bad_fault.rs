@@ -26,21 +26,33 @@ pub(crate) enum BadFault {
     Pattern(&'static str),
     #[error("add `{device}s` to `#[peer_test]`")]
     NoDevices { device: &'static str },
-    #[error("`{node}` (rank {rank}) has no {device}; start it with `{device}: true`, or aim the fault at other nodes")]
-    NoDevice { node: String, rank: usize, device: &'static str },
+    #[error(
+        "`{node}` (rank {rank}) has no {device}; start it with `{device}: true`, or aim the fault at other nodes"
+    )]
+    NoDevice {
+        node: String,
+        rank: usize,
+        device: &'static str,
+    },
     #[error("`{node}` runs on another host, where the nemesis cannot damage files")]
     OtherHost { node: String },
-    #[error("`{node}` has no directory of its own; add `own_dirs` to `#[peer_test]`, or `own_dir: true` to `ct_peer!`")]
+    #[error(
+        "`{node}` has no directory of its own; add `own_dirs` to `#[peer_test]`, or `own_dir: true` to `ct_peer!`"
+    )]
     NoDirectory { node: String },
     #[error("`{node}` shares its directory with `{other}`")]
     SharedDirectory { node: String, other: String },
-    #[error("`{0}` cannot be a role: use one word that begins with a letter, but not `all` or `for`")]
+    #[error(
+        "`{0}` cannot be a role: use one word that begins with a letter, but not `all` or `for`"
+    )]
     RoleName(String),
     #[error("{}{}", unknown_role(.role), alternatives(.known))]
     UnknownRole { role: String, known: Vec<String> },
     #[error("{0:?} cannot be the name of a custom fault: use one line of text")]
     CustomName(String),
-    #[error("two different custom faults have the name `{0}`; rename one, or clone the fault to list it twice")]
+    #[error(
+        "two different custom faults have the name `{0}`; rename one, or clone the fault to list it twice"
+    )]
     AmbiguousCustom(String),
     #[error(
         "there is no custom fault `{name}`; add `Fault::custom({}, ..)` to `faults`{}",
@@ -59,5 +71,8 @@ fn unknown_role(role: &str) -> String {
 }
 
 fn alternatives(names: &[String]) -> String {
-    names.iter().map(|name| format!(", or write `{name}`")).collect()
+    names
+        .iter()
+        .map(|name| format!(", or write `{name}`"))
+        .collect()
 }

@@ -244,13 +244,19 @@ impl<'a> Nemesis<'a> {
     /// Sets how long each fault lasts. The default is 1 s to 3 s. To depose a leader, a fault must last longer than the
     /// election time-out.
     pub fn lasting(self, lasting: Range<Duration>) -> Self {
-        Self { lasting: Some(lasting), ..self }
+        Self {
+            lasting: Some(lasting),
+            ..self
+        }
     }
 
     /// Sets the time between two faults of a lane. The default is 0.5 s to 1.5 s. The wait for
     /// [`progress`](Self::progress) may extend it.
     pub fn gaps(self, gaps: Range<Duration>) -> Self {
-        Self { gaps: Some(gaps), ..self }
+        Self {
+            gaps: Some(gaps),
+            ..self
+        }
     }
 
     /// Sets how many operations must succeed between two faults. The default is 20.
@@ -261,7 +267,10 @@ impl<'a> Nemesis<'a> {
     /// With 0, a fault follows after its gap, and may hit a cluster that is still recovering. The nemesis then waits for
     /// 20 operations only after its last fault.
     pub fn progress(self, operations: usize) -> Self {
-        Self { progress: operations, ..self }
+        Self {
+            progress: operations,
+            ..self
+        }
     }
 
     /// Sets how long the nemesis waits for the cluster to recover between faults: for client operations to succeed, and
@@ -274,7 +283,10 @@ impl<'a> Nemesis<'a> {
     /// Sets the seed of the schedule, which is random by default. `PEER_SEED` overrides it. Unlike that variable, this
     /// method leaves the network's losses random.
     pub fn seed(self, seed: u64) -> Self {
-        Self { seed: Some(seed), ..self }
+        Self {
+            seed: Some(seed),
+            ..self
+        }
     }
 
     /// Plays a fixed schedule, given as the text of a schedule file, such as `include_str!("shrunk.txt")`.
@@ -288,7 +300,10 @@ impl<'a> Nemesis<'a> {
     ///
     /// A test that passes prints a warning for each overlap of the schedule that did not happen.
     pub fn schedule(self, text: impl Into<String>) -> Self {
-        Self { schedule: Some(text.into()), ..self }
+        Self {
+            schedule: Some(text.into()),
+            ..self
+        }
     }
 
     /// Runs `workload` while injecting the faults. Drops `workload` after the fault-free gap that follows the last
@@ -318,12 +333,19 @@ impl<'a> Nemesis<'a> {
     /// - This test cannot inject one of the faults, the schedule is malformed, or an environment variable is invalid.
     ///   In these cases nothing runs.
     #[track_caller]
-    pub fn run(self, duration: Duration, workload: impl Future<Output = Result>) -> impl Future<Output = Result> {
+    pub fn run(
+        self,
+        duration: Duration,
+        workload: impl Future<Output = Result>,
+    ) -> impl Future<Output = Result> {
         let caller = Location::caller();
         let failure = move |error: Error| Failure::from(error).located(caller);
         async move {
-            let (player, plan) = self.prepare(duration).map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
-            let mut playing = pin!(Poller::Library.runs(player.play(player.trial.plan.get_or_init(|| plan))));
+            let (player, plan) = self
+                .prepare(duration)
+                .map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
+            let mut playing =
+                pin!(Poller::Library.runs(player.play(player.trial.plan.get_or_init(|| plan))));
             let result = tokio::select! {
                 // Poll the workload first, so that its clients start before the player checks their progress.
                 biased;
@@ -335,7 +357,11 @@ impl<'a> Nemesis<'a> {
                 played = &mut playing => played.map_err(failure),
             };
             // The harness prints this line for a `#[peer_test]`, once the whole test has passed.
-            if let Some(summary) = player.trial.summary().filter(|_| result.is_ok() && !player.trial.is_attempt) {
+            if let Some(summary) = player
+                .trial
+                .summary()
+                .filter(|_| result.is_ok() && !player.trial.is_attempt)
+            {
                 player.cluster.scope.progress().announce(summary);
             }
             result
@@ -358,20 +384,37 @@ impl<'a> Nemesis<'a> {
         if self.nodes.is_empty() {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }
-        let customs = Customs::of(self.listed().filter_map(Fault::definition)).map_err(|why| why.to_string())?;
+        let customs = Customs::of(self.listed().filter_map(Fault::definition))
+            .map_err(|why| why.to_string())?;
         let own = scope.handles();
-        let owns_nodes = self.nodes.iter().all(|node| own.iter().any(|own| own.handle.is(&node.handle)));
+        let owns_nodes = self
+            .nodes
+            .iter()
+            .all(|node| own.iter().any(|own| own.handle.is(&node.handle)));
         let incidents = scope.incidents().clone();
-        let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current(), customs };
-        let recovery = Recovery { operations: self.progress, limit: self.recovery, trial, incidents };
+        let cluster = Cluster {
+            nodes: self.nodes.clone(),
+            scope,
+            net: Net::current(),
+            customs,
+        };
+        let recovery = Recovery {
+            operations: self.progress,
+            limit: self.recovery,
+            trial,
+            incidents,
+        };
         let player = Player::new(cluster, std::mem::take(&mut self.roles), recovery);
         let lists_power_loss = self.listed().any(|fault| fault.action == Action::PowerOff);
-        let left_out = defaults::left_out(&player.cluster).filter(|_| self.has_defaults() && !lists_power_loss);
+        let left_out = defaults::left_out(&player.cluster)
+            .filter(|_| self.has_defaults() && !lists_power_loss);
         let plan = self.plan(&player, duration)?;
         if let Some(hunt) = &player.trial.hunt {
             hunt.fitness.get_or_init(|| match plan.seed {
                 None => Err("it plays a fixed schedule"),
-                Some(_) if !owns_nodes => Err("its nodes outlive it, so a round would not begin afresh"),
+                Some(_) if !owns_nodes => {
+                    Err("its nodes outlive it, so a round would not begin afresh")
+                }
                 Some(seed) => Ok(seed),
             });
         } else if !player.trial.is_attempt && setting::is_on("PEER_CAMPAIGN") {
@@ -384,7 +427,10 @@ impl<'a> Nemesis<'a> {
         } else if plan.seed.is_some_and(|seed| Drawing::of(seed).is_varied()) {
             incidents.add_policy(Policy::default().allowing(&[Warning::Fault]));
         }
-        left_out.into_iter().filter(|_| plan.is_drawn).for_each(|doubt| _ = incidents.raise(doubt));
+        left_out
+            .into_iter()
+            .filter(|_| plan.is_drawn)
+            .for_each(|doubt| _ = incidents.raise(doubt));
         Ok((player, plan))
     }
 
@@ -401,25 +447,50 @@ impl<'a> Nemesis<'a> {
         let schedule = if let Some(candidate) = &player.trial.candidate {
             candidate.clone()
         } else if let Some((path, text)) = settings::replayed()? {
-            file::parse(&text, check).map_err(|why| format!("the schedule `{}`, {why}", path.display()))?
+            file::parse(&text, check)
+                .map_err(|why| format!("the schedule `{}`, {why}", path.display()))?
         } else if let Some(text) = &self.schedule {
             file::parse(text, check).map_err(|why| format!("the schedule, {why}"))?
         } else {
             return self.draw(player, duration);
         };
-        Ok(Plan { schedule, is_drawn: false, seed: None, lanes: Vec::new(), time_limit: Duration::MAX, is_long: false })
+        Ok(Plan {
+            schedule,
+            is_drawn: false,
+            seed: None,
+            lanes: Vec::new(),
+            time_limit: Duration::MAX,
+            is_long: false,
+        })
     }
 
     fn draw(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
         let trial = &player.trial;
-        let chosen = trial.round_seed.or(setting::seed().map_err(|error| error.to_string())?).or(self.seed);
-        let seed = chosen.or(trial.seed.get().copied()).unwrap_or_else(fresh_seed);
+        let chosen = trial
+            .round_seed
+            .or(setting::seed().map_err(|error| error.to_string())?)
+            .or(self.seed);
+        let seed = chosen
+            .or(trial.seed.get().copied())
+            .unwrap_or_else(fresh_seed);
         trial.seed.get_or_init(|| seed);
         let may_tear = self.has_defaults() && player.cluster.has_disks();
-        let (drawing, terms) = (Drawing::of(seed), Terms { duration, recovery: self.recovery, may_tear });
-        let (menu, check) = (self.menu(player, drawing).map_err(|why| why.to_string())?, |step: &_| player.check(step));
+        let (drawing, terms) = (
+            Drawing::of(seed),
+            Terms {
+                duration,
+                recovery: self.recovery,
+                may_tear,
+            },
+        );
+        let (menu, check) = (
+            self.menu(player, drawing).map_err(|why| why.to_string())?,
+            |step: &_| player.check(step),
+        );
         // A variation may leave out an invalid fault, so draw from all faults in any case.
-        let (schedule, lanes) = menu.draw(seed, duration, check).map_err(|why| why.to_string())?;
+        let (schedule, lanes) = menu
+            .draw(seed, duration, check)
+            .map_err(|why| why.to_string())?;
         if !drawing.is_varied() {
             return Ok(Plan {
                 schedule,
@@ -430,30 +501,72 @@ impl<'a> Nemesis<'a> {
                 is_long: false,
             });
         }
-        let guide = trial.hunt.as_ref().filter(|hunt| !hunt.is_first).and_then(|hunt| hunt.guide.as_ref());
+        let guide = trial
+            .hunt
+            .as_ref()
+            .filter(|hunt| !hunt.is_first)
+            .and_then(|hunt| hunt.guide.as_ref());
         // The test's time limit allows for its own faults, and not for many more restarts and triggers.
         let usual = duration.max(SHORTEST_ROUND);
         let varied = if drawing == Drawing::Combined {
-            combination::draw(&menu, seed, terms, guide.map(|guide| guide.lock()).as_deref_mut(), check)
+            combination::draw(
+                &menu,
+                seed,
+                terms,
+                guide.map(|guide| guide.lock()).as_deref_mut(),
+                check,
+            )
         } else {
-            variation::draw(&menu, seed, duration, Extras { guide: None, lane: true, ambush: false }, check)
-                .map(|it| (it, usual))
+            variation::draw(
+                &menu,
+                seed,
+                duration,
+                Extras {
+                    guide: None,
+                    lane: true,
+                    ambush: false,
+                },
+                check,
+            )
+            .map(|it| (it, usual))
         };
         // Only a variation with too many short faults can fail.
         let (schedule, wanted) = varied.unwrap_or((schedule, usual));
-        let room =
-            trial.timetrap.map_or(wanted, |limit| (limit / 2).saturating_sub(player.cluster.scope.since().elapsed()));
+        let room = trial.timetrap.map_or(wanted, |limit| {
+            (limit / 2).saturating_sub(player.cluster.scope.since().elapsed())
+        });
         let (time_limit, seed) = (wanted.min(room).max(usual), guide.is_none().then_some(seed));
-        Ok(Plan { is_long: time_limit > usual, schedule, is_drawn: true, seed, lanes: Vec::new(), time_limit })
+        Ok(Plan {
+            is_long: time_limit > usual,
+            schedule,
+            is_drawn: true,
+            seed,
+            lanes: Vec::new(),
+            time_limit,
+        })
     }
 
     fn menu(self, player: &Player<'_>, drawing: Drawing) -> Result<Menu, BadFault> {
-        let (usual, mut lanes) = (defaults::faults(&player.cluster, player.roles.names(), drawing), Vec::new());
-        for lane in [self.faults.unwrap_or_else(|| vec![Fault::defaults()])].into_iter().chain(self.other_lanes) {
-            let filled: Result<Vec<_>, _> = lane.into_iter().map(|it| defaults::filled(it, &usual, drawing)).collect();
+        let (usual, mut lanes) = (
+            defaults::faults(&player.cluster, player.roles.names(), drawing),
+            Vec::new(),
+        );
+        for lane in [self.faults.unwrap_or_else(|| vec![Fault::defaults()])]
+            .into_iter()
+            .chain(self.other_lanes)
+        {
+            let filled: Result<Vec<_>, _> = lane
+                .into_iter()
+                .map(|it| defaults::filled(it, &usual, drawing))
+                .collect();
             lanes.push(filled?.concat());
         }
-        Ok(Menu { lanes, lasting: self.lasting, gaps: self.gaps, nodes: self.nodes.len() })
+        Ok(Menu {
+            lanes,
+            lasting: self.lasting,
+            gaps: self.gaps,
+            nodes: self.nodes.len(),
+        })
     }
 }
 

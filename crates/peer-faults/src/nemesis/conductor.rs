@@ -42,7 +42,11 @@ pub(super) struct Cue {
 
 pub(super) enum Start {
     /// `planned` are the faults during which it is to begin, and `actual` those that are really in effect.
-    Now { aimed: Aimed, planned: BTreeSet<usize>, actual: BTreeSet<usize> },
+    Now {
+        aimed: Aimed,
+        planned: BTreeSet<usize>,
+        actual: BTreeSet<usize>,
+    },
     /// The event of its trigger has occurred. For a sync, `event` has the path itself.
     AfterEvent { source: Source, event: Event },
 }
@@ -77,17 +81,25 @@ impl Conductor<'_, '_> {
         evidence: &RefCell<Evidence<'_>>,
         overhear: Option<impl Fn(Sign<'_>, &Source)>,
     ) -> Result<(), Stall> {
-        let (steps, armed) = (&self.schedule.steps, RefCell::new(Armed::new(&self.schedule.steps)));
+        let (steps, armed) = (
+            &self.schedule.steps,
+            RefCell::new(Armed::new(&self.schedule.steps)),
+        );
         let heard = |sign: Sign<'_>, mut source: Source| {
             overhear.iter().for_each(|overhear| overhear(sign, &source));
             // The node of the event may lack what the fault needs, such as a disk.
             let can_hit = |step: &Step| {
-                let on_source = || Step { target: Target::Ranks(vec![source.rank]), ..step.clone() };
+                let on_source = || Step {
+                    target: Target::Ranks(vec![source.rank]),
+                    ..step.clone()
+                };
                 // A sync from just before the arming was not held.
                 (source.hold.is_some() || !step.holds_sync())
                     && (step.target != Target::Source || self.cluster.check(&on_source()).is_ok())
             };
-            let fired = self.board.read(|faults| armed.borrow_mut().fire(sign, source.rank, faults, can_hit));
+            let fired = self
+                .board
+                .read(|faults| armed.borrow_mut().fire(sign, source.rank, faults, can_hit));
             if let Some(index) = fired.filter(|_| !self.is_late())
                 && let Some(event) = steps[index].event()
             {
@@ -100,7 +112,10 @@ impl Conductor<'_, '_> {
                 self.cue(index, Start::AfterEvent { source, event });
             }
         };
-        let hears_syncs = overhear.is_some() || steps.iter().any(|step| matches!(step.event(), Some(Event::Sync(..))));
+        let hears_syncs = overhear.is_some()
+            || steps
+                .iter()
+                .any(|step| matches!(step.event(), Some(Event::Sync(..))));
         let wanted = hears_syncs.then(|| armed.borrow().wanted.clone());
         let listens = overhear.is_some() || self.schedule.has_triggers();
         tokio::select! {
@@ -116,17 +131,35 @@ impl Conductor<'_, '_> {
 
     fn cue(&self, index: usize, start: Start) {
         let opens_episode = match &start {
-            Start::Now { planned, actual, .. } => planned.is_empty() && actual.is_empty(),
+            Start::Now {
+                planned, actual, ..
+            } => planned.is_empty() && actual.is_empty(),
             Start::AfterEvent { .. } => self.board.read(|faults| faults.0.is_empty()),
         };
         self.has_recovered.set(false);
-        let source = if let Start::AfterEvent { source, .. } = &start { Some(source.rank) } else { None };
-        self.board.add(index, matches!(self.schedule.steps[index].action, Action::Custom(_)), source);
+        let source = if let Start::AfterEvent { source, .. } = &start {
+            Some(source.rank)
+        } else {
+            None
+        };
+        self.board.add(
+            index,
+            matches!(self.schedule.steps[index].action, Action::Custom(_)),
+            source,
+        );
         // The send cannot fail, because the player receives until the conductor is dropped.
-        let _ = self.cues.send(Cue { index, opens_episode, start });
+        let _ = self.cues.send(Cue {
+            index,
+            opens_episode,
+            start,
+        });
     }
 
-    async fn conduct(&self, armed: &RefCell<Armed<'_>>, evidence: &RefCell<Evidence<'_>>) -> Result<(), Stall> {
+    async fn conduct(
+        &self,
+        armed: &RefCell<Armed<'_>>,
+        evidence: &RefCell<Evidence<'_>>,
+    ) -> Result<(), Stall> {
         self.recovery.set_manner(self.schedule.clients);
         let mut healed = self.pass(armed).await?;
         for _ in (1..).take_while(|passes| (self.goes_on)(*passes)) {
@@ -144,7 +177,12 @@ impl Conductor<'_, '_> {
     /// Goes through the turns of the schedule, and returns when the last fault was healed. A stall can occur only while no
     /// fault is on the board.
     async fn pass(&self, armed: &RefCell<Armed<'_>>) -> Result<Instant, Stall> {
-        let Self { schedule, board, recovery, .. } = self;
+        let Self {
+            schedule,
+            board,
+            recovery,
+            ..
+        } = self;
         // Without overlaps, a fault times itself, and the board is empty again when it is healed.
         let (mut during, has_overlaps) = (BTreeSet::new(), schedule.has_overlaps());
         for (wait, turn) in timeline::turns(schedule) {
@@ -152,7 +190,9 @@ impl Conductor<'_, '_> {
                 _ if self.is_late() && during.is_empty() => break,
                 Turn::Arm(_) if wait.is_zero() => {}
                 // A second fault on a node is meant to find that node still recovering.
-                Turn::Begin(index) if during.is_empty() && schedule.steps[index].target == Target::Same => {
+                Turn::Begin(index)
+                    if during.is_empty() && schedule.steps[index].target == Target::Same =>
+                {
                     self.recover(wait, 0).await?;
                     self.has_recovered.set(false);
                 }
@@ -175,7 +215,11 @@ impl Conductor<'_, '_> {
         }
         // A pass ends with a full wait for progress, whatever the waits between its faults were.
         self.has_recovered.set(false);
-        let operations = if recovery.operations == 0 { PROGRESS } else { recovery.operations };
+        let operations = if recovery.operations == 0 {
+            PROGRESS
+        } else {
+            recovery.operations
+        };
         let healed = self.recover(schedule.rest, operations).await?;
         armed.borrow_mut().disarm();
         Ok(healed)
@@ -187,8 +231,19 @@ impl Conductor<'_, '_> {
         loop {
             self.board.until_empty().await;
             // The armings of triggers divide a gap into several waits, of which only the first needs progress.
-            let (healed, operations) = (Instant::now(), if self.has_recovered.get() { 0 } else { operations });
-            if let Some(progress) = self.board.while_empty(self.recovery.progress(time, operations)).await {
+            let (healed, operations) = (
+                Instant::now(),
+                if self.has_recovered.get() {
+                    0
+                } else {
+                    operations
+                },
+            );
+            if let Some(progress) = self
+                .board
+                .while_empty(self.recovery.progress(time, operations))
+                .await
+            {
                 self.has_recovered.set(true);
                 return progress.map(|()| healed);
             }
@@ -214,15 +269,39 @@ impl Conductor<'_, '_> {
         });
         let aimed = match io_thread::within(self.patience(EXTENSION), &mut aiming).await {
             Some(aimed) => aimed,
-            None => (board.change_all(|_, entry| entry.is_released = true), aiming.await).1,
+            None => {
+                (
+                    board.change_all(|_, entry| entry.is_released = true),
+                    aiming.await,
+                )
+                    .1
+            }
         }?;
         // A role may return a peer that is not among the nodes, and that other faults must spare.
-        self.last_hit.replace(aimed.hit.iter().filter(|node| self.cluster.rank_of(node).is_some()).cloned().collect());
+        self.last_hit.replace(
+            aimed
+                .hit
+                .iter()
+                .filter(|node| self.cluster.rank_of(node).is_some())
+                .cloned()
+                .collect(),
+        );
         if aimed.hit.is_empty() {
             return Ok(());
         }
-        self.cue(index, Start::Now { aimed, planned: during.clone(), actual: board.read(|it| it.in_effect()) });
-        let limit = if is_custom && !during.is_empty() { self.patience(SETTLING) } else { Deadline::at(None) };
+        self.cue(
+            index,
+            Start::Now {
+                aimed,
+                planned: during.clone(),
+                actual: board.read(|it| it.in_effect()),
+            },
+        );
+        let limit = if is_custom && !during.is_empty() {
+            self.patience(SETTLING)
+        } else {
+            Deadline::at(None)
+        };
         io_thread::within(limit, board.until_begun(index)).await;
         Ok(())
     }
@@ -232,21 +311,50 @@ impl Conductor<'_, '_> {
         Ok(match &step.target {
             Target::Ranks(ranks) => {
                 let holders = self.roles.holders("", &step.holders).await;
-                let recast = roles::recast(ranks, nodes.len(), &step.holders, &ranks_of(self.cluster, &holders));
+                let recast = roles::recast(
+                    ranks,
+                    nodes.len(),
+                    &step.holders,
+                    &ranks_of(self.cluster, &holders),
+                );
                 // The new holder of a role may lack what the fault needs, such as a disk.
-                let is_possible =
-                    self.cluster.check(&Step { target: Target::Ranks(recast.clone()), ..step.clone() }).is_ok();
+                let is_possible = self
+                    .cluster
+                    .check(&Step {
+                        target: Target::Ranks(recast.clone()),
+                        ..step.clone()
+                    })
+                    .is_ok();
                 let ranks = if is_possible { &recast } else { ranks };
-                Aimed { hit: ranks.iter().map(|rank| nodes[*rank].clone()).collect(), holders }
+                Aimed {
+                    hit: ranks.iter().map(|rank| nodes[*rank].clone()).collect(),
+                    holders,
+                }
             }
             Target::Role(role) => {
-                let holder = self.roles.holder(role, self.board, self.recovery.limit).await;
+                let holder = self
+                    .roles
+                    .holder(role, self.board, self.recovery.limit)
+                    .await;
                 let node = holder.map_err(|last_attempt| Stall::of_role(role, last_attempt))?;
-                let holders = [vec![(role.clone(), node.clone())], self.roles.holders(role, &[]).await].concat();
-                Aimed { hit: vec![node], holders }
+                let holders = [
+                    vec![(role.clone(), node.clone())],
+                    self.roles.holders(role, &[]).await,
+                ]
+                .concat();
+                Aimed {
+                    hit: vec![node],
+                    holders,
+                }
             }
-            Target::Same => Aimed { hit: self.last_hit.borrow().clone(), holders: Vec::new() },
-            Target::All | Target::Source => Aimed { hit: nodes.clone(), holders: Vec::new() },
+            Target::Same => Aimed {
+                hit: self.last_hit.borrow().clone(),
+                holders: Vec::new(),
+            },
+            Target::All | Target::Source => Aimed {
+                hit: nodes.clone(),
+                holders: Vec::new(),
+            },
         })
     }
 
@@ -259,7 +367,12 @@ impl Conductor<'_, '_> {
 fn ranks_of(cluster: &Cluster, holders: &[(String, Peer)]) -> Vec<Holder> {
     holders
         .iter()
-        .filter_map(|(role, node)| Some(Holder { role: role.clone(), rank: cluster.rank_of(node)? }))
+        .filter_map(|(role, node)| {
+            Some(Holder {
+                role: role.clone(),
+                rank: cluster.rank_of(node)?,
+            })
+        })
         .collect()
 }
 
@@ -269,16 +382,26 @@ impl Aimed {
         if step.trigger.is_some() || !matches!(step.target, Target::Ranks(_)) {
             return step.clone();
         }
-        let mut ranks: Vec<usize> = self.hit.iter().filter_map(|node| cluster.rank_of(node)).collect();
+        let mut ranks: Vec<usize> = self
+            .hit
+            .iter()
+            .filter_map(|node| cluster.rank_of(node))
+            .collect();
         if step.action != Action::Ring {
             ranks.sort_unstable();
         }
-        Step { target: Target::Ranks(ranks), holders: ranks_of(cluster, &self.holders), ..step.clone() }
+        Step {
+            target: Target::Ranks(ranks),
+            holders: ranks_of(cluster, &self.holders),
+            ..step.clone()
+        }
     }
 
     /// Returns the roles of the nodes that the fault hits.
     pub(super) fn roles(&self) -> impl Iterator<Item = &(String, Peer)> {
-        self.holders.iter().filter(|(_, holder)| self.hit.iter().any(|node| node.handle.is(&holder.handle)))
+        self.holders
+            .iter()
+            .filter(|(_, holder)| self.hit.iter().any(|node| node.handle.is(&holder.handle)))
     }
 
     /// Names the roles that the fault hits, and its event on the node `source`.
@@ -293,7 +416,11 @@ impl Aimed {
                 Event::Sync(Moment::Before, _) => "began ",
                 Event::Sync(Moment::After, _) => "",
             };
-            let who = if step.target == Target::Source { "it" } else { source.handle.id().shown() };
+            let who = if step.target == Target::Source {
+                "it"
+            } else {
+                source.handle.id().shown()
+            };
             format!("after {who} {verb}{event}")
         });
         roles.chain(event).collect::<Vec<_>>().join(", ")

@@ -25,53 +25,99 @@ pub(super) struct FaultCoverage<'a> {
 impl<'a> FaultCoverage<'a> {
     /// Raises the incidents in advance. In a drawn schedule, all steps that come from the same configured fault share one
     /// caveat. In a schedule file, each step has its own. `lanes` has the lane of each step.
-    pub(super) fn new(incidents: &'a Incidents, steps: &'a [Step], is_drawn: bool, lanes: &[Option<usize>]) -> Self {
+    pub(super) fn new(
+        incidents: &'a Incidents,
+        steps: &'a [Step],
+        is_drawn: bool,
+        lanes: &[Option<usize>],
+    ) -> Self {
         let raise = |step: &Step, fault| match step.trigger {
             Some(_) => incidents.raise(Doubt::TriggerNotFired(fault)),
             None => incidents.raise(Doubt::FaultNotRun(fault)),
         };
         let mut shared = HashMap::new();
         let caveat_of = |step: &Step| match is_drawn {
-            true => shared.entry(step.fault()).or_insert_with(|| raise(step, step.fault())).clone(),
+            true => shared
+                .entry(step.fault())
+                .or_insert_with(|| raise(step, step.fault()))
+                .clone(),
             false => raise(step, step.to_string()),
         };
         let not_run = steps.iter().map(caveat_of).collect();
         let mut faults = BTreeMap::<_, BTreeSet<_>>::new();
-        for (step, lane) in steps.iter().zip(lanes).filter_map(|(step, lane)| Some((step, (*lane)?))) {
+        for (step, lane) in steps
+            .iter()
+            .zip(lanes)
+            .filter_map(|(step, lane)| Some((step, (*lane)?)))
+        {
             faults.entry(lane).or_default().insert(step.fault());
         }
         let raise = |(lane, faults)| (lane, incidents.raise(Doubt::LaneAlone(listed(faults))));
         let of_lane: BTreeMap<_, _> = faults.into_iter().map(raise).collect();
-        let alone = lanes.iter().map(|lane| lane.map(|lane| of_lane[&lane].clone())).collect();
-        Self { incidents, steps, is_drawn, not_run, idle: RefCell::default(), alone, missed: RefCell::default() }
+        let alone = lanes
+            .iter()
+            .map(|lane| lane.map(|lane| of_lane[&lane].clone()))
+            .collect();
+        Self {
+            incidents,
+            steps,
+            is_drawn,
+            not_run,
+            idle: RefCell::default(),
+            alone,
+            missed: RefCell::default(),
+        }
     }
 
     pub(super) fn began(&self, step: usize) {
         if self.not_run[step].standing().is_some() {
             let key = self.key(step);
-            self.idle.borrow_mut().insert(key.clone(), self.incidents.raise(Doubt::FaultIdle(key.0)));
+            self.idle
+                .borrow_mut()
+                .insert(key.clone(), self.incidents.raise(Doubt::FaultIdle(key.0)));
             self.not_run[step].withdraw();
         }
     }
 
     /// Returns the name of a step's fault, and the step itself unless it shares its caveat.
     fn key(&self, step: usize) -> (String, Option<usize>) {
-        if self.is_drawn { (self.steps[step].fault(), None) } else { (self.steps[step].to_string(), Some(step)) }
+        if self.is_drawn {
+            (self.steps[step].fault(), None)
+        } else {
+            (self.steps[step].to_string(), Some(step))
+        }
     }
 
     /// Records that `step` took effect. It was to begin during the steps `planned`, and did begin during `actual`.
     pub(super) fn ran(&self, step: usize, planned: &BTreeSet<usize>, actual: &BTreeSet<usize>) {
-        self.idle.borrow().get(&self.key(step)).inspect(|caveat| caveat.withdraw());
-        for other in actual.iter().filter(|other| self.steps[**other].trigger.is_none()) {
-            [step, *other].iter().filter_map(|step| self.alone.get(*step)?.as_ref()).for_each(Caveat::withdraw);
+        self.idle
+            .borrow()
+            .get(&self.key(step))
+            .inspect(|caveat| caveat.withdraw());
+        for other in actual
+            .iter()
+            .filter(|other| self.steps[**other].trigger.is_none())
+        {
+            [step, *other]
+                .iter()
+                .filter_map(|step| self.alone.get(*step)?.as_ref())
+                .for_each(Caveat::withdraw);
         }
         let mut missed = self.missed.borrow_mut();
         if self.is_drawn || planned.is_subset(actual) {
-            missed.insert(step, None).flatten().inspect(Caveat::withdraw);
+            missed
+                .insert(step, None)
+                .flatten()
+                .inspect(Caveat::withdraw);
         } else {
             let during = listed(planned.difference(actual).map(|other| &self.steps[*other]));
-            let doubt = Doubt::OverlapMissed { fault: self.steps[step].to_string(), during };
-            missed.entry(step).or_insert_with(|| Some(self.incidents.raise(doubt)));
+            let doubt = Doubt::OverlapMissed {
+                fault: self.steps[step].to_string(),
+                during,
+            };
+            missed
+                .entry(step)
+                .or_insert_with(|| Some(self.incidents.raise(doubt)));
         }
     }
 }
@@ -83,13 +129,20 @@ mod tests {
 
     fn lines(is_drawn: bool, lanes: &[Option<usize>]) -> Vec<String> {
         let text = "peer schedule 3\nstart kill 0 for 2s\nstart pause 1 for 2s\nmute 2 for 1s\nend";
-        let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
+        let (incidents, schedule) = (
+            Incidents::new(Default::default()),
+            parse(text, |_| Ok(())).unwrap(),
+        );
         let coverage = FaultCoverage::new(&incidents, &schedule.steps, is_drawn, lanes);
         (0..3).for_each(|step| coverage.began(step));
         coverage.ran(0, &[].into(), &[].into());
         coverage.ran(1, &[0].into(), &[].into());
         coverage.ran(2, &[0, 1].into(), &[1].into());
-        incidents.unsettled().iter().map(ToString::to_string).collect()
+        incidents
+            .unsettled()
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
@@ -102,13 +155,23 @@ mod tests {
     #[test]
     fn a_trigger_without_an_effect_differs_from_one_that_never_fired() {
         let text = "peer schedule 4\nkill it for 1s when a\nkill it for 1s when b\nkill it for 1s when b\nend";
-        let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
+        let (incidents, schedule) = (
+            Incidents::new(Default::default()),
+            parse(text, |_| Ok(())).unwrap(),
+        );
         let coverage = FaultCoverage::new(&incidents, &schedule.steps, true, &[]);
         (1..3).for_each(|step| coverage.began(step));
-        let lines: Vec<_> = incidents.unsettled().iter().map(ToString::to_string).collect();
+        let lines: Vec<_> = incidents
+            .unsettled()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         let not_fired = "the trigger `kill when \"a\"` of the nemesis never fired";
         let idle = "of the nemesis never ran with any effect: it began";
-        assert!(matches!(&lines[..], [a, b] if a.contains(not_fired) && b.contains(idle)), "{lines:?}");
+        assert!(
+            matches!(&lines[..], [a, b] if a.contains(not_fired) && b.contains(idle)),
+            "{lines:?}"
+        );
         coverage.ran(2, &[].into(), &[].into());
         assert_eq!(incidents.unsettled().len(), 1);
     }
@@ -116,7 +179,10 @@ mod tests {
     #[test]
     fn a_replay_names_each_overlap_that_it_missed() {
         let lines = lines(false, &[]);
-        assert!(lines[0].contains("`pause 1 for 2s` of the nemesis did not overlap `kill 0 for 2s`,"), "{lines:?}");
+        assert!(
+            lines[0].contains("`pause 1 for 2s` of the nemesis did not overlap `kill 0 for 2s`,"),
+            "{lines:?}"
+        );
         assert_eq!(lines.len(), 2);
     }
 }

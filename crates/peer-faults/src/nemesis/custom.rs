@@ -42,7 +42,11 @@ impl Custom {
         begin: impl AsyncFn(Peer) -> Result + Send + Sync + 'static,
         end: impl AsyncFn(Peer) -> Result + Send + Sync + 'static,
     ) -> Self {
-        Self { begin: Callback::new(begin), end: Callback::new(end), stops_node: false }
+        Self {
+            begin: Callback::new(begin),
+            end: Callback::new(end),
+            stops_node: false,
+        }
     }
 
     fn is(&self, other: &Self) -> bool {
@@ -62,7 +66,9 @@ pub(super) struct Customs(Vec<(String, Custom)>);
 
 impl Customs {
     /// Fails if a schedule file could not tell which fault a name means.
-    pub(super) fn of<'a>(definitions: impl Iterator<Item = (&'a str, Custom)>) -> Result<Self, BadFault> {
+    pub(super) fn of<'a>(
+        definitions: impl Iterator<Item = (&'a str, Custom)>,
+    ) -> Result<Self, BadFault> {
         let mut all = Self::default();
         for (name, custom) in definitions {
             if name.trim().is_empty() || name.contains(char::is_control) {
@@ -78,8 +84,15 @@ impl Customs {
     }
 
     pub(super) fn named(&self, name: &str) -> Result<&Custom, BadFault> {
-        let found = self.0.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, custom)| custom);
+        let found = self
+            .0
+            .iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .map(|(_, custom)| custom);
         let known = || self.0.iter().map(|(known, _)| known.clone()).collect();
-        found.ok_or_else(|| BadFault::UnknownCustom { name: name.to_owned(), known: known() })
+        found.ok_or_else(|| BadFault::UnknownCustom {
+            name: name.to_owned(),
+            known: known(),
+        })
     }
 }

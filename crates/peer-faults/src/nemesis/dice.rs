@@ -40,7 +40,9 @@ impl Dice {
     /// Returns the index of one of the weights, with a chance in proportion to it.
     pub(super) fn weighted(&mut self, weights: impl Iterator<Item = f64> + Clone) -> Option<usize> {
         let mut left = self.fraction() * weights.clone().sum::<f64>();
-        weights.into_iter().position(|weight| (left < weight, left -= weight).0)
+        weights
+            .into_iter()
+            .position(|weight| (left < weight, left -= weight).0)
     }
 
     fn fraction(&mut self) -> f64 {
@@ -69,7 +71,10 @@ impl Dice {
     }
 
     pub(super) fn time(&mut self, range: &Range<Duration>) -> Result<Duration, BadFault> {
-        let width = range.end.checked_sub(range.start).filter(|_| range.end <= LONGEST);
+        let width = range
+            .end
+            .checked_sub(range.start)
+            .filter(|_| range.end <= LONGEST);
         let width = width.ok_or_else(|| BadFault::TimeRange(range.clone()))?;
         Ok(range.start + Duration::from_millis(self.below((width.as_millis() as u64).max(1))))
     }

@@ -69,13 +69,25 @@ impl Fault {
     }
 
     pub(super) fn role(&self) -> Option<&str> {
-        if let Aim::Fixed(Target::Role(role)) | Aim::Preferably(role) = &self.aim { Some(role) } else { None }
+        if let Aim::Fixed(Target::Role(role)) | Aim::Preferably(role) = &self.aim {
+            Some(role)
+        } else {
+            None
+        }
     }
 
     /// Returns the name and the definition of a custom fault.
     pub(super) fn definition(&self) -> Option<(&str, Custom)> {
-        let Action::Custom(name) = &self.action else { return None };
-        Some((name, Custom { stops_node: self.stops_node, ..self.custom.clone()? }))
+        let Action::Custom(name) = &self.action else {
+            return None;
+        };
+        Some((
+            name,
+            Custom {
+                stops_node: self.stops_node,
+                ..self.custom.clone()?
+            },
+        ))
     }
 
     /// Stands for all faults of a nemesis that [lists none](super::Nemesis::faults), so that you can add to them. Of the
@@ -86,7 +98,10 @@ impl Fault {
     /// let faults = [Fault::defaults(), Fault::loss(0.2)];
     /// ```
     pub fn defaults() -> Self {
-        Self { is_defaults: true, ..Self::kill() }
+        Self {
+            is_defaults: true,
+            ..Self::kill()
+        }
     }
 
     /// Kills the nodes, and restarts them when the fault ends.
@@ -208,12 +223,20 @@ impl Fault {
     /// let faults = [Fault::flip_bit("**/*.blk"), Fault::truncate("snapshots/*").of("leader")];
     /// ```
     pub fn flip_bit(pattern: impl Into<String>) -> Self {
-        Self::new(Action::Damage { harm: Harm::FlipBit, seed: 0, pattern: pattern.into() })
+        Self::new(Action::Damage {
+            harm: Harm::FlipBit,
+            seed: 0,
+            pattern: pattern.into(),
+        })
     }
 
     /// Like [`flip_bit`](Self::flip_bit), but cuts the file to a shorter length, which can be zero.
     pub fn truncate(pattern: impl Into<String>) -> Self {
-        Self::new(Action::Damage { harm: Harm::Truncate, seed: 0, pattern: pattern.into() })
+        Self::new(Action::Damage {
+            harm: Harm::Truncate,
+            seed: 0,
+            pattern: pattern.into(),
+        })
     }
 
     /// Defines a fault of your own, such as a membership change or a compaction. The nemesis calls `begin` for each
@@ -242,7 +265,10 @@ impl Fault {
         begin: impl AsyncFn(Peer) -> Result + Send + Sync + 'static,
         end: impl AsyncFn(Peer) -> Result + Send + Sync + 'static,
     ) -> Self {
-        Self { custom: Some(Custom::new(begin, end)), ..Self::new(Action::Custom(name.into())) }
+        Self {
+            custom: Some(Custom::new(begin, end)),
+            ..Self::new(Action::Custom(name.into()))
+        }
     }
 
     /// Allows the target nodes of a [`custom`](Self::custom) fault to go down during the fault, with any exit status. A
@@ -258,14 +284,20 @@ impl Fault {
     ///
     /// Outside a nemesis, expect an exit with [`Peer::gone`].
     pub fn stops_node(self) -> Self {
-        Self { stops_node: true, ..self }
+        Self {
+            stops_node: true,
+            ..self
+        }
     }
 
     /// Makes a [`power_off`](Self::power_off) keep a part of the unsynced changes, as [`Disk::tear`](peer_runtime::Disk::tear)
     /// does. The schedule has a seed for each such power loss. The power fails during the node's next sync, if one
     /// begins within 250 ms. For any other fault, [`run`](super::Nemesis::run) fails.
     pub fn torn(self) -> Self {
-        Self { is_torn: true, ..self }
+        Self {
+            is_torn: true,
+            ..self
+        }
     }
 
     /// Makes the fault wait for a node to print a line that contains `text`, and then hit that node. [`of`](Self::of),
@@ -289,7 +321,10 @@ impl Fault {
     /// begun, on standard output or standard error. A test that passes prints a warning if the trigger never fired.
     #[doc(alias("trigger", "on_line"))]
     pub fn when(self, text: impl Into<String>) -> Self {
-        Self { event: Some(Event::Line(text.into())), ..self }
+        Self {
+            event: Some(Event::Line(text.into())),
+            ..self
+        }
     }
 
     /// Like [`when`](Self::when), but waits until a node has synced a file or a directory that matches `pattern`. The
@@ -302,39 +337,60 @@ impl Fault {
     /// A seed that this release has not chosen, such as 7, draws a delay of up to 50 ms. To hold the sync with any seed,
     /// add `.after(Duration::ZERO..Duration::ZERO)`.
     pub fn when_synced(self, pattern: impl Into<String>) -> Self {
-        Self { event: Some(Event::Sync(Moment::After, pattern.into())), ..self }
+        Self {
+            event: Some(Event::Sync(Moment::After, pattern.into())),
+            ..self
+        }
     }
 
     /// Like [`when_synced`](Self::when_synced), but holds the sync before it has saved anything, with any seed. So a power
     /// loss discards or [tears](Self::torn) what the node was about to sync.
     pub fn when_syncing(self, pattern: impl Into<String>) -> Self {
-        Self { event: Some(Event::Sync(Moment::Before, pattern.into())), ..self }
+        Self {
+            event: Some(Event::Sync(Moment::Before, pattern.into())),
+            ..self
+        }
     }
 
     /// Sets the time between the event of a [trigger](Self::when) and its fault. The default is 0 ms to 50 ms after a line,
     /// and none after a sync. The node keeps running meanwhile, and injecting a fault takes a few milliseconds more. For a
     /// fault without an event, [`run`](super::Nemesis::run) fails.
     pub fn after(self, delay: Range<Duration>) -> Self {
-        Self { delay: Some(delay), ..self }
+        Self {
+            delay: Some(delay),
+            ..self
+        }
     }
 
     /// Targets the node that has this [`role`](super::Nemesis::role) when the fault begins.
     pub fn of(self, role: &str) -> Self {
-        Self { aim: Aim::Fixed(Target::Role(role.to_owned())), ..self }
+        Self {
+            aim: Aim::Fixed(Target::Role(role.to_owned())),
+            ..self
+        }
     }
 
     /// Targets `count` randomly chosen nodes.
     pub fn of_any(self, count: usize) -> Self {
-        Self { aim: Aim::Any(count), ..self }
+        Self {
+            aim: Aim::Any(count),
+            ..self
+        }
     }
 
     /// Targets all nodes at once.
     pub fn of_all(self) -> Self {
-        Self { aim: Aim::Fixed(Target::All), ..self }
+        Self {
+            aim: Aim::Fixed(Target::All),
+            ..self
+        }
     }
 
     /// Sets how long this fault lasts, overriding [the nemesis's setting](super::Nemesis::lasting).
     pub fn lasting(self, range: Range<Duration>) -> Self {
-        Self { lasting: Some(range), ..self }
+        Self {
+            lasting: Some(range),
+            ..self
+        }
     }
 }

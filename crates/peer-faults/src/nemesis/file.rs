@@ -8,7 +8,8 @@ use peer_report::facts::clock_fault::ClockFault;
 
 use super::bad_fault::BadFault;
 use super::schedule::{
-    Action, Event, Harm, Holder, LONGEST, MAGIC, Schedule, Step, Target, Trigger, VERSIONS, is_role, last_aimed,
+    Action, Event, Harm, Holder, LONGEST, MAGIC, Schedule, Step, Target, Trigger, VERSIONS,
+    is_role, last_aimed,
 };
 use super::words::{self, QuoteError, Word};
 
@@ -21,7 +22,11 @@ const MOST_TIMES: u32 = 1_000;
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub(crate) enum ParseError {
     #[error("line {number}, `{}`: {why}", truncate::start(.text, QUOTED))]
-    Line { number: usize, text: String, why: Mistake },
+    Line {
+        number: usize,
+        text: String,
+        why: Mistake,
+    },
     #[error("line {last}: the schedule is incomplete; the last line must be `end`")]
     Incomplete { last: usize },
 }
@@ -49,18 +54,31 @@ pub(crate) enum Mistake {
 }
 
 /// Parses a schedule. `check` returns an error for a step that the test cannot run.
-pub(crate) fn parse(text: &str, check: impl Fn(&Step) -> Result<(), BadFault>) -> Result<Schedule, ParseError> {
+pub(crate) fn parse(
+    text: &str,
+    check: impl Fn(&Step) -> Result<(), BadFault>,
+) -> Result<Schedule, ParseError> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     let (mut parser, mut last) = (Parser::default(), 1);
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
-        let refuse = |line: &str, why| ParseError::Line { number, text: line.trim().to_owned(), why };
+        let refuse = |line: &str, why| ParseError::Line {
+            number,
+            text: line.trim().to_owned(),
+            why,
+        };
         let (words, code) = words::split(line).map_err(|why| refuse(line, why.into()))?;
         if !words.is_empty() {
-            parser.line(&words, &check).map_err(|why| refuse(code, why))?;
+            parser
+                .line(&words, &check)
+                .map_err(|why| refuse(code, why))?;
             last = number;
         }
     }
-    if parser.has_ended { Ok(parser.schedule) } else { Err(ParseError::Incomplete { last }) }
+    if parser.has_ended {
+        Ok(parser.schedule)
+    } else {
+        Err(ParseError::Incomplete { last })
+    }
 }
 
 #[derive(Default)]
@@ -75,7 +93,11 @@ struct Parser {
 }
 
 impl Parser {
-    fn line(&mut self, line: &[Word], check: impl Fn(&Step) -> Result<(), BadFault>) -> Result<(), Mistake> {
+    fn line(
+        &mut self,
+        line: &[Word],
+        check: impl Fn(&Step) -> Result<(), BadFault>,
+    ) -> Result<(), Mistake> {
         let words = words::keywords(line);
         match &words[..] {
             _ if self.has_ended => return Err(Mistake::Rule("only comments may follow `end`")),
@@ -89,16 +111,27 @@ impl Parser {
                 self.has_ended = true;
             }
             ["wait", words @ ..] => self.wait = limited(self.wait + time(&words.join(" "))?)?,
-            ["repeat" | "client_patience" | "client-patience" | "client_pace" | "client-pace", rest @ ..] => {
+            [
+                "repeat" | "client_patience" | "client-patience" | "client_pace" | "client-pace",
+                rest @ ..,
+            ] => {
                 self.setting(&words[0].replace('-', "_"), rest)?;
             }
             ["start"] | ["start", "wait" | "end" | "start", ..] => {
-                return Err(Mistake::Rule("a fault must follow `start`, as in `start kill 0 for 2s`"));
+                return Err(Mistake::Rule(
+                    "a fault must follow `start`, as in `start kill 0 for 2s`",
+                ));
             }
             _ => {
                 let goes_on = words[0] == "start";
-                let step = step(&line[usize::from(goes_on)..], self.now + std::mem::take(&mut self.wait))?;
-                check(&Step { target: self.resolved(&step)?, ..step.clone() })?;
+                let step = step(
+                    &line[usize::from(goes_on)..],
+                    self.now + std::mem::take(&mut self.wait),
+                )?;
+                check(&Step {
+                    target: self.resolved(&step)?,
+                    ..step.clone()
+                })?;
                 self.now = if goes_on { step.at } else { step.end() };
                 self.schedule.steps.push(step);
             }
@@ -107,7 +140,12 @@ impl Parser {
     }
 
     fn setting(&mut self, name: &str, value: &[&str]) -> Result<(), Mistake> {
-        let Schedule { steps, repeat, clients, .. } = &mut self.schedule;
+        let Schedule {
+            steps,
+            repeat,
+            clients,
+            ..
+        } = &mut self.schedule;
         let is_again = match name {
             "repeat" => repeat.replace(times(value)?).is_some(),
             "client_pace" => clients.pace.replace(times(value)?).is_some(),
@@ -122,11 +160,13 @@ impl Parser {
     /// Returns the target of a new step, or the one for which its `same node` stands.
     fn resolved(&self, step: &Step) -> Result<Target, Mistake> {
         match step.target {
-            Target::Same if step.trigger.is_some() => {
-                Err(Mistake::Rule("a trigger cannot aim at `same node`; write `it`"))
-            }
+            Target::Same if step.trigger.is_some() => Err(Mistake::Rule(
+                "a trigger cannot aim at `same node`; write `it`",
+            )),
             Target::Same => Ok(last_aimed(&self.schedule.steps)
-                .ok_or(Mistake::Rule("`same node` needs an earlier fault without `when`"))?
+                .ok_or(Mistake::Rule(
+                    "`same node` needs an earlier fault without `when`",
+                ))?
                 .target
                 .clone()),
             _ => Ok(step.target.clone()),
@@ -136,14 +176,29 @@ impl Parser {
 
 fn times(words: &[&str]) -> Result<u32, Mistake> {
     let text = words.join(" ");
-    let number = ["times", "x", "\u{d7}"].iter().find_map(|unit| text.strip_suffix(unit)).unwrap_or(&text);
-    let number = number.trim().parse().ok().filter(|number| (1..=MOST_TIMES).contains(number));
-    number.ok_or_else(|| broken(&format!("a whole number from 1 to {MOST_TIMES} must follow"), &text))
+    let number = ["times", "x", "\u{d7}"]
+        .iter()
+        .find_map(|unit| text.strip_suffix(unit))
+        .unwrap_or(&text);
+    let number = number
+        .trim()
+        .parse()
+        .ok()
+        .filter(|number| (1..=MOST_TIMES).contains(number));
+    number.ok_or_else(|| {
+        broken(
+            &format!("a whole number from 1 to {MOST_TIMES} must follow"),
+            &text,
+        )
+    })
 }
 
 fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
     let words = words::keywords(line);
-    let name = words.first().map(|name| name.replace('-', "_")).unwrap_or_default();
+    let name = words
+        .first()
+        .map(|name| name.replace('-', "_"))
+        .unwrap_or_default();
     let end = words.iter().position(|word| *word == "for");
     if end.is_some_and(|end| {
         words[end..]
@@ -151,7 +206,9 @@ fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
             .take_while(|word| !["when", "where"].contains(word))
             .any(|word| ["when_synced", "when_syncing"].contains(&&*word.replace('-', "_")))
     }) {
-        return Err(Mistake::Rule("write `when synced` or `when syncing` as two words"));
+        return Err(Mistake::Rule(
+            "write `when synced` or `when syncing` as two words",
+        ));
     }
     let mut rest = words.get(1..end.unwrap_or(words.len())).unwrap_or_default();
     let action = match &*name {
@@ -172,19 +229,34 @@ fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
         "drift_clock" => clock(ClockFault::Drift(take_rate(&mut rest)?))?,
         "strobe_clock" => {
             let by = take_time(&mut rest)?;
-            let rule = "`every` and a period must follow the jump, as in `strobe_clock 2s every 10ms`";
+            let rule =
+                "`every` and a period must follow the jump, as in `strobe_clock 2s every 10ms`";
             rest = rest.strip_prefix(&["every"]).ok_or(Mistake::Rule(rule))?;
-            clock(ClockFault::Strobe { by, period: take_time(&mut rest)? })?
+            clock(ClockFault::Strobe {
+                by,
+                period: take_time(&mut rest)?,
+            })?
         }
         "loss" => Action::Loss(take_share(&mut rest)?),
         "flip_bit" | "truncate" => {
-            let harm = if name == "truncate" { Harm::Truncate } else { Harm::FlipBit };
+            let harm = if name == "truncate" {
+                Harm::Truncate
+            } else {
+                Harm::FlipBit
+            };
             let seed = take_seed(&mut rest, "the pattern")?;
-            rest.split_off_first().ok_or(Mistake::Rule("a pattern such as `\"*.log\"` must follow the seed"))?;
-            Action::Damage { harm, seed, pattern: line[2].text.clone() }
+            rest.split_off_first().ok_or(Mistake::Rule(
+                "a pattern such as `\"*.log\"` must follow the seed",
+            ))?;
+            Action::Damage {
+                harm,
+                seed,
+                pattern: line[2].text.clone(),
+            }
         }
         "custom" => {
-            rest.split_off_first().ok_or(Mistake::Rule("the name of the fault must follow `custom`"))?;
+            rest.split_off_first()
+                .ok_or(Mistake::Rule("the name of the fault must follow `custom`"))?;
             Action::Custom(line[1].text.clone())
         }
         _ => {
@@ -196,15 +268,21 @@ fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
             return Err(Mistake::Rule(rule));
         }
     };
-    let end = end.ok_or(Mistake::Rule("a fault line must end with its duration, such as `for 2s`"))?;
+    let end = end.ok_or(Mistake::Rule(
+        "a fault line must end with its duration, such as `for 2s`",
+    ))?;
     // `0 1,2` looks like two sides, but would be read as one.
-    let has_gap = rest.windows(2).any(|it| !it[0].ends_with(',') && !it[1].starts_with(','));
+    let has_gap = rest
+        .windows(2)
+        .any(|it| !it[0].ends_with(',') && !it[1].starts_with(','));
     if action == Action::Partition && has_gap && rest.concat().contains(',') {
         let rule = "the target must be one list of ranks, such as `0,2`; the other nodes are the other side";
         return Err(broken(rule, &rest.join(" ")));
     }
     if rest.len() > 1 && rest.iter().any(|word| ["when", "where"].contains(word)) {
-        return Err(Mistake::Rule("the duration must come first, as in `kill it for 1s when \"ready\"`"));
+        return Err(Mistake::Rule(
+            "the duration must come first, as in `kill it for 1s when \"ready\"`",
+        ));
     }
     let mut target = target(rest)?;
     match &mut target {
@@ -214,44 +292,70 @@ fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
         }
         _ => {}
     }
-    let clause = (end..words.len()).find(|at| ["when", "where"].contains(&words[*at])).unwrap_or(words.len());
+    let clause = (end..words.len())
+        .find(|at| ["when", "where"].contains(&words[*at]))
+        .unwrap_or(words.len());
     let lasting = time(&words[end + 1..clause].join(" "))?;
     let (trigger, holders) = match words.get(clause) {
         Some(&"when") => (Some(trigger(&line[clause + 1..])?), Vec::new()),
         Some(_) if matches!(target, Target::Ranks(_)) => (None, holders(&words[clause + 1..])?),
         Some(_) => {
-            return Err(Mistake::Rule("`where` needs ranks as the target, as in `kill 2 for 1s where leader is 2`"));
+            return Err(Mistake::Rule(
+                "`where` needs ranks as the target, as in `kill 2 for 1s where leader is 2`",
+            ));
         }
         None => (None, Vec::new()),
     };
     if trigger.is_some() && rest == ["it"] {
         target = Target::Source;
     }
-    Ok(Step { at, action, target, lasting, trigger, holders })
+    Ok(Step {
+        at,
+        action,
+        target,
+        lasting,
+        trigger,
+        holders,
+    })
 }
 
 fn clock(fault: ClockFault) -> Result<Action, BadFault> {
-    fault.check().map(|()| Action::Clock(fault)).map_err(BadFault::Clock)
+    fault
+        .check()
+        .map(|()| Action::Clock(fault))
+        .map_err(BadFault::Clock)
 }
 
 /// Parses the words after `when`.
 fn trigger(line: &[Word]) -> Result<Trigger, Mistake> {
     let words = words::keywords(line);
     let (event, rest) = match (&words[..], line) {
-        (["synced", _, rest @ ..], [_, pattern, ..]) => (Event::Sync(Moment::After, pattern.text.clone()), rest),
+        (["synced", _, rest @ ..], [_, pattern, ..]) => {
+            (Event::Sync(Moment::After, pattern.text.clone()), rest)
+        }
         // Without a pattern, `syncing` is the text of a line, as it is in version 4.
         (["syncing", next, rest @ ..], [_, pattern, ..]) if *next != "after" => {
             (Event::Sync(Moment::Before, pattern.text.clone()), rest)
         }
-        (["synced"], _) => return Err(Mistake::Rule("a pattern such as `\"wal/*\"` must follow `synced`")),
+        (["synced"], _) => {
+            return Err(Mistake::Rule(
+                "a pattern such as `\"wal/*\"` must follow `synced`",
+            ));
+        }
         ([_, rest @ ..], [text, ..]) => (Event::Line(text.text.clone()), rest),
-        _ => return Err(Mistake::Rule("the text of a log line must follow `when`, as in `when \"became leader\"`")),
+        _ => {
+            return Err(Mistake::Rule(
+                "the text of a log line must follow `when`, as in `when \"became leader\"`",
+            ));
+        }
     };
     let delay = match rest {
         [] => Duration::ZERO,
         ["after", delay @ ..] => time(&delay.join(" "))?,
         _ if ["sync", "syncs", "fsync"].contains(&words[0]) => {
-            return Err(Mistake::Rule("write `when syncing` or `when synced` before a pattern"));
+            return Err(Mistake::Rule(
+                "write `when syncing` or `when synced` before a pattern",
+            ));
         }
         _ => {
             let rule = "put a text of several words in quotes; only a delay such as `after 30ms` may follow it";
@@ -264,14 +368,22 @@ fn trigger(line: &[Word]) -> Result<Trigger, Mistake> {
 /// Parses the words after `where`.
 fn holders(words: &[&str]) -> Result<Vec<Holder>, Mistake> {
     let holder = |words: &[&str]| match *words {
-        [role, "is", rank] | [role, "is", rank, "and"] if is_role(role) => {
-            Some(Holder { role: role.to_owned(), rank: rank.parse().ok()? })
-        }
+        [role, "is", rank] | [role, "is", rank, "and"] if is_role(role) => Some(Holder {
+            role: role.to_owned(),
+            rank: rank.parse().ok()?,
+        }),
         _ => None,
     };
-    let holders = words.chunks(4).map(holder).collect::<Option<Vec<_>>>().filter(|_| words.len() % 4 == 3);
+    let holders = words
+        .chunks(4)
+        .map(holder)
+        .collect::<Option<Vec<_>>>()
+        .filter(|_| words.len() % 4 == 3);
     holders.ok_or_else(|| {
-        broken("roles and ranks must follow `where`, as in `leader is 2 and spare is 0`", &words.join(" "))
+        broken(
+            "roles and ranks must follow `where`, as in `leader is 2 and spare is 0`",
+            &words.join(" "),
+        )
     })
 }
 
@@ -279,10 +391,14 @@ fn holders(words: &[&str]) -> Result<Vec<Holder>, Mistake> {
 fn take_time(words: &mut &[&str]) -> Result<Duration, Mistake> {
     let is_part = |part: &[&str]| {
         let is_whole = part[0].ends_with(char::is_alphabetic) == (part.len() == 1);
-        is_whole && part[part.len() - 1].ends_with(char::is_alphabetic) && duration(&part.join(" ")).is_some()
+        is_whole
+            && part[part.len() - 1].ends_with(char::is_alphabetic)
+            && duration(&part.join(" ")).is_some()
     };
     let mut taken = 0;
-    while let Some(part) = [1, 2].into_iter().find_map(|count| words.get(taken..taken + count).filter(|it| is_part(it)))
+    while let Some(part) = [1, 2]
+        .into_iter()
+        .find_map(|count| words.get(taken..taken + count).filter(|it| is_part(it)))
     {
         taken += part.len();
     }
@@ -293,7 +409,11 @@ fn take_time(words: &mut &[&str]) -> Result<Duration, Mistake> {
 
 /// Consumes a fraction or a percentage from the start of `words`. A space before `%` is allowed.
 fn take_share(words: &mut &[&str]) -> Result<f64, Mistake> {
-    let (text, rest) = words.split_at(if words.get(1) == Some(&"%") { 2 } else { words.len().min(1) });
+    let (text, rest) = words.split_at(if words.get(1) == Some(&"%") {
+        2
+    } else {
+        words.len().min(1)
+    });
     *words = rest;
     share(&text.concat())
 }
@@ -301,19 +421,35 @@ fn take_share(words: &mut &[&str]) -> Result<f64, Mistake> {
 fn take_rate(words: &mut &[&str]) -> Result<f64, Mistake> {
     let text = words.split_off_first().copied().unwrap_or_default();
     let rate = text.strip_suffix(['x', '\u{d7}']).unwrap_or(text).parse();
-    rate.map_err(|_| broken("a rate is a factor, such as `1.05` for a clock that is 5 % fast", text))
+    rate.map_err(|_| {
+        broken(
+            "a rate is a factor, such as `1.05` for a clock that is 5 % fast",
+            text,
+        )
+    })
 }
 
 fn take_seed(words: &mut &[&str], next: &str) -> Result<u64, Mistake> {
     let text = words.split_off_first().copied().unwrap_or_default();
-    text.parse()
-        .map_err(|_| broken(&format!("a seed must come before {next}, and is a whole number such as `7`"), text))
+    text.parse().map_err(|_| {
+        broken(
+            &format!("a seed must come before {next}, and is a whole number such as `7`"),
+            text,
+        )
+    })
 }
 
 /// Returns the error for a `text` that violates `rule`.
 fn broken(rule: &str, text: &str) -> Mistake {
     let rule = rule.to_owned();
-    if text.is_empty() { Mistake::Missing { rule } } else { Mistake::Value { rule, text: text.to_owned() } }
+    if text.is_empty() {
+        Mistake::Missing { rule }
+    } else {
+        Mistake::Value {
+            rule,
+            text: text.to_owned(),
+        }
+    }
 }
 
 fn target(words: &[&str]) -> Result<Target, Mistake> {
@@ -322,10 +458,18 @@ fn target(words: &[&str]) -> Result<Target, Mistake> {
         ["same", "node" | "nodes"] => Ok(Target::Same),
         [name] if is_role(name) => Ok(Target::Role((*name).to_owned())),
         _ => {
-            let ranks = words.iter().flat_map(|word| word.split(',')).filter(|rank| !rank.is_empty());
+            let ranks = words
+                .iter()
+                .flat_map(|word| word.split(','))
+                .filter(|rank| !rank.is_empty());
             let ranks: Option<Vec<usize>> = ranks.map(|rank| rank.parse().ok()).collect();
             let ranks = ranks.filter(|ranks| !ranks.is_empty()).map(Target::Ranks);
-            ranks.ok_or_else(|| broken("the target must be `all`, a role, or ranks such as `0,2`", &words.join(" ")))
+            ranks.ok_or_else(|| {
+                broken(
+                    "the target must be `all`, a role, or ranks such as `0,2`",
+                    &words.join(" "),
+                )
+            })
         }
     }
 }
@@ -335,7 +479,12 @@ fn time(text: &str) -> Result<Duration, Mistake> {
 }
 
 fn unlimited_time(text: &str) -> Result<Duration, Mistake> {
-    duration(text).ok_or_else(|| broken("a time is a number with a unit, such as `500ms` or `1.5s`", text))
+    duration(text).ok_or_else(|| {
+        broken(
+            "a time is a number with a unit, such as `500ms` or `1.5s`",
+            text,
+        )
+    })
 }
 
 fn duration(text: &str) -> Option<Duration> {
@@ -344,13 +493,28 @@ fn duration(text: &str) -> Option<Duration> {
 }
 
 fn limited(time: Duration) -> Result<Duration, Mistake> {
-    if time <= LONGEST { Ok(time) } else { Err(Mistake::Rule("the duration exceeds the maximum of 7 days")) }
+    if time <= LONGEST {
+        Ok(time)
+    } else {
+        Err(Mistake::Rule("the duration exceeds the maximum of 7 days"))
+    }
 }
 
 fn share(text: &str) -> Result<f64, Mistake> {
-    let (number, whole) = text.strip_suffix('%').map_or((text, 1.0), |percent| (percent, 100.0));
-    let share = number.parse().ok().map(|number: f64| number / whole).filter(|share| (0.0..=1.0).contains(share));
-    share.ok_or_else(|| broken("a share must be between 0 and 1, such as `0.1` or `10%`", text))
+    let (number, whole) = text
+        .strip_suffix('%')
+        .map_or((text, 1.0), |percent| (percent, 100.0));
+    let share = number
+        .parse()
+        .ok()
+        .map(|number: f64| number / whole)
+        .filter(|share| (0.0..=1.0).contains(share));
+    share.ok_or_else(|| {
+        broken(
+            "a share must be between 0 and 1, such as `0.1` or `10%`",
+            text,
+        )
+    })
 }
 
 /// A schedule with every kind of line in format version 1. Later releases must still be able to parse it.
@@ -430,17 +594,30 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<String, String> {
-        parse(text, |_| Ok(())).map(|schedule| schedule.to_string()).map_err(|error| error.to_string())
+        parse(text, |_| Ok(()))
+            .map(|schedule| schedule.to_string())
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn version_1_is_read_as_editors_save_it() {
-        let typed = PINNED.replace("0,2", "2, 0").replace("0.1", "10%").replace("90s", "1 min 30 s").replace('_', "-");
+        let typed = PINNED
+            .replace("0,2", "2, 0")
+            .replace("0.1", "10%")
+            .replace("90s", "1 min 30 s")
+            .replace('_', "-");
         for text in [
             PINNED.to_owned(),
-            typed.replace("wait 0ns\n", "").replace("wait 3s", "wait 1s\nwait 2s"),
+            typed
+                .replace("wait 0ns\n", "")
+                .replace("wait 3s", "wait 1s\nwait 2s"),
             format!("\u{feff}{}", PINNED.replace('\n', "\r\n").trim_end()),
-            format!("# found on CI\n{}", PINNED.replace(' ', "\u{a0}\t").replace('\n', " # why\r\r  ")),
+            format!(
+                "# found on CI\n{}",
+                PINNED
+                    .replace(' ', "\u{a0}\t")
+                    .replace('\n', " # why\r\r  ")
+            ),
             PINNED.to_ascii_uppercase(),
         ] {
             assert_eq!(read(&text).as_deref(), Ok(PINNED), "{text}");
@@ -451,8 +628,14 @@ mod tests {
     fn only_a_torn_power_loss_needs_version_2() {
         let pinned = "peer schedule 2\nwait 0ns\ntorn_power_off 7 0,2 for 1s\nwait 0ns\nend\n";
         assert_eq!(read(pinned).as_deref(), Ok(pinned));
-        assert_eq!(read_line("Torn-Power-Off 7 2, 0 for 1 s").as_deref(), Ok(pinned));
-        assert_eq!(read(&PINNED.replace("schedule 1", "schedule 2")).as_deref(), Ok(PINNED));
+        assert_eq!(
+            read_line("Torn-Power-Off 7 2, 0 for 1 s").as_deref(),
+            Ok(pinned)
+        );
+        assert_eq!(
+            read(&PINNED.replace("schedule 1", "schedule 2")).as_deref(),
+            Ok(PINNED)
+        );
     }
 
     #[test]
@@ -460,10 +643,20 @@ mod tests {
         let pattern = "\"Data/**/*.blk\"";
         for text in [
             PINNED_3.to_owned(),
-            format!("\u{feff}{}", PINNED_3.replace('\n', " # it's \"why\r\n\t").trim_end()),
-            PINNED_3.replace("start", "  START\u{a0}").replace("flip_bit", "Flip-Bit").replace("0,3,1", "0, 3 1"),
-            PINNED_3.replace(pattern, "Data/**/*.blk").replace("Leave", "'Leave'"),
-            PINNED_3.replace(pattern, "\u{201c}Data/**/*.blk\u{201d}").replace("\"add member\"", "`add member`"),
+            format!(
+                "\u{feff}{}",
+                PINNED_3.replace('\n', " # it's \"why\r\n\t").trim_end()
+            ),
+            PINNED_3
+                .replace("start", "  START\u{a0}")
+                .replace("flip_bit", "Flip-Bit")
+                .replace("0,3,1", "0, 3 1"),
+            PINNED_3
+                .replace(pattern, "Data/**/*.blk")
+                .replace("Leave", "'Leave'"),
+            PINNED_3
+                .replace(pattern, "\u{201c}Data/**/*.blk\u{201d}")
+                .replace("\"add member\"", "`add member`"),
             PINNED_3.replace("kill 0 for 1s\nwait 2s", "start kill 0 for 1s\nwait 3s"),
         ] {
             assert_eq!(read(&text).as_deref(), Ok(PINNED_3), "{text}");
@@ -474,15 +667,31 @@ mod tests {
     fn version_4_is_read_as_people_type_it() {
         for text in [
             PINNED_4.to_owned(),
-            format!("\u{feff}{}", PINNED_4.replace('\n', " # when \"why\r\n\t").trim_end()),
-            PINNED_4.replace("when", "WHEN").replace("where leader is", "Where Leader\u{a0}IS").replace(" it ", " It "),
-            PINNED_4.replace("\"Won election for\"", "\u{201c}Won election for\u{201d}").replace("\"Wal/*\"", "Wal/*"),
-            PINNED_4.replace(" after 0ns", "").replace("30ms", "30 ms").replace("0.1", "10 %"),
+            format!(
+                "\u{feff}{}",
+                PINNED_4.replace('\n', " # when \"why\r\n\t").trim_end()
+            ),
+            PINNED_4
+                .replace("when", "WHEN")
+                .replace("where leader is", "Where Leader\u{a0}IS")
+                .replace(" it ", " It "),
+            PINNED_4
+                .replace("\"Won election for\"", "\u{201c}Won election for\u{201d}")
+                .replace("\"Wal/*\"", "Wal/*"),
+            PINNED_4
+                .replace(" after 0ns", "")
+                .replace("30ms", "30 ms")
+                .replace("0.1", "10 %"),
         ] {
             assert_eq!(read(&text).as_deref(), Ok(PINNED_4), "{text}");
         }
-        let targets =
-            |line| parse(&format!("peer schedule 4\n{line}\nend"), |_| Ok(())).unwrap().steps.remove(0).target;
+        let targets = |line| {
+            parse(&format!("peer schedule 4\n{line}\nend"), |_| Ok(()))
+                .unwrap()
+                .steps
+                .remove(0)
+                .target
+        };
         assert_eq!(targets("kill it for 1s when x"), Target::Source);
         assert_eq!(targets("kill it for 1s"), Target::Role("it".to_owned()));
     }
@@ -491,12 +700,18 @@ mod tests {
     fn version_5_is_read_as_people_type_it() {
         for text in [
             PINNED_5.to_owned(),
-            format!("\u{feff}{}", PINNED_5.replace('\n', " # why\r\n\t").trim_end()),
+            format!(
+                "\u{feff}{}",
+                PINNED_5.replace('\n', " # why\r\n\t").trim_end()
+            ),
             PINNED_5
                 .replace("90s", "1 min 30 s")
                 .replace("400d", "400 days")
                 .replace("1h every 10ms", "60m EVERY 10 ms"),
-            PINNED_5.replace("_clock", "-Clock").replace("1.05", "1.05x").replace("schedule 5", "schedule 1"),
+            PINNED_5
+                .replace("_clock", "-Clock")
+                .replace("1.05", "1.05x")
+                .replace("schedule 5", "schedule 1"),
         ] {
             assert_eq!(read(&text).as_deref(), Ok(PINNED_5), "{text}");
         }
@@ -506,20 +721,39 @@ mod tests {
     fn version_6_is_read_as_people_type_it() {
         for text in [
             PINNED_6.to_owned(),
-            format!("\u{feff}{}", PINNED_6.replace('\n', " # why\r\n\t").trim_end()),
-            PINNED_6.replace("repeat 3", "Repeat 3 times").replace("pace 4", "pace 4x").replace("client_", "Client-"),
-            PINNED_6.replace("same node", "Same\u{a0}nodes").replace("\"Snap/*\" after 0ns", "Snap/*"),
+            format!(
+                "\u{feff}{}",
+                PINNED_6.replace('\n', " # why\r\n\t").trim_end()
+            ),
+            PINNED_6
+                .replace("repeat 3", "Repeat 3 times")
+                .replace("pace 4", "pace 4x")
+                .replace("client_", "Client-"),
+            PINNED_6
+                .replace("same node", "Same\u{a0}nodes")
+                .replace("\"Snap/*\" after 0ns", "Snap/*"),
         ] {
             assert_eq!(read(&text).as_deref(), Ok(PINNED_6), "{text}");
         }
-        assert!(read(&PINNED_6.replace("wait 2s", "repeat 2")).unwrap_err().contains("before the first fault"));
+        assert!(
+            read(&PINNED_6.replace("wait 2s", "repeat 2"))
+                .unwrap_err()
+                .contains("before the first fault")
+        );
     }
 
     #[test]
     fn a_wait_after_start_counts_from_the_beginning_of_the_fault() {
         let schedule = parse(PINNED_3, |_| Ok(())).unwrap();
-        let begins: Vec<_> = schedule.steps.iter().map(|step| step.at.as_millis()).collect();
-        assert_eq!((begins, schedule.rest.as_secs()), (vec![1000, 1500, 4500, 5500, 9500, 9500], 1));
+        let begins: Vec<_> = schedule
+            .steps
+            .iter()
+            .map(|step| step.at.as_millis())
+            .collect();
+        assert_eq!(
+            (begins, schedule.rest.as_secs()),
+            (vec![1000, 1500, 4500, 5500, 9500, 9500], 1)
+        );
     }
 
     #[test]
@@ -534,9 +768,17 @@ mod tests {
             ("kill when for 1s", "1"),
             ("slow 0.5 0 for 1s", "4"),
             ("kill same for 1s", "1"),
-            ("kill it for 1s when syncing\nkill it for 1s when syncing after 1ms", "4"),
+            (
+                "kill it for 1s when syncing\nkill it for 1s when syncing after 1ms",
+                "4",
+            ),
         ] {
-            assert!(read_line(lines).unwrap().starts_with(&format!("{MAGIC} {version}\n")), "{lines}");
+            assert!(
+                read_line(lines)
+                    .unwrap()
+                    .starts_with(&format!("{MAGIC} {version}\n")),
+                "{lines}"
+            );
         }
     }
 
@@ -550,10 +792,16 @@ mod tests {
             ("loss 10 % 0 for 2 s", "loss 0.1 0 for 2s"),
             ("loss 0.5 % 0, 2 for 1.5 s", "loss 0.005 0,2 for 1500ms"),
             ("delay 50 ms 1 for 2s", "delay 50ms 1 for 2s"),
-            ("delay 0.5 seconds leader for 2s", "delay 500ms leader for 2s"),
+            (
+                "delay 0.5 seconds leader for 2s",
+                "delay 500ms leader for 2s",
+            ),
             ("delay 1 s 500 ms 0 2 for 2s", "delay 1500ms 0,2 for 2s"),
             ("delay 1min 30 s all for 2s", "delay 90s all for 2s"),
-            ("delay_syncs 500 \u{3bc}s 1 for 2s", "delay_syncs 500us 1 for 2s"),
+            (
+                "delay_syncs 500 \u{3bc}s 1 for 2s",
+                "delay_syncs 500us 1 for 2s",
+            ),
             ("delay 50 ms ms for 2s", "delay 50ms ms for 2s"),
             ("delay 0 0 for 2s", "delay 0ns 0 for 2s"),
         ] {
@@ -577,13 +825,21 @@ mod tests {
             ("flip_bit 7 \"my log 0 for 2s", "the quote", "is not closed"),
             ("truncate 7 \"my\"log 0 for 2s", "a space", "closing quote"),
             ("advance_clock -5s 0 for 2s", "a time", "not `-5s`"),
-            ("advance_clock 300years 0 for 2s", "a clock cannot jump", "or more"),
+            (
+                "advance_clock 300years 0 for 2s",
+                "a clock cannot jump",
+                "or more",
+            ),
             ("drift_clock 5% 0 for 2s", "a rate", "not `5%`"),
             ("drift_clock NaN 0 for 2s", "the rate", "1.05"),
             ("strobe_clock 1s 10ms 0 for 2s", "`every`", "every 10ms`"),
             ("strobe_clock 1s every 0s 0 for 2s", "the period", "years"),
             ("delay 8days 0 for 2s", "the duration", "7 days"),
-            ("kill it for 2s when sync a/*", "write `when syncing`", "a pattern"),
+            (
+                "kill it for 2s when sync a/*",
+                "write `when syncing`",
+                "a pattern",
+            ),
             ("repeat 0", "a whole number", "not `0`"),
             ("client_pace 0.5", "a whole number", "not `0.5`"),
             ("kill same node for 1s", "`same node` needs", "`when`"),
@@ -591,32 +847,79 @@ mod tests {
             ("start wait 2s", "a fault must follow", "for 2s`"),
             ("delay for 2s", "a time", "it is missing"),
             ("kill 0 for 2 sek", "a time", "not `2 sek`"),
-            ("kill it for 2s when_synced a/*", "write `when synced`", "two words"),
-            ("kill it when Ready for 2s", "the duration must come first", "ready\"`"),
+            (
+                "kill it for 2s when_synced a/*",
+                "write `when synced`",
+                "two words",
+            ),
+            (
+                "kill it when Ready for 2s",
+                "the duration must come first",
+                "ready\"`",
+            ),
             ("kill it for 2s when", "the text", "leader\"`"),
-            ("kill it for 2s when Won election", "put a text", "not `election`"),
+            (
+                "kill it for 2s when Won election",
+                "put a text",
+                "not `election`",
+            ),
             ("kill it for 2s when synced", "a pattern", "`synced`"),
             ("kill it for 2s when x after", "a time", "it is missing"),
-            ("kill all for 2s where leader is 2", "`where` needs ranks", "is 2`"),
-            ("kill 2 for 2s where leader = 2", "roles and ranks", "not `leader = 2`"),
-            ("kill 2 for 2s where leader is 2 and", "roles and ranks", "not `leader is 2 and`"),
+            (
+                "kill all for 2s where leader is 2",
+                "`where` needs ranks",
+                "is 2`",
+            ),
+            (
+                "kill 2 for 2s where leader = 2",
+                "roles and ranks",
+                "not `leader = 2`",
+            ),
+            (
+                "kill 2 for 2s where leader is 2 and",
+                "roles and ranks",
+                "not `leader is 2 and`",
+            ),
         ] {
             let refused = read_line(line).unwrap_err();
-            assert!(refused.contains(&format!("`: {rule}")) && refused.ends_with(word), "{refused}");
+            assert!(
+                refused.contains(&format!("`: {rule}")) && refused.ends_with(word),
+                "{refused}"
+            );
         }
     }
 
     #[test]
     fn damage_is_refused_with_its_line() {
         for (old, new, error) in [
-            ("schedule 1", "schedule 7", "line 1, `peer schedule 7`: this release"),
-            ("peer schedule 1", "", "line 2, `wait 1.5s`: a schedule must begin"),
+            (
+                "schedule 1",
+                "schedule 7",
+                "line 1, `peer schedule 7`: this release",
+            ),
+            (
+                "peer schedule 1",
+                "",
+                "line 2, `wait 1.5s`: a schedule must begin",
+            ),
             ("1.5s", "1,5s", "line 2, `wait 1,5s`: a time is a number"),
             ("1.5s", "15", "line 2, `wait 15`: a time is a number"),
-            ("1.5s", "18446744073709551615s 1000ms", "line 2, `wait 18446744073709551615s 1000ms`: "),
-            ("1.5s", "8days", "line 2, `wait 8days`: the duration exceeds"),
+            (
+                "1.5s",
+                "18446744073709551615s 1000ms",
+                "line 2, `wait 18446744073709551615s 1000ms`: ",
+            ),
+            (
+                "1.5s",
+                "8days",
+                "line 2, `wait 8days`: the duration exceeds",
+            ),
             ("kill", "kil", "line 3, `kil 0,2 for 2s`: a line must begin"),
-            ("kill 0,2", "partition 0 1,2", "line 3, `partition 0 1,2 for 2s`: the target must be one list"),
+            (
+                "kill 0,2",
+                "partition 0 1,2",
+                "line 3, `partition 0 1,2 for 2s`: the target must be one list",
+            ),
             ("0,2", "-1", "line 3, `kill -1 for 2s`: the target"),
             (" for 2s", "", "line 3, `kill 0,2`: a fault line must end"),
             ("0.1", "10", "line 19, `loss 10 0 for 1s`: a share"),

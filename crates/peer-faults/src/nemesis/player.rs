@@ -44,7 +44,13 @@ pub(super) struct Player<'a> {
 
 impl<'a> Player<'a> {
     pub(super) fn new(cluster: Cluster, roles: Roles<'a>, recovery: Recovery) -> Self {
-        Self { cluster, roles, trial: Arc::clone(&recovery.trial), recovery, stop: watch::channel(false).0 }
+        Self {
+            cluster,
+            roles,
+            trial: Arc::clone(&recovery.trial),
+            recovery,
+            stop: watch::channel(false).0,
+        }
     }
 
     /// Returns an error with the reason if the step cannot run in this test.
@@ -57,7 +63,9 @@ impl<'a> Player<'a> {
             }
             self.roles.finder(name).map(drop)?;
         }
-        step.holders.iter().try_for_each(|holder| self.roles.finder(&holder.role).map(drop))?;
+        step.holders
+            .iter()
+            .try_for_each(|holder| self.roles.finder(&holder.role).map(drop))?;
         self.cluster.check(step)
     }
 
@@ -69,13 +77,31 @@ impl<'a> Player<'a> {
             async move { io_thread::is_set(&mut has_played).await }
         };
         let is_repeated = self.trial.round().is_some() || plan.schedule.repeat.is_some();
-        let injector = Injector::new(&self.cluster, &plan.schedule, is_repeated, self.recovery.limit, &self.stop);
+        let injector = Injector::new(
+            &self.cluster,
+            &plan.schedule,
+            is_repeated,
+            self.recovery.limit,
+            &self.stop,
+        );
         let crash = crashes::first_failure(&self.cluster.nodes, &self.cluster.scope, is_over);
-        let (crash, (injected, conducted)) =
-            tokio::join!(async { crash.await.inspect(|_| self.stop.send_modify(|stop| *stop = true)) }, async {
-                (self.play_steps(plan, &injector).await, has_played.send_replace(true)).0
-            },);
-        crash.iter().for_each(|crash| _ = self.trial.crash.get_or_init(|| crash.clone()));
+        let (crash, (injected, conducted)) = tokio::join!(
+            async {
+                crash
+                    .await
+                    .inspect(|_| self.stop.send_modify(|stop| *stop = true))
+            },
+            async {
+                (
+                    self.play_steps(plan, &injector).await,
+                    has_played.send_replace(true),
+                )
+                    .0
+            },
+        );
+        crash
+            .iter()
+            .for_each(|crash| _ = self.trial.crash.get_or_init(|| crash.clone()));
         self.recovery.set_manner(Manner::default());
         self.doubt_roles(plan);
         let evidence = injector.evidence.into_inner();
@@ -85,11 +111,19 @@ impl<'a> Player<'a> {
             (_, Err(error), _) if error.is_boot_failed() => Err(explained(error)),
             (Some(crash), ..) => Err(evidence.with_files(self.crashed(&crash, &evidence))),
             (_, Err(error), _) => Err(explained(error)),
-            (_, _, Some(Err(stall))) => Err(self.recovery.explain(stall, &evidence, &self.cluster.nodes).await),
+            (_, _, Some(Err(stall))) => Err(self
+                .recovery
+                .explain(stall, &evidence, &self.cluster.nodes)
+                .await),
             (_, _, None)
-                if evidence.episode().is_none() && plan.schedule.steps.iter().any(|it| it.trigger.is_none()) =>
+                if evidence.episode().is_none()
+                    && plan.schedule.steps.iter().any(|it| it.trigger.is_none()) =>
             {
-                Err(error(ErrorKind::Returned, "the workload ended before the first fault").hint(
+                Err(error(
+                    ErrorKind::Returned,
+                    "the workload ended before the first fault",
+                )
+                .hint(
                     "make the workload repeat its operations in a loop; \
                     the nemesis stops the workload when the run ends",
                 ))
@@ -108,11 +142,17 @@ impl<'a> Player<'a> {
 
     /// Warns of the roles that the default faults, a campaign or a regression test have looked for in vain.
     fn doubt_roles(&self, plan: &Plan) {
-        for (role, was_found) in
-            self.roles.asked.take().into_iter().filter(|_| plan.is_drawn || plan.schedule.repeat.is_some())
+        for (role, was_found) in self
+            .roles
+            .asked
+            .take()
+            .into_iter()
+            .filter(|_| plan.is_drawn || plan.schedule.repeat.is_some())
         {
             let mut assumed = plan.schedule.steps.iter().flat_map(|step| &step.holders);
-            if self.trial.round().is_some() || assumed.any(|holder| holder.role.eq_ignore_ascii_case(&role)) {
+            if self.trial.round().is_some()
+                || assumed.any(|holder| holder.role.eq_ignore_ascii_case(&role))
+            {
                 self.doubt(Doubt::RoleNotFound(role), !was_found);
             }
         }
@@ -120,20 +160,30 @@ impl<'a> Player<'a> {
 
     /// Whether another pass follows when the schedule has had so many.
     fn goes_on(&self, schedule: &Schedule, passes: u32) -> bool {
-        let (Some(least), scope) = (schedule.repeat, &self.cluster.scope) else { return false };
-        let has_time =
-            self.trial.timetrap.is_none_or(|limit| scope.since().elapsed() / passes * (passes + 1) < limit / 4 * 3);
+        let (Some(least), scope) = (schedule.repeat, &self.cluster.scope) else {
+            return false;
+        };
+        let has_time = self
+            .trial
+            .timetrap
+            .is_none_or(|limit| scope.since().elapsed() / passes * (passes + 1) < limit / 4 * 3);
         let may_add = has_time && passes < least + EXTRA_PASSES && !self.trial.is_probe;
         untested::needs_pass(&scope.incidents().fault_caveats()) && may_add || passes < least
     }
 
     /// Fails if the faults on files have tested nothing.
     fn check_effects(&self, evidence: &Evidence<'_>) -> Result<(), Error> {
-        evidence.losses.iter().filter(|it| it.had_files).for_each(|it| self.doubt(Doubt::NothingSynced, !it.had_syncs));
+        evidence
+            .losses
+            .iter()
+            .filter(|it| it.had_files)
+            .for_each(|it| self.doubt(Doubt::NothingSynced, !it.had_syncs));
         match evidence.losses {
             // The first round of a campaign has checked this. A later one may have few faults, and early ones.
             _ if self.trial.hunt.as_ref().is_some_and(|hunt| !hunt.is_first) => return Ok(()),
-            Some(Losses { had_files: false, .. }) => {
+            Some(Losses {
+                had_files: false, ..
+            }) => {
                 let what = "the power losses tested nothing: no node had a file in its directory";
                 let hint = "keep the data in the working directory of each node, or choose `Fault::kill()`";
                 return Err(error(ErrorKind::Returned, what).hint(hint));
@@ -141,17 +191,34 @@ impl<'a> Player<'a> {
             _ => {}
         }
         // A shortened schedule may come too early for its file. The shrinker must not take that for the same failure.
-        if self.trial.candidate.is_some() { Ok(()) } else { evidence.check_patterns() }
+        if self.trial.candidate.is_some() {
+            Ok(())
+        } else {
+            evidence.check_patterns()
+        }
     }
 
     /// Returns the first error of a fault, and the result of the schedule. The latter is `None` if the run was stopped.
     async fn play_steps(
         &self,
-        Plan { schedule, is_drawn, lanes, time_limit, .. }: &Plan,
+        Plan {
+            schedule,
+            is_drawn,
+            lanes,
+            time_limit,
+            ..
+        }: &Plan,
         injector: &Injector<'_>,
     ) -> (Result<(), Error>, Option<Result<(), Stall>>) {
-        let Self { cluster, roles, recovery, trial, .. } = self;
-        let coverage = FaultCoverage::new(cluster.scope.incidents(), &schedule.steps, *is_drawn, lanes);
+        let Self {
+            cluster,
+            roles,
+            recovery,
+            trial,
+            ..
+        } = self;
+        let coverage =
+            FaultCoverage::new(cluster.scope.incidents(), &schedule.steps, *is_drawn, lanes);
         let ((cues, inbox), curfew) = (mpsc::unbounded_channel(), Deadline::after(*time_limit));
         let conductor = Conductor {
             schedule,
@@ -167,7 +234,11 @@ impl<'a> Player<'a> {
         };
         let overhear = trial.round().map(|hunt| {
             |sign: Sign<'_>, source: &Source| {
-                hunt.log.lock().add(sign, source.rank, source.at.saturating_duration_since(cluster.scope.since()))
+                hunt.log.lock().add(
+                    sign,
+                    source.rank,
+                    source.at.saturating_duration_since(cluster.scope.since()),
+                )
             }
         });
         let conducting = async {
@@ -178,7 +249,10 @@ impl<'a> Player<'a> {
                 conducted = conductor.run(&injector.evidence, overhear) => Some(conducted),
             }
         };
-        tokio::join!(self.run_faults(inbox, &schedule.steps, injector, &coverage), conducting)
+        tokio::join!(
+            self.run_faults(inbox, &schedule.steps, injector, &coverage),
+            conducting
+        )
     }
 
     /// Runs a fault for each cue, until no more cues come and all faults are healed. An error stops the run.
@@ -189,44 +263,76 @@ impl<'a> Player<'a> {
         injector: &Injector<'_>,
         coverage: &FaultCoverage<'_>,
     ) -> Result<(), Error> {
-        let run = async |Cue { index, opens_episode, start }| {
+        let run = async |Cue {
+                             index,
+                             opens_episode,
+                             start,
+                         }| {
             let step: &Step = &steps[index];
-            let aiming = if step.target == Target::Same { schedule::last_aimed(&steps[..index]) } else { Some(step) };
-            let inject =
-                async |aimed: Aimed, source: Option<(usize, &Event)>, [planned, actual]: [BTreeSet<usize>; 2]| {
-                    let played = aimed.played(step, &self.cluster);
-                    injector.evidence.borrow_mut().began(index, played.clone(), opens_episode);
-                    let (roles, began) =
-                        (aimed.roles().map(|it| it.0.clone()).collect(), self.cluster.scope.since().elapsed());
-                    self.trial.injected.lock().push(Injection {
-                        index,
-                        played,
-                        roles,
-                        ranks: aimed.hit.iter().filter_map(|node| self.cluster.rank_of(node)).collect(),
-                        is_of_all: aiming.is_some_and(|step| step.target == Target::All),
-                        took_effect: false,
-                        began,
-                        healed: None,
-                    });
-                    let remark = aimed.remark(step, source.map(|(rank, event)| (&self.cluster.nodes[rank], event)));
-                    coverage.began(index);
-                    let took_effect = || {
-                        coverage.ran(index, &planned, &actual);
-                        self.trial.update(index, |injection| injection.took_effect = true);
-                    };
-                    let result = injector.run(index, &aimed.hit, &remark, took_effect).await;
-                    if result.is_err() {
-                        self.stop.send_replace(true);
-                    }
-                    self.trial.update(index, |injection| injection.healed = Some(self.cluster.scope.since().elapsed()));
-                    self.recovery.fault_ended();
-                    result
+            let aiming = if step.target == Target::Same {
+                schedule::last_aimed(&steps[..index])
+            } else {
+                Some(step)
+            };
+            let inject = async |aimed: Aimed,
+                                source: Option<(usize, &Event)>,
+                                [planned, actual]: [BTreeSet<usize>; 2]| {
+                let played = aimed.played(step, &self.cluster);
+                injector
+                    .evidence
+                    .borrow_mut()
+                    .began(index, played.clone(), opens_episode);
+                let (roles, began) = (
+                    aimed.roles().map(|it| it.0.clone()).collect(),
+                    self.cluster.scope.since().elapsed(),
+                );
+                self.trial.injected.lock().push(Injection {
+                    index,
+                    played,
+                    roles,
+                    ranks: aimed
+                        .hit
+                        .iter()
+                        .filter_map(|node| self.cluster.rank_of(node))
+                        .collect(),
+                    is_of_all: aiming.is_some_and(|step| step.target == Target::All),
+                    took_effect: false,
+                    began,
+                    healed: None,
+                });
+                let remark = aimed.remark(
+                    step,
+                    source.map(|(rank, event)| (&self.cluster.nodes[rank], event)),
+                );
+                coverage.began(index);
+                let took_effect = || {
+                    coverage.ran(index, &planned, &actual);
+                    self.trial
+                        .update(index, |injection| injection.took_effect = true);
                 };
+                let result = injector.run(index, &aimed.hit, &remark, took_effect).await;
+                if result.is_err() {
+                    self.stop.send_replace(true);
+                }
+                self.trial.update(index, |injection| {
+                    injection.healed = Some(self.cluster.scope.since().elapsed())
+                });
+                self.recovery.fault_ended();
+                result
+            };
             let result = match start {
-                Start::Now { aimed, planned, actual } => inject(aimed, None, [planned, actual]).await,
-                Start::AfterEvent { source: Source { rank, at, hold }, event } => {
+                Start::Now {
+                    aimed,
+                    planned,
+                    actual,
+                } => inject(aimed, None, [planned, actual]).await,
+                Start::AfterEvent {
+                    source: Source { rank, at, hold },
+                    event,
+                } => {
                     self.after_event(step, rank, at, async |aimed| {
-                        let mut injecting = pin!(inject(aimed, Some((rank, &event)), Default::default()));
+                        let mut injecting =
+                            pin!(inject(aimed, Some((rank, &event)), Default::default()));
                         tokio::select! {
                             biased;
                             result = &mut injecting => return result,
@@ -259,8 +365,15 @@ impl<'a> Player<'a> {
         at: Instant,
         inject: impl AsyncFnOnce(Aimed) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let (nodes, holders, mut stop) = (&self.cluster.nodes, Cell::new(Vec::new()), self.stop.subscribe());
-        let delay = step.trigger.as_ref().map_or(Duration::ZERO, |trigger| trigger.delay);
+        let (nodes, holders, mut stop) = (
+            &self.cluster.nodes,
+            Cell::new(Vec::new()),
+            self.stop.subscribe(),
+        );
+        let delay = step
+            .trigger
+            .as_ref()
+            .map_or(Duration::ZERO, |trigger| trigger.delay);
         let aiming = async {
             if let Some(left) = delay.checked_sub(at.elapsed()) {
                 io_thread::sleep(left).await;
@@ -275,7 +388,10 @@ impl<'a> Player<'a> {
                     vec![node]
                 }
             };
-            Some(Aimed { hit, holders: holders.take() })
+            Some(Aimed {
+                hit,
+                holders: holders.take(),
+            })
         };
         let injecting = async {
             tokio::select! {
@@ -293,24 +409,41 @@ impl<'a> Player<'a> {
     }
 
     fn crashed(&self, failure: &Judged, evidence: &Evidence<'_>) -> Error {
-        let last = evidence.episode().map(|faults| format!("\nthe nemesis had last injected {faults}"));
+        let last = evidence
+            .episode()
+            .map(|faults| format!("\nthe nemesis had last injected {faults}"));
         let (name, reason) = match (&failure.incident, failure.kind()) {
             (Incident::Exit(exit), None) if !exit.was_stopping() => (&exit.node, &exit.ending.exit),
             (_, kind) => {
-                let error = error(ErrorKind::Returned, format!("{failure}{}", last.unwrap_or_default()));
-                return kind.into_iter().fold(error, |error, kind| error.hint(Warning::hint(&[kind])));
+                let error = error(
+                    ErrorKind::Returned,
+                    format!("{failure}{}", last.unwrap_or_default()),
+                );
+                return kind
+                    .into_iter()
+                    .fold(error, |error, kind| error.hint(Warning::hint(&[kind])));
             }
         };
-        let damage = evidence.last_damage_of(name).map(|step| format!(", after `{step}` had damaged one of its files"));
-        let what =
-            format!("`{name}` went down by itself: {reason}{}", String::from_iter(damage.into_iter().chain(last)));
+        let damage = evidence
+            .last_damage_of(name)
+            .map(|step| format!(", after `{step}` had damaged one of its files"));
+        let what = format!(
+            "`{name}` went down by itself: {reason}{}",
+            String::from_iter(damage.into_iter().chain(last))
+        );
         let keeps_node = |step: &Step| match &step.action {
-            Action::Custom(name) => self.cluster.customs.named(name).is_ok_and(|custom| !custom.stops_node),
+            Action::Custom(name) => self
+                .cluster
+                .customs
+                .named(name)
+                .is_ok_and(|custom| !custom.stops_node),
             _ => false,
         };
         match evidence.episode_steps().find(|step| keeps_node(step)) {
-            Some(step) => error(ErrorKind::Returned, what)
-                .hint(format!("if `{}` is meant to take its node down, add `.stops_node()` to it", step.action)),
+            Some(step) => error(ErrorKind::Returned, what).hint(format!(
+                "if `{}` is meant to take its node down, add `.stops_node()` to it",
+                step.action
+            )),
             None => error(ErrorKind::Returned, what),
         }
     }

@@ -47,7 +47,10 @@ enum Lack {
 
 impl Stall {
     pub(super) fn of_role(role: &str, last_attempt: Option<String>) -> Self {
-        Self { lack: Lack::Role(role.to_owned()), last_attempt }
+        Self {
+            lack: Lack::Role(role.to_owned()),
+            last_attempt,
+        }
     }
 }
 
@@ -55,36 +58,67 @@ impl Recovery {
     /// Waits for `time`, and then until so many operations have succeeded. This ensures that every episode hits a
     /// working cluster, even on a slow machine.
     pub(super) async fn progress(&self, time: Duration, operations: usize) -> Result<(), Stall> {
-        let histories = if operations == 0 { Vec::new() } else { self.trial.histories.lock().clone() };
-        let before: Vec<_> =
-            histories.iter().filter_map(|history| Some((history, history.progress()?, history.begun()))).collect();
+        let histories = if operations == 0 {
+            Vec::new()
+        } else {
+            self.trial.histories.lock().clone()
+        };
+        let before: Vec<_> = histories
+            .iter()
+            .filter_map(|history| Some((history, history.progress()?, history.begun())))
+            .collect();
         io_thread::sleep(time).await;
         let since = Instant::now();
         for (history, before, begun) in before {
-            let has_gained = |count| history.progress().is_none_or(|now| now >= before.saturating_add(count));
+            let has_gained = |count| {
+                history
+                    .progress()
+                    .is_none_or(|now| now >= before.saturating_add(count))
+            };
             // If the wait for the operations times out, accept a single success, because a
             // workload may be slow by design.
             let is_changing = || {
-                let Changes { accepted, failed, running } = history.changes(begun);
+                let Changes {
+                    accepted,
+                    failed,
+                    running,
+                } = history.changes(begun);
                 accepted > 0 || failed + running == 0 || history.progress().is_none()
             };
-            if eventually(self.limit, async || has_gained(operations) && is_changing()).await.is_ok() {
+            if eventually(self.limit, async || has_gained(operations) && is_changing())
+                .await
+                .is_ok()
+            {
                 continue;
             }
             let lack = match history.changes(begun) {
                 _ if !has_gained(1) => Lack::Success,
                 // One failure proves nothing, because its connection may have broken during the fault.
-                Changes { accepted: 0, failed: 2.., .. } => Lack::Change,
+                Changes {
+                    accepted: 0,
+                    failed: 2..,
+                    ..
+                } => Lack::Change,
                 _ => {
-                    let (successes, errors) = (history.progress().unwrap_or(before) - before, history.errors(begun));
+                    let (successes, errors) = (
+                        history.progress().unwrap_or(before) - before,
+                        history.errors(begun),
+                    );
                     if !has_gained(operations.min(PROGRESS).min(errors)) {
                         let (operations, within) = (successes + errors, self.limit);
-                        self.incidents.raise(Doubt::Trickle { successes, operations, within });
+                        self.incidents.raise(Doubt::Trickle {
+                            successes,
+                            operations,
+                            within,
+                        });
                     }
                     continue;
                 }
             };
-            return Err(Stall { lack, last_attempt: history.last_error() });
+            return Err(Stall {
+                lack,
+                last_attempt: history.last_error(),
+            });
         }
         let mut slowest = self.trial.slowest_recovery.lock();
         *slowest = since.elapsed().max(*slowest);
@@ -92,12 +126,20 @@ impl Recovery {
     }
 
     pub(super) fn set_manner(&self, manner: Manner) {
-        self.trial.histories.lock().iter().for_each(|history| history.set_manner(manner));
+        self.trial
+            .histories
+            .lock()
+            .iter()
+            .for_each(|history| history.set_manner(manner));
     }
 
     /// Tells the histories that a fault is healed, so that their clients read the old keys again.
     pub(super) fn fault_ended(&self) {
-        self.trial.histories.lock().iter().for_each(|history| history.fault_ended());
+        self.trial
+            .histories
+            .lock()
+            .iter()
+            .for_each(|history| history.fault_ended());
     }
 
     /// Raises a caveat for each client that has not succeeded since the last faults ended at `since`. The progress of
@@ -105,28 +147,57 @@ impl Recovery {
     pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str) {
         let policy = self.incidents.policy();
         let histories = self.trial.histories.lock().clone();
-        let have_all_succeeded = async || histories.iter().all(|history| history.silent_clients(since).is_empty());
+        let have_all_succeeded = async || {
+            histories
+                .iter()
+                .all(|history| history.silent_clients(since).is_empty())
+        };
         // A node may need much longer than the others, for example until TCP retransmits after a long partition.
         let fails = policy.is_strict && !policy.allows(Warning::History);
-        let limit = Deadline::after(if fails { self.limit } else { self.limit.min(LAST_CLIENT) });
+        let limit = Deadline::after(if fails {
+            self.limit
+        } else {
+            self.limit.min(LAST_CLIENT)
+        });
         io_thread::within(limit, eventually(UNLIMITED, have_all_succeeded)).await;
-        histories.iter().for_each(|history| history.doubt_silent_clients(since, &format!("{faults} had ended")));
+        histories.iter().for_each(|history| {
+            history.doubt_silent_clients(since, &format!("{faults} had ended"))
+        });
     }
 
     /// Checks the histories, and builds the error for a stall of `nodes`.
-    pub(super) async fn explain(&self, stall: Stall, evidence: &Evidence<'_>, nodes: &[Peer]) -> Error {
+    pub(super) async fn explain(
+        &self,
+        stall: Stall,
+        evidence: &Evidence<'_>,
+        nodes: &[Peer],
+    ) -> Error {
         let Stall { lack, last_attempt } = stall;
         let what = match lack {
             Lack::Success => "no operation succeeded".to_owned(),
             Lack::Change => "the cluster answered reads, but accepted no change".to_owned(),
             Lack::Role(role) => format!("no node had the role `{role}`"),
         };
-        let when = evidence.episode().map_or("before the first fault".to_owned(), |it| format!("after {it} had ended"));
-        let mut lines = vec![format!("{what} within {}, {when}", timeouts::display(self.limit))];
+        let when = evidence
+            .episode()
+            .map_or("before the first fault".to_owned(), |it| {
+                format!("after {it} had ended")
+            });
+        let mut lines = vec![format!(
+            "{what} within {}, {when}",
+            timeouts::display(self.limit)
+        )];
         lines.extend(last_attempt.map(|problem| format!("the last attempt: {problem}")));
-        let down = nodes.iter().filter(|node| node.handle.current().life.is_down());
-        let down: Vec<_> = down.map(|node| format!("`{}`", node.handle.id().name)).collect();
-        lines.extend((!down.is_empty()).then(|| format!("down, but not through a fault: {}", down.join(", "))));
+        let down = nodes
+            .iter()
+            .filter(|node| node.handle.current().life.is_down());
+        let down: Vec<_> = down
+            .map(|node| format!("`{}`", node.handle.id().name))
+            .collect();
+        lines.extend(
+            (!down.is_empty())
+                .then(|| format!("down, but not through a fault: {}", down.join(", "))),
+        );
         let error = evidence.with_files(error(ErrorKind::Timeout, lines.join("\n")));
         let histories = self.trial.histories.lock().clone();
         for history in histories {

@@ -125,8 +125,14 @@ impl Schedule {
     /// Returns the rest for a schedule with only these steps. The last of them may be a trigger whose event comes only
     /// just before the next step is due.
     pub(super) fn rest_after(&self, indices: impl Iterator<Item = usize> + Clone) -> Duration {
-        let end = indices.clone().map(|index| self.steps[index].end()).max().unwrap_or_default();
-        let next = self.steps[indices.max().map_or(0, |last| last + 1)..].iter().find(|next| next.at > end);
+        let end = indices
+            .clone()
+            .map(|index| self.steps[index].end())
+            .max()
+            .unwrap_or_default();
+        let next = self.steps[indices.max().map_or(0, |last| last + 1)..]
+            .iter()
+            .find(|next| next.at > end);
         next.map_or(self.rest, |next| self.rest.max(next.at - end))
     }
 
@@ -136,30 +142,52 @@ impl Schedule {
 
     /// Whether the events of the nodes or their roles decide what a fault hits.
     pub(crate) fn is_adaptive(&self) -> bool {
-        self.steps.iter().any(|step| step.trigger.is_some() || !step.holders.is_empty())
+        self.steps
+            .iter()
+            .any(|step| step.trigger.is_some() || !step.holders.is_empty())
     }
 
     /// Counts the faults, and names them if they are few.
     pub(crate) fn brief(&self) -> String {
         let count = counted(self.steps.len(), "fault");
-        let names = (1..=2).contains(&self.steps.len()).then(|| format!(" ({})", listed(&self.steps)));
-        let passes = self.repeat.filter(|passes| *passes > 1).map(|passes| format!(" {passes} times"));
+        let names = (1..=2)
+            .contains(&self.steps.len())
+            .then(|| format!(" ({})", listed(&self.steps)));
+        let passes = self
+            .repeat
+            .filter(|passes| *passes > 1)
+            .map(|passes| format!(" {passes} times"));
         [count].into_iter().chain(names).chain(passes).collect()
     }
 
     /// Sets the least number of passes. One pass needs a setting only if a fault may miss its effect by chance. Damage to
     /// files is never repeated, because it adds up.
     pub(super) fn repeated(self, passes: u32) -> Self {
-        let may_miss = |Step { action, trigger, target, .. }: &Step| {
+        let may_miss = |Step {
+                            action,
+                            trigger,
+                            target,
+                            ..
+                        }: &Step| {
             // The wait for a role may outlast the fault that it is to overlap.
             matches!(target, Target::Role(_)) && self.has_overlaps()
                 || trigger.is_some()
                 || action.is_of_network()
                 || matches!(action, Action::TornPowerOff(_) | Action::DelaySyncs(_))
         };
-        let damages = self.steps.iter().any(|step| matches!(step.action, Action::Damage { .. }));
+        let damages = self
+            .steps
+            .iter()
+            .any(|step| matches!(step.action, Action::Damage { .. }));
         let is_needed = self.steps.iter().any(|step| passes > 1 || may_miss(step));
-        Self { repeat: if damages { self.repeat } else { is_needed.then_some(passes) }, ..self }
+        Self {
+            repeat: if damages {
+                self.repeat
+            } else {
+                is_needed.then_some(passes)
+            },
+            ..self
+        }
     }
 
     pub(super) fn has_triggers(&self) -> bool {
@@ -169,24 +197,37 @@ impl Schedule {
 
 /// Returns the step whose target a further step means by `same node`.
 pub(super) fn last_aimed(steps: &[Step]) -> Option<&Step> {
-    steps.iter().rfind(|step| step.trigger.is_none() && step.target != Target::Same)
+    steps
+        .iter()
+        .rfind(|step| step.trigger.is_none() && step.target != Target::Same)
 }
 
 /// Lists faults for a message: `` `a`, `b` and `c` ``. A long list keeps only its last entries.
 pub(super) fn listed(faults: impl IntoIterator<Item: fmt::Display>) -> String {
     const SHOWN: usize = 6;
-    let mut faults: Vec<String> = faults.into_iter().map(|fault| format!("`{fault}`")).collect();
+    let mut faults: Vec<String> = faults
+        .into_iter()
+        .map(|fault| format!("`{fault}`"))
+        .collect();
     if faults.len() > SHOWN {
         let others = faults.len() + 1 - SHOWN;
         faults.splice(..others, [format!("{others} other faults")]);
     }
     let last = faults.pop().unwrap_or_default();
-    if faults.is_empty() { last } else { format!("{} and {last}", faults.join(", ")) }
+    if faults.is_empty() {
+        last
+    } else {
+        format!("{} and {last}", faults.join(", "))
+    }
 }
 
 impl Step {
     pub(super) fn end(&self) -> Duration {
-        if self.trigger.is_some() { self.at } else { self.at + self.lasting }
+        if self.trigger.is_some() {
+            self.at
+        } else {
+            self.at + self.lasting
+        }
     }
 
     pub(super) fn event(&self) -> Option<&Event> {
@@ -196,16 +237,29 @@ impl Step {
     /// Whether the sync that triggers this step waits until the fault is in effect. It does not if the fault first calls
     /// a function of the test, which may need an answer of that node. Nor can a pause or a skip complete meanwhile.
     pub(super) fn holds_sync(&self) -> bool {
-        let calls_test = matches!(self.action, Action::Custom(_)) || matches!(self.target, Target::Role(_));
-        matches!(self.trigger, Some(Trigger { event: Event::Sync(..), delay: Duration::ZERO }))
-            && !calls_test
-            && !matches!(self.action, Action::Pause | Action::Slow(_) | Action::Clock(ClockFault::Skip(_)))
+        let calls_test =
+            matches!(self.action, Action::Custom(_)) || matches!(self.target, Target::Role(_));
+        matches!(
+            self.trigger,
+            Some(Trigger {
+                event: Event::Sync(..),
+                delay: Duration::ZERO
+            })
+        ) && !calls_test
+            && !matches!(
+                self.action,
+                Action::Pause | Action::Slow(_) | Action::Clock(ClockFault::Skip(_))
+            )
     }
 
     /// Returns the first version of the format that has this step.
     fn version(&self) -> usize {
         match self.action {
-            _ if self.target == Target::Same || matches!(self.event(), Some(Event::Sync(Moment::Before, _))) => 6,
+            _ if self.target == Target::Same
+                || matches!(self.event(), Some(Event::Sync(Moment::Before, _))) =>
+            {
+                6
+            }
             Action::Clock(ClockFault::Skip(_)) => 6,
             Action::Clock(_) => 5,
             _ if self.trigger.is_some() || !self.holders.is_empty() => 4,
@@ -220,23 +274,38 @@ impl Step {
     pub(super) fn fault(&self) -> String {
         let action = self.action.configured();
         let fault = match (&self.target, &self.holders[..]) {
-            (Target::Ranks(ranks), [Holder { role, rank }]) if *ranks == [*rank] => format!("{action} {role}"),
+            (Target::Ranks(ranks), [Holder { role, rank }]) if *ranks == [*rank] => {
+                format!("{action} {role}")
+            }
             (Target::Ranks(ranks), _) if ranks.len() == 1 || self.action == Action::Ring => action,
             (Target::Ranks(ranks), _) => format!("{action} of {} nodes", ranks.len()),
             (Target::Source | Target::Same, _) => action,
             (target, _) => format!("{action} {target}"),
         };
-        self.event().map(|event| format!("{fault} when {event}")).unwrap_or(fault)
+        self.event()
+            .map(|event| format!("{fault} when {event}"))
+            .unwrap_or(fault)
     }
 }
 
 impl Action {
     pub(super) fn ends_process(&self) -> bool {
-        matches!(self, Self::Kill | Self::PowerOff | Self::TornPowerOff(_) | Self::Damage { .. })
+        matches!(
+            self,
+            Self::Kill | Self::PowerOff | Self::TornPowerOff(_) | Self::Damage { .. }
+        )
     }
 
     pub(super) fn is_of_network(&self) -> bool {
-        matches!(self, Self::Isolate | Self::Partition | Self::Mute | Self::Delay(_) | Self::Loss(_) | Self::Ring)
+        matches!(
+            self,
+            Self::Isolate
+                | Self::Partition
+                | Self::Mute
+                | Self::Delay(_)
+                | Self::Loss(_)
+                | Self::Ring
+        )
     }
 
     /// Describes the action without the seed that a schedule has drawn for it.
@@ -252,22 +321,53 @@ impl Action {
 /// Whether `name` is a valid role name in a schedule file.
 pub(super) fn is_role(name: &str) -> bool {
     name.starts_with(char::is_alphabetic)
-        && name.chars().all(|letter| letter.is_alphanumeric() || "-_".contains(letter))
-        && !["all", "for"].iter().any(|word| name.eq_ignore_ascii_case(word))
+        && name
+            .chars()
+            .all(|letter| letter.is_alphanumeric() || "-_".contains(letter))
+        && !["all", "for"]
+            .iter()
+            .any(|word| name.eq_ignore_ascii_case(word))
 }
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let has_settings = self.repeat.is_some() || self.clients != Manner::default();
-        let versions = self.steps.iter().map(Step::version).chain(has_settings.then_some(6));
-        writeln!(f, "{MAGIC} {}", versions.chain([if self.has_overlaps() { 3 } else { 1 }]).max().unwrap_or(1))?;
-        self.repeat.iter().try_for_each(|passes| writeln!(f, "repeat {passes}"))?;
-        self.clients.patience.iter().try_for_each(|time| writeln!(f, "client_patience {time:?}"))?;
-        self.clients.pace.iter().try_for_each(|pace| writeln!(f, "client_pace {pace}"))?;
+        let versions = self
+            .steps
+            .iter()
+            .map(Step::version)
+            .chain(has_settings.then_some(6));
+        writeln!(
+            f,
+            "{MAGIC} {}",
+            versions
+                .chain([if self.has_overlaps() { 3 } else { 1 }])
+                .max()
+                .unwrap_or(1)
+        )?;
+        self.repeat
+            .iter()
+            .try_for_each(|passes| writeln!(f, "repeat {passes}"))?;
+        self.clients
+            .patience
+            .iter()
+            .try_for_each(|time| writeln!(f, "client_patience {time:?}"))?;
+        self.clients
+            .pace
+            .iter()
+            .try_for_each(|pace| writeln!(f, "client_pace {pace}"))?;
         let mut now = Duration::ZERO;
         for (index, step) in self.steps.iter().enumerate() {
-            let goes_on = self.steps.get(index + 1).is_some_and(|next| next.at < step.end());
-            writeln!(f, "wait {:?}\n{}{step}", step.at - now, if goes_on { "start " } else { "" })?;
+            let goes_on = self
+                .steps
+                .get(index + 1)
+                .is_some_and(|next| next.at < step.end());
+            writeln!(
+                f,
+                "wait {:?}\n{}{step}",
+                step.at - now,
+                if goes_on { "start " } else { "" }
+            )?;
             now = if goes_on { step.at } else { step.end() };
         }
         writeln!(f, "wait {:?}\nend", self.end() + self.rest - now)
@@ -281,7 +381,11 @@ impl fmt::Display for Step {
             write!(f, " when {event} after {delay:?}")?;
         }
         for (index, Holder { role, rank }) in self.holders.iter().enumerate() {
-            write!(f, " {} {role} is {rank}", if index == 0 { "where" } else { "and" })?;
+            write!(
+                f,
+                " {} {role} is {rank}",
+                if index == 0 { "where" } else { "and" }
+            )?;
         }
         Ok(())
     }
@@ -313,7 +417,11 @@ impl fmt::Display for Action {
             Self::Delay(time) => write!(f, "delay {time:?}"),
             Self::Loss(share) => write!(f, "loss {share}"),
             Self::Ring => f.write_str("ring"),
-            Self::Damage { harm, seed, pattern } => write!(f, "{harm} {seed} {}", quoted(pattern)),
+            Self::Damage {
+                harm,
+                seed,
+                pattern,
+            } => write!(f, "{harm} {seed} {}", quoted(pattern)),
             Self::Custom(name) if is_role(name) => write!(f, "custom {name}"),
             Self::Custom(name) => write!(f, "custom {}", quoted(name)),
         }
@@ -333,7 +441,13 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::All => f.write_str("all"),
-            Self::Ranks(ranks) => f.write_str(&ranks.iter().map(usize::to_string).collect::<Vec<_>>().join(",")),
+            Self::Ranks(ranks) => f.write_str(
+                &ranks
+                    .iter()
+                    .map(usize::to_string)
+                    .collect::<Vec<_>>()
+                    .join(","),
+            ),
             Self::Role(name) => f.write_str(name),
             Self::Source => f.write_str("it"),
             Self::Same => f.write_str("same node"),

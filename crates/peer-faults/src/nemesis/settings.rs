@@ -21,21 +21,36 @@ pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
         Ok(is_on) => Ok(is_on.then_some(SHRINK)),
         Err(_) => setting::duration(text).map(Some),
     };
-    setting::variable("PEER_SHRINK", parse).map(Option::flatten).map_err(|error| error.to_string())
+    setting::variable("PEER_SHRINK", parse)
+        .map(Option::flatten)
+        .map_err(|error| error.to_string())
 }
 
 /// The path and the text of the schedule that `PEER_NEMESIS` names.
 pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
-    let Some(path) = setting::file("PEER_NEMESIS", SCHEDULE_FILE) else { return Ok(None) };
-    let text =
-        read(&path).map_err(|error| format!("cannot read `{}`, which PEER_NEMESIS names: {error}", path.display()))?;
+    let Some(path) = setting::file("PEER_NEMESIS", SCHEDULE_FILE) else {
+        return Ok(None);
+    };
+    let text = read(&path).map_err(|error| {
+        format!(
+            "cannot read `{}`, which PEER_NEMESIS names: {error}",
+            path.display()
+        )
+    })?;
     Ok(Some((path, text)))
 }
 
 fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
-    if File::open(path)?.take(FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES {
-        return Err(io::Error::other(format!("the file exceeds the limit of {} MiB", FILE_BYTES >> 20)));
+    if File::open(path)?
+        .take(FILE_BYTES + 1)
+        .read_to_end(&mut bytes)? as u64
+        > FILE_BYTES
+    {
+        return Err(io::Error::other(format!(
+            "the file exceeds the limit of {} MiB",
+            FILE_BYTES >> 20
+        )));
     }
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
         return Err(io::Error::other("it is UTF-16; save it as UTF-8"));

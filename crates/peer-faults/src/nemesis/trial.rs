@@ -88,7 +88,12 @@ impl Trial {
     /// `None` if the scope allows no further one.
     pub(super) fn for_nemesis(scope: &Scope) -> Option<Arc<Self>> {
         let first = Self::of(scope);
-        let further = || Arc::new(Self { histories: Arc::clone(&first.histories), ..Self::default() });
+        let further = || {
+            Arc::new(Self {
+                histories: Arc::clone(&first.histories),
+                ..Self::default()
+            })
+        };
         match first.plan.get() {
             // Several tests may use the scope of the program at once.
             _ if !scope.is_test() => Some(further()),
@@ -98,12 +103,19 @@ impl Trial {
     }
 
     pub(super) fn update(&self, index: usize, change: impl FnMut(&mut Injection)) {
-        self.injected.lock().iter_mut().rfind(|injection| injection.index == index).into_iter().for_each(change);
+        self.injected
+            .lock()
+            .iter_mut()
+            .rfind(|injection| injection.index == index)
+            .into_iter()
+            .for_each(change);
     }
 
     /// Returns the hunt if this is a round of a campaign, and not the only run of a test that cannot have rounds.
     pub(crate) fn round(&self) -> Option<&Hunt> {
-        self.hunt.as_ref().filter(|hunt| hunt.fitness.get().is_some_and(Result::is_ok))
+        self.hunt
+            .as_ref()
+            .filter(|hunt| hunt.fitness.get().is_some_and(Result::is_ok))
     }
 
     /// Returns the schedule that repeats the injected faults. That of a round is made to pass in strict mode, although
@@ -116,7 +128,13 @@ impl Trial {
         }
         // A round has one pass, and so one injection for each step.
         injected.sort_by_key(|injection| injection.index);
-        Some(Schedule { steps: timeline::only(&played, |index| !injected[index].was_idle()), ..played }.repeated(1))
+        Some(
+            Schedule {
+                steps: timeline::only(&played, |index| !injected[index].was_idle()),
+                ..played
+            }
+            .repeated(1),
+        )
     }
 
     /// Returns the faults that may have caused a failure at `time`, in the order in which they last began.
@@ -126,8 +144,16 @@ impl Trial {
 
     /// Returns what this run has shown about the time that further runs need and have.
     pub(crate) fn timing(&self) -> Option<Timing> {
-        let set_up = self.injected.lock().first().map(|first| first.began).unwrap_or_default();
-        Some(Timing { room: self.timetrap?.saturating_sub(set_up), recovery: *self.slowest_recovery.lock() })
+        let set_up = self
+            .injected
+            .lock()
+            .first()
+            .map(|first| first.began)
+            .unwrap_or_default();
+        Some(Timing {
+            room: self.timetrap?.saturating_sub(set_up),
+            recovery: *self.slowest_recovery.lock(),
+        })
     }
 
     pub(crate) fn had_overlap(&self) -> bool {
@@ -136,19 +162,33 @@ impl Trial {
 
     /// Returns the faults that have taken effect.
     pub(crate) fn effective(&self) -> Vec<Injection> {
-        self.injected.lock().iter().filter(|injection| injection.took_effect).cloned().collect()
+        self.injected
+            .lock()
+            .iter()
+            .filter(|injection| injection.took_effect)
+            .cloned()
+            .collect()
     }
 
     /// Counts the operations of all histories.
     pub(crate) fn operations(&self) -> usize {
-        self.histories.lock().iter().map(|history| history.begun()).sum()
+        self.histories
+            .lock()
+            .iter()
+            .map(|history| history.begun())
+            .sum()
     }
 
     /// Describes a run that has passed. Returns `None` if no nemesis has run.
     pub(crate) fn summary(&self) -> Option<String> {
-        let (plan, faults, operations) = (self.plan.get()?, self.effective().len(), self.operations());
-        let beside = (operations > 0).then(|| format!(" beside {}", counted(operations, "operation")));
-        let seed = plan.seed.or(self.seed.get().copied()).map(|seed| format!("; PEER_SEED={seed}"));
+        let (plan, faults, operations) =
+            (self.plan.get()?, self.effective().len(), self.operations());
+        let beside =
+            (operations > 0).then(|| format!(" beside {}", counted(operations, "operation")));
+        let seed = plan
+            .seed
+            .or(self.seed.get().copied())
+            .map(|seed| format!("; PEER_SEED={seed}"));
         Some(format!(
             "the nemesis injected {}{}",
             counted(faults, "fault"),
@@ -166,7 +206,10 @@ pub(crate) fn watch_histories() {
 /// schedule, the workload and the packet losses.
 pub(super) fn fresh_seed() -> u64 {
     // The harness reports an invalid `PEER_SEED`.
-    let seed = setting::seed().ok().flatten().or_else(|| Net::current().as_ref().map(Net::seed));
+    let seed = setting::seed()
+        .ok()
+        .flatten()
+        .or_else(|| Net::current().as_ref().map(Net::seed));
     seed.unwrap_or_else(seed::fresh)
 }
 
@@ -178,8 +221,11 @@ fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
     histories.retain(|history| scope.is_test() || Arc::strong_count(history) > 1);
     let seed: Box<dyn Fn() -> u64 + Send> = if trial.is_attempt {
         // Give each history of the test its own numbers.
-        let (seed, fresh, number) =
-            (Arc::clone(&trial.seed), trial.round_seed.unwrap_or_else(fresh_seed), (histories.len() as u64) << 48);
+        let (seed, fresh, number) = (
+            Arc::clone(&trial.seed),
+            trial.round_seed.unwrap_or_else(fresh_seed),
+            (histories.len() as u64) << 48,
+        );
         Box::new(move || seed.get_or_init(|| fresh) ^ number)
     } else {
         // A failure might have no report to show a random seed.

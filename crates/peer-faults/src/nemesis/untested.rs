@@ -8,11 +8,18 @@ use peer_runtime::verdicts::caveat::{Caveat, Doubt};
 /// Whether one of these caveats was withdrawn for the effect that `doubt` misses.
 fn is_refuted(doubt: &Doubt, caveats: &[Caveat]) -> bool {
     use Doubt::*;
-    let mut withdrawn = caveats.iter().filter(|caveat| caveat.standing().is_none()).map(Caveat::doubt);
+    let mut withdrawn = caveats
+        .iter()
+        .filter(|caveat| caveat.standing().is_none())
+        .map(Caveat::doubt);
     match doubt {
-        FaultNotRun(fault) | TriggerNotFired(fault) => is_refuted(&FaultIdle(fault.clone()), caveats),
+        FaultNotRun(fault) | TriggerNotFired(fault) => {
+            is_refuted(&FaultIdle(fault.clone()), caveats)
+        }
         FaultIdle(_) | RoleNotFound(_) | NothingSynced => withdrawn.any(|other| other == doubt),
-        NoSync { fault, .. } => withdrawn.any(|other| matches!(other, NoSync { fault: other, .. } if other == fault)),
+        NoSync { fault, .. } => {
+            withdrawn.any(|other| matches!(other, NoSync { fault: other, .. } if other == fault))
+        }
         NoTear(_) => withdrawn.any(|other| matches!(other, NoTear(_))),
         _ => false,
     }
@@ -21,10 +28,17 @@ fn is_refuted(doubt: &Doubt, caveats: &[Caveat]) -> bool {
 /// Withdraws the caveats of a repeated schedule that the others refute. Returns whether another pass may refute more.
 pub(super) fn needs_pass(caveats: &[Caveat]) -> bool {
     use Doubt::*;
-    caveats.iter().filter(|caveat| is_refuted(caveat.doubt(), caveats)).for_each(Caveat::withdraw);
+    caveats
+        .iter()
+        .filter(|caveat| is_refuted(caveat.doubt(), caveats))
+        .for_each(Caveat::withdraw);
     let mut standing = caveats.iter().filter_map(Caveat::standing);
-    standing
-        .any(|it| matches!(it, TriggerNotFired(_) | FaultIdle(_) | OverlapMissed { .. } | NoSync { .. } | NoTear(_)))
+    standing.any(|it| {
+        matches!(
+            it,
+            TriggerNotFired(_) | FaultIdle(_) | OverlapMissed { .. } | NoSync { .. } | NoTear(_)
+        )
+    })
 }
 
 /// What a campaign has not tested. Its first round has all faults of the test, and so raises the doubts. Any round can
@@ -47,11 +61,28 @@ pub(crate) struct Effects {
 impl Untested {
     pub(crate) fn add(&mut self, round: Effects, is_first: bool) {
         if is_first {
-            self.doubts = Some(round.caveats.iter().filter_map(Caveat::standing).cloned().collect());
+            self.doubts = Some(
+                round
+                    .caveats
+                    .iter()
+                    .filter_map(Caveat::standing)
+                    .cloned()
+                    .collect(),
+            );
         }
-        self.early.push(Effects { had_overlap: round.had_overlap && !is_first, ..round });
-        let Some(doubts) = &mut self.doubts else { return };
-        for Effects { caveats, had_overlap, has_passed } in self.early.drain(..) {
+        self.early.push(Effects {
+            had_overlap: round.had_overlap && !is_first,
+            ..round
+        });
+        let Some(doubts) = &mut self.doubts else {
+            return;
+        };
+        for Effects {
+            caveats,
+            had_overlap,
+            has_passed,
+        } in self.early.drain(..)
+        {
             let standing = || caveats.iter().filter_map(Caveat::standing);
             doubts.retain(|doubt| match doubt {
                 Doubt::LaneAlone(_) => !had_overlap,
@@ -63,7 +94,8 @@ impl Untested {
             });
             for doubt in doubts.iter_mut() {
                 if let Doubt::FaultNotRun(fault) | Doubt::TriggerNotFired(fault) = doubt
-                    && let Some(idle) = standing().find(|it| matches!(it, Doubt::FaultIdle(other) if other == fault))
+                    && let Some(idle) = standing()
+                        .find(|it| matches!(it, Doubt::FaultIdle(other) if other == fault))
                 {
                     *doubt = idle.clone();
                 }
@@ -82,9 +114,18 @@ mod tests {
     use super::*;
 
     fn round(standing: &[Doubt], withdrawn: &[Doubt]) -> Effects {
-        let withdrawn = withdrawn.iter().cloned().map(Caveat::new).inspect(Caveat::withdraw);
+        let withdrawn = withdrawn
+            .iter()
+            .cloned()
+            .map(Caveat::new)
+            .inspect(Caveat::withdraw);
         Effects {
-            caveats: standing.iter().cloned().map(Caveat::new).chain(withdrawn).collect(),
+            caveats: standing
+                .iter()
+                .cloned()
+                .map(Caveat::new)
+                .chain(withdrawn)
+                .collect(),
             had_overlap: false,
             has_passed: true,
         }
@@ -94,17 +135,42 @@ mod tests {
     fn a_doubt_stands_unless_any_round_has_had_its_effect() {
         let [a, b, c] = ["a", "b", "c"].map(|name| move || name.to_owned());
         let mut untested = Untested::default();
-        untested.add(round(&[FaultNotRun(c())], &[NoTear(b()), RoleNotFound(b())]), false);
-        untested.add(round(&[NoTear(a()), RoleNotFound(a()), TriggerNotFired(a()), TriggerNotFired(b())], &[]), true);
-        untested.add(round(&[FaultIdle(b())], &[FaultIdle(a()), TriggerNotFired(b())]), false);
+        untested.add(
+            round(&[FaultNotRun(c())], &[NoTear(b()), RoleNotFound(b())]),
+            false,
+        );
+        untested.add(
+            round(
+                &[
+                    NoTear(a()),
+                    RoleNotFound(a()),
+                    TriggerNotFired(a()),
+                    TriggerNotFired(b()),
+                ],
+                &[],
+            ),
+            true,
+        );
+        untested.add(
+            round(&[FaultIdle(b())], &[FaultIdle(a()), TriggerNotFired(b())]),
+            false,
+        );
         assert_eq!(untested.doubts(), [RoleNotFound(a()), FaultIdle(b())]);
     }
 
     #[test]
     fn a_schedule_needs_a_pass_only_for_what_chance_can_give() {
-        let needs = |standing: &[Doubt], withdrawn: &[Doubt]| needs_pass(&round(standing, withdrawn).caveats);
+        let needs = |standing: &[Doubt], withdrawn: &[Doubt]| {
+            needs_pass(&round(standing, withdrawn).caveats)
+        };
         assert!(needs(&[NoTear("a".into())], &[NoFile("a".into())]));
         assert!(!needs(&[NoTear("a".into())], &[NoTear("b".into())]));
-        assert!(!needs(&[ExemptFile { node: "a".into(), path: "log".into() }], &[]));
+        assert!(!needs(
+            &[ExemptFile {
+                node: "a".into(),
+                path: "log".into()
+            }],
+            &[]
+        ));
     }
 }

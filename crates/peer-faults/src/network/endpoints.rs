@@ -15,7 +15,9 @@ use peer_runtime::scope::Nodes;
 /// net.cut(net.client(), [&nodes[0], &nodes[2]]).await?;
 /// # Ok(()) }
 /// ```
-#[diagnostic::on_unimplemented(note = "pass `&nodes[0]`, `&nodes[1..]`, `[&a, &b]`, or an `Endpoint`")]
+#[diagnostic::on_unimplemented(
+    note = "pass `&nodes[0]`, `&nodes[1..]`, `[&a, &b]`, or an `Endpoint`"
+)]
 pub trait Endpoints {
     /// Returns one entry per member of this side: its name for error messages, and its endpoint if it is in a network.
     #[doc(hidden)]

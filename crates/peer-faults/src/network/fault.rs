@@ -62,7 +62,11 @@ impl Operation {
         Error::new(ErrorKind::BadOption, self.name, problem)
     }
 
-    pub(super) fn endpoint(&self, name: &str, endpoint: Option<Endpoint>) -> Result<Endpoint, Error> {
+    pub(super) fn endpoint(
+        &self,
+        name: &str,
+        endpoint: Option<Endpoint>,
+    ) -> Result<Endpoint, Error> {
         match endpoint {
             Some(endpoint) if endpoint.network == self.session.client().network => Ok(endpoint),
             Some(_) => Err(self.invalid(format!("{name} is in another network"))),
@@ -79,7 +83,9 @@ impl Operation {
             for (name, endpoint) in side {
                 let host = self.endpoint(name, *endpoint)?.host();
                 if !may_overlap && all.iter().any(|earlier| earlier.contains(&host)) {
-                    return Err(self.invalid(format!("{name} ({}) is on two sides", host_name(host))));
+                    return Err(
+                        self.invalid(format!("{name} ({}) is on two sides", host_name(host)))
+                    );
                 }
                 hosts.insert(host);
             }
@@ -98,19 +104,38 @@ impl Operation {
 
     /// The sides as reports show them: `nodes[0] nodes[1] | n3`.
     pub(super) fn names(&self, sides: &[Hosts], between: &str) -> String {
-        let names = |side: &Hosts| side.iter().map(|host| self.session.shown(*host)).collect::<Vec<_>>().join(" ");
+        let names = |side: &Hosts| {
+            side.iter()
+                .map(|host| self.session.shown(*host))
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
         sides.iter().map(names).collect::<Vec<_>>().join(between)
     }
 
     /// Injects the fault `rule`. The report's timeline shows the fault as an interval labelled `text`, across the peers
     /// on `hosts`.
-    pub(super) async fn inject(self, rule: Rule, text: String, hosts: Hosts) -> Result<NetFault, Error> {
-        let Self { name, scope, session } = self;
+    pub(super) async fn inject(
+        self,
+        rule: Rule,
+        text: String,
+        hosts: Hosts,
+    ) -> Result<NetFault, Error> {
+        let Self {
+            name,
+            scope,
+            session,
+        } = self;
         let (sender, mut band) = oneshot::channel();
         // The receiver is gone if the caller has stopped waiting.
-        let begun = move |band: &FaultBand| (scope.add_band(band), drop(sender.send(band.clone()))).0;
+        let begun =
+            move |band: &FaultBand| (scope.add_band(band), drop(sender.send(band.clone()))).0;
         let number = session.inject(name, rule, (text, hosts), begun).await?;
-        Ok(NetFault { session, number, band: band.try_recv().ok() })
+        Ok(NetFault {
+            session,
+            number,
+            band: band.try_recv().ok(),
+        })
     }
 }
 

@@ -33,7 +33,14 @@ pub struct Link {
 
 impl Link {
     pub(super) fn new(operation: Operation, sides: [Side; 2], effect: Effect) -> Self {
-        Self { operation, sides, rule: Rule { effect, ..Rule::default() } }
+        Self {
+            operation,
+            sides,
+            rule: Rule {
+                effect,
+                ..Rule::default()
+            },
+        }
     }
 
     /// Affects only frames from the first side to the second. A one-way cut stalls a TCP connection in both directions,
@@ -87,14 +94,18 @@ impl Link {
     }
 
     async fn inject(self) -> Result<NetFault, Error> {
-        let Self { operation, sides, mut rule } = self;
+        let Self {
+            operation,
+            sides,
+            mut rule,
+        } = self;
         if let Some(problem) = rule.effect.problem() {
             return Err(operation.invalid(problem));
         }
         if rule.effect.is_cut && rule.effect != Effect::cut() {
-            return Err(
-                operation.invalid("a cut drops every frame, so it cannot have other effects: use `link` for those")
-            );
+            return Err(operation.invalid(
+                "a cut drops every frame, so it cannot have other effects: use `link` for those",
+            ));
         }
         let port = match rule.port {
             Some(0) => return Err(operation.invalid("port 0 cannot match any traffic")),
@@ -103,7 +114,10 @@ impl Link {
         };
         rule.sides = operation.hosts(&sides, !rule.effect.is_cut)?;
         let between = operation.names(&rule.sides, if rule.is_one_way { " -> " } else { " <-> " });
-        let (text, hosts) = (format!("{}: {between}{port}", rule.effect), fault::union(&rule.sides));
+        let (text, hosts) = (
+            format!("{}: {between}{port}", rule.effect),
+            fault::union(&rule.sides),
+        );
         operation.inject(rule, text, hosts).await
     }
 }

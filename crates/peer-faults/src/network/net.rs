@@ -188,7 +188,10 @@ impl Net {
 
     fn of(scope: Scope) -> Option<Self> {
         let session: Arc<dyn Any + Send + Sync> = scope.network().session().ok()??;
-        Some(Self { session: session.downcast().ok()?, scope })
+        Some(Self {
+            session: session.downcast().ok()?,
+            scope,
+        })
     }
 
     /// Creates the context for one method call. If a test uses its group's `Net`, the call is attributed to the test
@@ -196,7 +199,11 @@ impl Net {
     fn operation(&self, name: &'static str) -> Operation {
         let current = Self::current().filter(|current| current.client() == self.client());
         let Self { scope, session } = current.unwrap_or_else(|| self.clone());
-        Operation { name, scope, session }
+        Operation {
+            name,
+            scope,
+            session,
+        }
     }
 
     /// Reserves an address for the start option [`network`](peer_runtime::StartOptions::network). See [`Endpoint`].
@@ -216,7 +223,10 @@ impl Net {
     /// # Ok(()) }
     /// ```
     pub fn endpoint(&self, peer: &Peer) -> Result<Endpoint, Error> {
-        self.operation("endpoint").endpoint(&format!("node `{}`", peer.name()), peer.options().endpoint())
+        self.operation("endpoint").endpoint(
+            &format!("node `{}`", peer.name()),
+            peer.options().endpoint(),
+        )
     }
 
     /// Returns the endpoint of the test itself. A fault affects the test's traffic only if the fault names this
@@ -247,9 +257,22 @@ impl Net {
     pub async fn isolate(&self, nodes: impl Endpoints) -> Result<NetFault, Error> {
         let operation = self.operation("isolate");
         let mut sides = operation.hosts(&[nodes.__endpoints()], false)?;
-        let (text, isolated) = (format!("isolate: {}", operation.names(&sides, "")), fault::union(&sides));
+        let (text, isolated) = (
+            format!("isolate: {}", operation.names(&sides, "")),
+            fault::union(&sides),
+        );
         sides.push(NODES.filter(|host| !isolated.contains(host)).collect());
-        operation.inject(Rule { sides, effect: Effect::cut(), ..Rule::default() }, text, isolated).await
+        operation
+            .inject(
+                Rule {
+                    sides,
+                    effect: Effect::cut(),
+                    ..Rule::default()
+                },
+                text,
+                isolated,
+            )
+            .await
     }
 
     /// Cuts two or more sides off from each other. A node that is on no side can still reach all nodes. Listing a node
@@ -261,33 +284,73 @@ impl Net {
     /// net.partition([&nodes[..2], &nodes[2..]]).await?;
     /// # Ok(()) }
     /// ```
-    pub async fn partition(&self, sides: impl IntoIterator<Item: Endpoints>) -> Result<NetFault, Error> {
+    pub async fn partition(
+        &self,
+        sides: impl IntoIterator<Item: Endpoints>,
+    ) -> Result<NetFault, Error> {
         let operation = self.operation("partition");
         let sides: Vec<_> = sides.into_iter().map(|side| side.__endpoints()).collect();
         if sides.len() < 2 {
-            return Err(operation.invalid("it needs at least two sides").hint("`isolate` takes one side"));
+            return Err(operation
+                .invalid("it needs at least two sides")
+                .hint("`isolate` takes one side"));
         }
         let sides = operation.hosts(&sides, false)?;
-        let (text, hosts) = (format!("partition: {}", operation.names(&sides, " | ")), fault::union(&sides));
-        operation.inject(Rule { sides, effect: Effect::cut(), ..Rule::default() }, text, hosts).await
+        let (text, hosts) = (
+            format!("partition: {}", operation.names(&sides, " | ")),
+            fault::union(&sides),
+        );
+        operation
+            .inject(
+                Rule {
+                    sides,
+                    effect: Effect::cut(),
+                    ..Rule::default()
+                },
+                text,
+                hosts,
+            )
+            .await
     }
 
     /// Places `nodes` in a ring, and cuts each node off from all but its `reach` nearest neighbours on either side.
     pub(crate) async fn ring(&self, nodes: &[Peer], reach: usize) -> Result<NetFault, Error> {
         let operation = self.operation("ring");
         let sides = operation.hosts(&Vec::from_iter(nodes.iter().map(Peer::__endpoints)), false)?;
-        let (text, hosts) = (format!("ring: {}", operation.names(&sides, " - ")), fault::union(&sides));
-        operation.inject(Rule { sides, ring_reach: reach, effect: Effect::cut(), ..Rule::default() }, text, hosts).await
+        let (text, hosts) = (
+            format!("ring: {}", operation.names(&sides, " - ")),
+            fault::union(&sides),
+        );
+        operation
+            .inject(
+                Rule {
+                    sides,
+                    ring_reach: reach,
+                    effect: Effect::cut(),
+                    ..Rule::default()
+                },
+                text,
+                hosts,
+            )
+            .await
     }
 
     /// Silently drops all frames between two sides. See [`Link`] to restrict the cut to one direction or one port.
     pub fn cut(&self, one: impl Endpoints, other: impl Endpoints) -> Link {
-        Link::new(self.operation("cut"), [one.__endpoints(), other.__endpoints()], Effect::cut())
+        Link::new(
+            self.operation("cut"),
+            [one.__endpoints(), other.__endpoints()],
+            Effect::cut(),
+        )
     }
 
     /// Degrades the links between two sides, which may overlap. See [`Link`].
     pub fn link(&self, one: impl Endpoints, other: impl Endpoints) -> Link {
-        Link::new(self.operation("link"), [one.__endpoints(), other.__endpoints()], Effect::default())
+        Link::new(
+            self.operation("link"),
+            [one.__endpoints(), other.__endpoints()],
+            Effect::default(),
+        )
     }
 
     /// Resets both ends of each open TCP connection between two sides, even across a cut. Returns the number of
@@ -303,7 +366,16 @@ impl Net {
         let operation = self.operation("reset");
         let sides = operation.hosts(&[one.__endpoints(), other.__endpoints()], true)?;
         let text = format!("reset: {}", operation.names(&sides, " <-> "));
-        let (connections, band) = operation.session.reset(Rule { sides, ..Rule::default() }, text).await?;
+        let (connections, band) = operation
+            .session
+            .reset(
+                Rule {
+                    sides,
+                    ..Rule::default()
+                },
+                text,
+            )
+            .await?;
         operation.scope.add_band(&band);
         Ok(connections)
     }
@@ -331,13 +403,19 @@ impl Net {
     /// ```
     pub async fn forward(&self, node: &Peer, port: u16) -> Result<SocketAddr, Error> {
         let operation = self.operation("forward");
-        let endpoint = operation.endpoint(&format!("node `{}`", node.name()), node.options().endpoint())?;
+        let endpoint = operation.endpoint(
+            &format!("node `{}`", node.name()),
+            node.options().endpoint(),
+        )?;
         operation.session.forward(endpoint.addr(port)).await
     }
 }
 
 impl fmt::Debug for Net {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Net").field("scope", &self.scope.name()).field("seed", &self.seed()).finish_non_exhaustive()
+        f.debug_struct("Net")
+            .field("scope", &self.scope.name())
+            .field("seed", &self.seed())
+            .finish_non_exhaustive()
     }
 }

@@ -10,27 +10,45 @@ use peer_runtime::process::client::SpawnRequest;
 use peer_switch::network::{Network, unblocked};
 use tokio::net::TcpStream;
 
-const PROXIES: [&str; 6] = ["http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
+const PROXIES: [&str; 6] = [
+    "http_proxy",
+    "https_proxy",
+    "all_proxy",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "ALL_PROXY",
+];
 
 /// Modifies `request` so that the process `name` starts in the namespaces of `endpoint`.
-pub(crate) async fn enter(endpoint: Endpoint, name: Option<String>, request: &mut SpawnRequest) -> Result<(), Error> {
+pub(crate) async fn enter(
+    endpoint: Endpoint,
+    name: Option<String>,
+    request: &mut SpawnRequest,
+) -> Result<(), Error> {
     let network = Network::of(endpoint.network, endpoint.ip)
         .ok_or_else(|| Error::option("network", endpoint, "its network has ended"))?;
     let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
-    request.namespaces = namespaces.map_err(|error| Error::new(ErrorKind::Io, Operation::Start, error.to_string()))?;
+    request.namespaces = namespaces
+        .map_err(|error| Error::new(ErrorKind::Io, Operation::Start, error.to_string()))?;
     if request.user.is_some() {
         // The network's user namespace has only one user. Root can enter the other namespaces without it.
         request.namespaces.retain(|path| !path.ends_with("ns/user"));
     }
     // Remove the proxy variables, because the machine's proxy is unreachable from the network. The option `env` is
     // applied later and can set them again.
-    request.env.splice(..0, PROXIES.map(|name| (name.into(), EnvValue::Remove)));
-    request.env.push((ip::VARIABLE.into(), EnvValue::Set(endpoint.to_string().into())));
+    request
+        .env
+        .splice(..0, PROXIES.map(|name| (name.into(), EnvValue::Remove)));
+    request.env.push((
+        ip::VARIABLE.into(),
+        EnvValue::Set(endpoint.to_string().into()),
+    ));
     Ok(())
 }
 
 /// Connects to `to` from `endpoint`. Call it on the I/O thread.
 pub(crate) async fn connect_from(endpoint: Endpoint, to: SocketAddr) -> io::Result<TcpStream> {
-    let network = Network::of(endpoint.network, endpoint.ip).ok_or(io::ErrorKind::NetworkUnreachable)?;
+    let network =
+        Network::of(endpoint.network, endpoint.ip).ok_or(io::ErrorKind::NetworkUnreachable)?;
     network.connect(endpoint.host(), to).await
 }

@@ -49,11 +49,19 @@ struct SessionState {
 
 impl NetworkSession {
     pub(super) fn new(network: Arc<Network>, switch: Option<Arc<Process>>) -> Arc<Self> {
-        Arc::new(Self { network, switch, state: Mutex::default(), labels: Mutex::default() })
+        Arc::new(Self {
+            network,
+            switch,
+            state: Mutex::default(),
+            labels: Mutex::default(),
+        })
     }
 
     fn endpoint(&self, host: u8) -> Endpoint {
-        Endpoint { network: self.network.setup.id, ip: self.network.setup.subnet.ip(host) }
+        Endpoint {
+            network: self.network.setup.id,
+            ip: self.network.setup.subnet.ip(host),
+        }
     }
 
     pub(crate) fn client(&self) -> Endpoint {
@@ -62,7 +70,10 @@ impl NetworkSession {
 
     /// Returns the name of a host in reports: its node's label, or its host name if there is no label.
     pub(crate) fn shown(&self, host: u8) -> String {
-        self.labels.lock().get(&host).map_or_else(|| host_name(host), ToString::to_string)
+        self.labels
+            .lock()
+            .get(&host)
+            .map_or_else(|| host_name(host), ToString::to_string)
     }
 
     /// Runs `change` with the state locked, so that the switch and the state are updated together. Fails if the scope
@@ -76,7 +87,11 @@ impl NetworkSession {
         let run = move || {
             let mut state = session.state.lock();
             if state.is_closed {
-                return Err(Error::new(ErrorKind::NoScope, operation, "the test or group of this network has ended"));
+                return Err(Error::new(
+                    ErrorKind::NoScope,
+                    operation,
+                    "the test or group of this network has ended",
+                ));
             }
             change(&session.network, &mut state)
                 .map_err(|error| Error::new(ErrorKind::Io, operation, error.to_string()))
@@ -105,7 +120,8 @@ impl NetworkSession {
 
     /// Heals the fault with this rule number, or all of this scope's faults if `number` is `None`.
     pub(crate) async fn heal(self: &Arc<Self>, number: Option<u64>) -> Result<(), Error> {
-        self.change("heal", move |network, state| state.heal(network, number)).await
+        self.change("heal", move |network, state| state.heal(network, number))
+            .await
     }
 
     /// Heals one fault, and returns whether it has matched a frame. Raises no warning if it has not.
@@ -120,9 +136,16 @@ impl NetworkSession {
 
     /// Resets the connections that match `rule`. Returns how many were reset, and the band that represents the reset on
     /// the report's timeline. The band has already ended.
-    pub(crate) async fn reset(self: &Arc<Self>, rule: Rule, text: String) -> Result<(usize, FaultBand), Error> {
+    pub(crate) async fn reset(
+        self: &Arc<Self>,
+        rule: Rule,
+        text: String,
+    ) -> Result<(usize, FaultBand), Error> {
         let reset = move |network: &Network, state: &mut SessionState| {
-            let band = FaultBand::begin(&text, network.peers(&rule.sides.iter().flatten().copied().collect()));
+            let band = FaultBand::begin(
+                &text,
+                network.peers(&rule.sides.iter().flatten().copied().collect()),
+            );
             let connections = network.ask(&Request::Reset(rule))?;
             band.end();
             state.idle.extend((connections == 0).then_some(text));
@@ -170,7 +193,10 @@ impl Session for NetworkSession {
 
     fn label(&self, endpoint: Endpoint, label: &Arc<str>) {
         if endpoint.network == self.client().network {
-            self.labels.lock().entry(endpoint.host()).or_insert_with(|| Arc::clone(label));
+            self.labels
+                .lock()
+                .entry(endpoint.host())
+                .or_insert_with(|| Arc::clone(label));
         }
     }
 
@@ -181,14 +207,35 @@ impl Session for NetworkSession {
     fn report(&self, has_failed: bool) -> io::Result<NetworkReport> {
         let state = self.state.lock();
         let traffic: Traffic = self.network.ask(&Request::Traffic)?;
-        let idle = state.faults.iter().filter(|(number, _)| traffic.hits.get(number) == Some(&0));
-        let idle: Vec<&str> = state.idle.iter().chain(idle.map(|(_, (text, _))| text)).map(String::as_str).collect();
-        let mut report = NetworkReport { doubts: doubts(&traffic, &idle), ..NetworkReport::default() };
+        let idle = state
+            .faults
+            .iter()
+            .filter(|(number, _)| traffic.hits.get(number) == Some(&0));
+        let idle: Vec<&str> = state
+            .idle
+            .iter()
+            .chain(idle.map(|(_, (text, _))| text))
+            .map(String::as_str)
+            .collect();
+        let mut report = NetworkReport {
+            doubts: doubts(&traffic, &idle),
+            ..NetworkReport::default()
+        };
         if has_failed {
             let shown = |host| self.shown(host);
-            report.traffic = Some(traffic::summary(&traffic, self.network.setup, self.switch.is_some(), &shown));
-            report.files.push((traffic::FILE, traffic::table(&traffic, usize::MAX, &host_name).into_bytes()));
-            report.files.push(("network.pcapng", self.network.ask(&Request::Capture)?));
+            report.traffic = Some(traffic::summary(
+                &traffic,
+                self.network.setup,
+                self.switch.is_some(),
+                &shown,
+            ));
+            report.files.push((
+                traffic::FILE,
+                traffic::table(&traffic, usize::MAX, &host_name).into_bytes(),
+            ));
+            report
+                .files
+                .push(("network.pcapng", self.network.ask(&Request::Capture)?));
         }
         Ok(report)
     }
@@ -204,7 +251,10 @@ impl Session for NetworkSession {
 
     fn end(&self) {
         let mut state = self.state.lock();
-        state.forwards.drain(..).for_each(|task| io_thread::abort(&task));
+        state
+            .forwards
+            .drain(..)
+            .for_each(|task| io_thread::abort(&task));
         self.network.give_back(&std::mem::take(&mut state.hosts));
         if let Some(switch) = &self.switch {
             self.network.end();
@@ -216,9 +266,14 @@ impl Session for NetworkSession {
 
 impl SessionState {
     fn heal(&mut self, network: &Network, only: Option<u64>) -> io::Result<()> {
-        let numbers = only.map_or_else(|| self.faults.keys().copied().collect(), |number| vec![number]);
+        let numbers = only.map_or_else(
+            || self.faults.keys().copied().collect(),
+            |number| vec![number],
+        );
         for (number, frames) in network.ask::<Hits>(&Request::Heal(numbers))? {
-            let Some((text, band)) = self.faults.remove(&number) else { continue };
+            let Some((text, band)) = self.faults.remove(&number) else {
+                continue;
+            };
             band.end();
             self.idle.extend((frames == 0).then_some(text));
         }
@@ -230,8 +285,19 @@ impl SessionState {
 /// no frame.
 fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
     let mut seen = HashSet::new();
-    let idle = idle.iter().filter(|fault| seen.insert(**fault)).map(|fault| Doubt::NoTraffic((*fault).to_owned()));
-    let frames = traffic.pairs.values().map(|counts| &counts.overload).chain(traffic.unread.values()).sum();
-    let overload = Doubt::Overload { frames, are_buffers_full: !traffic.unread.is_empty() };
+    let idle = idle
+        .iter()
+        .filter(|fault| seen.insert(**fault))
+        .map(|fault| Doubt::NoTraffic((*fault).to_owned()));
+    let frames = traffic
+        .pairs
+        .values()
+        .map(|counts| &counts.overload)
+        .chain(traffic.unread.values())
+        .sum();
+    let overload = Doubt::Overload {
+        frames,
+        are_buffers_full: !traffic.unread.is_empty(),
+    };
     idle.chain((frames > 0).then_some(overload)).collect()
 }

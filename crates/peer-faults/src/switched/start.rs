@@ -24,18 +24,38 @@ pub(crate) async fn start(
     let failed = |kind, what: String| Error::new(kind, "creating a network", what);
     let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
     redirect_process().map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
-    let chosen = setting::seed().map_err(|problem| failed(ErrorKind::BadOption, problem.to_string()))?;
+    let chosen =
+        setting::seed().map_err(|problem| failed(ErrorKind::BadOption, problem.to_string()))?;
     let seed = seed.or(chosen).unwrap_or_else(seed::fresh);
     let node = launch::request(&Resolved::default())?;
-    let request = SpawnRequest { args: vec![SWITCH.into()], stdin: Stdin::Socket, output: Output::Console, ..node };
+    let request = SpawnRequest {
+        args: vec![SWITCH.into()],
+        stdin: Stdin::Socket,
+        output: Output::Console,
+        ..node
+    };
     let spawned = io_thread::run(client::spawn(request, None)).await;
-    let Spawned { process, stdin, console, .. } =
-        spawned.unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into())).map_err(broken)?;
+    let Spawned {
+        process,
+        stdin,
+        console,
+        ..
+    } = spawned
+        .unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into()))
+        .map_err(broken)?;
     // No cleanup is needed if a later step fails, because the switch exits when its socket closes.
     let network = Network::register(seed, process.pid, stdin.into()).map_err(broken)?;
-    let (network, set_up) = unblocked(move || (Arc::clone(&network), network.ask(&network.setup))).await;
+    let (network, set_up) =
+        unblocked(move || (Arc::clone(&network), network.ask(&network.setup))).await;
     if let Some((is_refused, problem)) = set_up.map_err(broken)? {
-        return Err(failed(if is_refused { ErrorKind::NotAvailable } else { ErrorKind::Io }, problem));
+        return Err(failed(
+            if is_refused {
+                ErrorKind::NotAvailable
+            } else {
+                ErrorKind::Io
+            },
+            problem,
+        ));
     }
     io_thread::spawn(watch(Arc::clone(&process), console, on_lost));
     Ok(NetworkSession::new(network, Some(process)))
@@ -45,9 +65,14 @@ async fn watch(switch: Arc<Process>, console: Option<OwnedFd>, on_lost: impl FnO
     let reason = switch.ended().await;
     if !switch.is_to_end() {
         let mut output = [0; 1024];
-        let length = console.and_then(|console| rustix::io::read(console, &mut output).ok()).unwrap_or_default();
+        let length = console
+            .and_then(|console| rustix::io::read(console, &mut output).ok())
+            .unwrap_or_default();
         let output = String::from_utf8_lossy(&output[..length]);
-        let report = format!("the switch of the network (os pid {}) has ended: {reason}\n{output}", switch.pid);
+        let report = format!(
+            "the switch of the network (os pid {}) has ended: {reason}\n{output}",
+            switch.pid
+        );
         on_lost(report.trim_end().to_owned());
     }
 }

@@ -39,13 +39,20 @@ impl Agenda {
     }
 
     pub(super) fn add(&self, finding: usize, shrinking: Shrinking) {
-        self.state.lock().findings.push_back((finding, Arc::new(shrinking)));
+        self.state
+            .lock()
+            .findings
+            .push_back((finding, Arc::new(shrinking)));
     }
 
     /// Waits until a finding has a job. Returns false if none can come any more.
     pub(super) fn wait_for_job(&self) -> bool {
         let mut state = self.state.lock();
-        while !state.findings.iter().any(|(_, shrinking)| shrinking.has_job()) {
+        while !state
+            .findings
+            .iter()
+            .any(|(_, shrinking)| shrinking.has_job())
+        {
             if state.busy == 0 {
                 return false;
             }
@@ -57,11 +64,16 @@ impl Agenda {
     pub(super) fn take(&self) -> Option<(Arc<Shrinking>, Job)> {
         let findings = &mut self.state.lock().findings;
         findings.rotate_left(findings.len().min(1));
-        findings.iter().find_map(|(_, shrinking)| Some((Arc::clone(shrinking), shrinking.take()?)))
+        findings
+            .iter()
+            .find_map(|(_, shrinking)| Some((Arc::clone(shrinking), shrinking.take()?)))
     }
 
     /// Keeps the findings for which `goes_on` returns true.
     pub(super) fn retain(&self, mut goes_on: impl FnMut(usize, &Shrinking) -> bool) {
-        self.state.lock().findings.retain(|(finding, shrinking)| goes_on(*finding, shrinking));
+        self.state
+            .lock()
+            .findings
+            .retain(|(finding, shrinking)| goes_on(*finding, shrinking));
     }
 }

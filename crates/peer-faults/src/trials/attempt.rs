@@ -17,19 +17,40 @@ use crate::seed::Drawing;
 /// Runs one attempt of a test. If the attempt fails, adds the fault schedule to the outcome.
 pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome {
     // The harness reports an invalid `PEER_SEED`.
-    let first = if round > 1 { setting::seed().ok().flatten() } else { None };
+    let first = if round > 1 {
+        setting::seed().ok().flatten()
+    } else {
+        None
+    };
     let round_seed = first.map(|first| Drawing::of(first).of_round(first, round));
-    let run = |voice| Ran::new(attempting, Trial { round_seed, ..Trial::default() }, voice);
+    let run = |voice| {
+        Ran::new(
+            attempting,
+            Trial {
+                round_seed,
+                ..Trial::default()
+            },
+            voice,
+        )
+    };
     // A saved failure may be rare, so its replay gets several runs to fail.
-    let limit = shrink_limit().ok().flatten().filter(|_| setting::text("PEER_NEMESIS").is_some());
+    let limit = shrink_limit()
+        .ok()
+        .flatten()
+        .filter(|_| setting::text("PEER_NEMESIS").is_some());
     let (end, mut ran) = (Deadline::after(limit.unwrap_or_default()), run(Voice::Loud));
     for number in 2..=MEASUREMENTS {
-        if !ran.verdict.is_ok() || ran.trial.plan.get().is_none() || end.left().is_zero() || (attempting.is_pointless)()
+        if !ran.verdict.is_ok()
+            || ran.trial.plan.get().is_none()
+            || end.left().is_zero()
+            || (attempting.is_pointless)()
         {
             break;
         }
         ran.notes.into_iter().for_each(|note| attempting.note(note));
-        attempting.note(Note::Progress(format!("no failure to shrink yet; run {number} of {MEASUREMENTS}")));
+        attempting.note(Note::Progress(format!(
+            "no failure to shrink yet; run {number} of {MEASUREMENTS}"
+        )));
         ran = run(Voice::Quiet);
     }
     conclude(ran, attempting)
@@ -38,18 +59,32 @@ pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome
 /// Adds what the report of an ordinary attempt needs.
 pub(super) fn conclude(mut ran: Ran, attempting: &Attempting<'_>) -> AttemptOutcome {
     let progress = |text| attempting.note(Note::Progress(text));
-    std::mem::take(&mut ran.notes).into_iter().for_each(|note| attempting.note(note));
+    std::mem::take(&mut ran.notes)
+        .into_iter()
+        .for_each(|note| attempting.note(note));
     if let Some(summary) = ran.trial.summary().filter(|_| ran.verdict.is_ok()) {
         progress(summary.clone());
         ran.outcome.attempt.comments.push(summary);
     }
-    let (Some(file), Some(played)) = (ran.file, ran.trial.played()) else { return ran.outcome };
-    add_replay(&mut ran.outcome, attempting.test, &ran.trial, file, !played.steps.is_empty());
+    let (Some(file), Some(played)) = (ran.file, ran.trial.played()) else {
+        return ran.outcome;
+    };
+    add_replay(
+        &mut ran.outcome,
+        attempting.test,
+        &ran.trial,
+        file,
+        !played.steps.is_empty(),
+    );
     // Ignore an invalid `PEER_SHRINK` value here, because the nemesis has already rejected it.
     if let Ok(Some(limit)) = shrink_limit()
         && let Some(shrinking) = Shrinking::of(&ran, limit)
     {
-        progress(format!("failed with {}; shrinking for up to {}", played.brief(), humantime::format_duration(limit)));
+        progress(format!(
+            "failed with {}; shrinking for up to {}",
+            played.brief(),
+            humantime::format_duration(limit)
+        ));
         while !(attempting.is_pointless)()
             && let Some(job) = shrinking.take()
         {
@@ -57,10 +92,11 @@ pub(super) fn conclude(mut ran: Ran, attempting: &Attempting<'_>) -> AttemptOutc
         }
         let shrunk = shrinking.result();
         ran.outcome.attempt.add_shrunk(&shrunk);
-        ran.outcome
-            .contents
-            .attachments
-            .extend(shrunk.files().map(|(name, text)| (name.into(), text.as_bytes().into())));
+        ran.outcome.contents.attachments.extend(
+            shrunk
+                .files()
+                .map(|(name, text)| (name.into(), text.as_bytes().into())),
+        );
     }
     ran.outcome
 }

@@ -29,12 +29,18 @@ use super::tally::{PlayedRound, Tally};
 use crate::nemesis::{Effects, Fitness, Guide, Hunt, SHRINK, Sightings, Trial, shrink_limit};
 use crate::seed::Drawing;
 
-const OVERLONG: &str = "it was longer than an ordinary run, and exceeded the `timetrap` of the test";
+const OVERLONG: &str =
+    "it was longer than an ordinary run, and exceeded the `timetrap` of the test";
 
 pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
     let attempting = &harness.attempting;
     let is_guided = !setting::text("PEER_GUIDE").is_some_and(|text| setting::is_off(&text));
-    let summary = Campaign { test: attempting.test.path(), limit: harness.limit, is_guided, ..Campaign::default() };
+    let summary = Campaign {
+        test: attempting.test.path(),
+        limit: harness.limit,
+        is_guided,
+        ..Campaign::default()
+    };
     let rounds = Rounds {
         harness,
         since: Instant::now(),
@@ -54,7 +60,9 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
         let busy = rounds.agenda.busy();
         // If a thread cannot start, the campaign has fewer rounds at once.
         let _ = thread::Builder::new().spawn_scoped(threads, || {
-            let Ok(seed) = *rounds.fitness.wait() else { return };
+            let Ok(seed) = *rounds.fitness.wait() else {
+                return;
+            };
             rounds.publish(State::Running);
             for _ in 1..harness.parallel {
                 let rounds = &rounds;
@@ -62,13 +70,27 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
             }
         });
         let _no_nemesis = NoNemesis(&rounds.fitness);
-        let first = Ran::new(attempting, Trial { hunt: Some(rounds.hunt(true)), ..Trial::default() }, Voice::Loud);
-        let Some(&Ok(seed)) = rounds.fitness.get() else { return Some(first) };
-        expected = Expected { policy: first.policy, has_time: rounds.since.elapsed() < harness.limit / 2 };
+        let first = Ran::new(
+            attempting,
+            Trial {
+                hunt: Some(rounds.hunt(true)),
+                ..Trial::default()
+            },
+            Voice::Loud,
+        );
+        let Some(&Ok(seed)) = rounds.fitness.get() else {
+            return Some(first);
+        };
+        expected = Expected {
+            policy: first.policy,
+            has_time: rounds.since.elapsed() < harness.limit / 2,
+        };
         rounds.add(first, 1);
         for doubt in rounds.untested(&expected) {
             if let Doubt::TriggerNotFired(fault) = doubt {
-                attempting.note(Note::Campaign(format!("the trigger `{fault}` has not fired in the first round")));
+                attempting.note(Note::Campaign(format!(
+                    "the trigger `{fault}` has not fired in the first round"
+                )));
             }
         }
         drop(busy);
@@ -76,9 +98,17 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
         rounds.work(seed);
         None
     });
-    let Some(first) = ordinary else { return CampaignOutcome::Campaign(rounds.end(&expected)) };
-    if let Some(Err(why)) = rounds.fitness.get().filter(|_| first.trial.plan.get().is_some()) {
-        attempting.note(Note::Campaign(format!("PEER_CAMPAIGN runs this test only once, because {why}")));
+    let Some(first) = ordinary else {
+        return CampaignOutcome::Campaign(rounds.end(&expected));
+    };
+    if let Some(Err(why)) = rounds
+        .fitness
+        .get()
+        .filter(|_| first.trial.plan.get().is_some())
+    {
+        attempting.note(Note::Campaign(format!(
+            "PEER_CAMPAIGN runs this test only once, because {why}"
+        )));
     }
     CampaignOutcome::Ordinary(Box::new(conclude(first, attempting)))
 }
@@ -121,7 +151,12 @@ struct Last {
 
 impl Rounds<'_> {
     fn hunt(&self, is_first: bool) -> Hunt {
-        Hunt { is_first, guide: self.guide.clone(), log: Mutex::default(), fitness: Arc::clone(&self.fitness) }
+        Hunt {
+            is_first,
+            guide: self.guide.clone(),
+            log: Mutex::default(),
+            fitness: Arc::clone(&self.fitness),
+        }
     }
 
     fn time_left(&self) -> Duration {
@@ -129,7 +164,11 @@ impl Rounds<'_> {
     }
 
     fn is_stopped(&self) -> bool {
-        let has_skipped = self.last.lock().as_ref().is_some_and(|last| last.verdict.is_skip());
+        let has_skipped = self
+            .last
+            .lock()
+            .as_ref()
+            .is_some_and(|last| last.verdict.is_skip());
         has_skipped || (self.harness.attempting.is_pointless)()
     }
 
@@ -138,8 +177,13 @@ impl Rounds<'_> {
         let attempting = &self.harness.attempting;
         loop {
             let turn = self.turn.lock();
-            let has_work = !self.is_stopped() && (!self.time_left().is_zero() || self.agenda.wait_for_job());
-            let Some(_slots) = has_work.then(self.harness.acquire).flatten().filter(|_| !self.is_stopped()) else {
+            let has_work =
+                !self.is_stopped() && (!self.time_left().is_zero() || self.agenda.wait_for_job());
+            let Some(_slots) = has_work
+                .then(self.harness.acquire)
+                .flatten()
+                .filter(|_| !self.is_stopped())
+            else {
                 return;
             };
             let (_busy, job) = (self.agenda.busy(), self.agenda.take());
@@ -150,7 +194,11 @@ impl Rounds<'_> {
             } else if !self.time_left().is_zero() {
                 let round = self.begun.fetch_add(1, Ordering::Relaxed) + 1;
                 let seed = Drawing::Combined.of_round(first, round);
-                let trial = Trial { round_seed: Some(seed), hunt: Some(self.hunt(false)), ..Trial::default() };
+                let trial = Trial {
+                    round_seed: Some(seed),
+                    hunt: Some(self.hunt(false)),
+                    ..Trial::default()
+                };
                 self.add(Ran::new(attempting, trial, Voice::Quiet), round);
             }
         }
@@ -158,8 +206,15 @@ impl Rounds<'_> {
 
     /// Returns for how long a new finding is shrunk. A late one gets some time beyond the end of the campaign.
     fn shrinking_time(&self) -> Option<Duration> {
-        let wanted = if setting::text("PEER_SHRINK").is_some() { shrink_limit().ok()?? } else { SHRINK };
-        let end = self.harness.limit.saturating_add(SHRINK.min(self.harness.limit / 2));
+        let wanted = if setting::text("PEER_SHRINK").is_some() {
+            shrink_limit().ok()??
+        } else {
+            SHRINK
+        };
+        let end = self
+            .harness
+            .limit
+            .saturating_add(SHRINK.min(self.harness.limit / 2));
         Some(wanted.min(end.saturating_sub(self.since.elapsed())))
     }
 
@@ -168,12 +223,29 @@ impl Rounds<'_> {
         let attempting = &self.harness.attempting;
         // A round may have so many faults that few operations succeed. That is no defect of the system.
         // Nor is it one that the test's time limit does not suffice for a longer run than the test has asked for.
-        let is_overlong = matches!(ran.cause, Some(Cause::InTest { verdict: TestVerdict::TimedOut(_), .. }))
-            && ran.trial.plan.get().is_some_and(|plan| plan.is_long);
+        let is_overlong = matches!(
+            ran.cause,
+            Some(Cause::InTest {
+                verdict: TestVerdict::TimedOut(_),
+                ..
+            })
+        ) && ran.trial.plan.get().is_some_and(|plan| plan.is_long);
         let is_inconclusive = round > 1 && (ran.cause == Some(Cause::Inconclusive) || is_overlong);
-        if let Some(problem) = ran.outcome.attempt.problem.as_ref().filter(|_| is_inconclusive) {
-            let why = if is_overlong { OVERLONG } else { problem.message().lines().next().unwrap_or_default() };
-            ran.notes.push(Note::Caveat(format!("round {round} of the campaign was inconclusive: {why}")));
+        if let Some(problem) = ran
+            .outcome
+            .attempt
+            .problem
+            .as_ref()
+            .filter(|_| is_inconclusive)
+        {
+            let why = if is_overlong {
+                OVERLONG
+            } else {
+                problem.message().lines().next().unwrap_or_default()
+            };
+            ran.notes.push(Note::Caveat(format!(
+                "round {round} of the campaign was inconclusive: {why}"
+            )));
         }
         for note in std::mem::take(&mut ran.notes) {
             match &note {
@@ -186,17 +258,27 @@ impl Rounds<'_> {
         }
         // The lines of a crash report are rare, but no events of a working server.
         let has_crashed = matches!(ran.cause, Some(Cause::InNode(_) | Cause::Exit(_)));
-        let log = ran.trial.hunt.as_ref().filter(|_| !has_crashed).map(|hunt| std::mem::take(&mut *hunt.log.lock()));
+        let log = ran
+            .trial
+            .hunt
+            .as_ref()
+            .filter(|_| !has_crashed)
+            .map(|hunt| std::mem::take(&mut *hunt.log.lock()));
         let injected = ran.trial.effective();
         let sightings = Sightings::of(log.unwrap_or_default(), &injected);
-        self.guide.iter().for_each(|guide| guide.lock().learn(&sightings, &injected));
+        self.guide
+            .iter()
+            .for_each(|guide| guide.lock().learn(&sightings, &injected));
         let effects = Effects {
             has_passed: ran.verdict.is_ok(),
             caveats: std::mem::take(&mut ran.caveats),
             had_overlap: ran.trial.had_overlap(),
         };
         self.tally.lock().untested.add(effects, round == 1);
-        let faults = injected.iter().map(|injection| injection.circumstances()).collect();
+        let faults = injected
+            .iter()
+            .map(|injection| injection.circumstances())
+            .collect();
         let has_failed = ran.cause.is_some() && !is_inconclusive;
         self.tally.lock().count(PlayedRound {
             faults,
@@ -218,22 +300,38 @@ impl Rounds<'_> {
         if last.as_ref().is_some_and(|last| !last.verdict.is_ok()) {
             return discard(ran.outcome, &self.harness.attempting);
         }
-        *last = Some(Last { outcome: ran.outcome, verdict: ran.verdict });
+        *last = Some(Last {
+            outcome: ran.outcome,
+            verdict: ran.verdict,
+        });
     }
 
     /// Reports a failure if its cause is new. Its bundle is written before the shrinking, which an interrupt may end.
     fn failed(&self, mut ran: Ran, round: u32) {
-        let (attempting, seed) = (&self.harness.attempting, ran.trial.seed.get().copied().or(ran.trial.round_seed));
+        let (attempting, seed) = (
+            &self.harness.attempting,
+            ran.trial.seed.get().copied().or(ran.trial.round_seed),
+        );
         let mut tally = self.tally.lock();
-        let found =
-            ran.cause.as_ref().and_then(|it| tally.find(it, round, seed.unwrap_or_default(), self.since.elapsed()));
-        let Some(index) = found else { return (drop(tally), discard(ran.outcome, attempting)).1 };
-        ran.file.into_iter().for_each(|file| add_replay(&mut ran.outcome, attempting.test, &ran.trial, file, true));
-        if let Some(shrinking) = self.shrinking_time().and_then(|time| Shrinking::of(&ran, time)) {
+        let found = ran
+            .cause
+            .as_ref()
+            .and_then(|it| tally.find(it, round, seed.unwrap_or_default(), self.since.elapsed()));
+        let Some(index) = found else {
+            return (drop(tally), discard(ran.outcome, attempting)).1;
+        };
+        ran.file
+            .into_iter()
+            .for_each(|file| add_replay(&mut ran.outcome, attempting.test, &ran.trial, file, true));
+        if let Some(shrinking) = self
+            .shrinking_time()
+            .and_then(|time| Shrinking::of(&ran, time))
+        {
             self.agenda.add(index, shrinking);
         }
         // The lock keeps the findings in the order of their results.
-        tally.summary.findings[index].headline = (self.harness.report)(ran.outcome, ran.verdict, Some(round));
+        tally.summary.findings[index].headline =
+            (self.harness.report)(ran.outcome, ran.verdict, Some(round));
     }
 
     fn publish(&self, state: State) -> String {
@@ -253,13 +351,23 @@ impl Rounds<'_> {
     /// Returns what no round has tested so far, unless the test expects that.
     fn untested(&self, expected: &Expected) -> Vec<Doubt> {
         let is_expected = |doubt: &Doubt| expected.policy.allows(Warning::of_doubt(doubt));
-        self.tally.lock().untested.doubts().iter().filter(|doubt| !is_expected(doubt)).cloned().collect()
+        self.tally
+            .lock()
+            .untested
+            .doubts()
+            .iter()
+            .filter(|doubt| !is_expected(doubt))
+            .cloned()
+            .collect()
     }
 
     /// Returns the warnings about what the whole campaign has not tested.
     fn doubts(&self, expected: &Expected) -> Vec<String> {
-        let mut lines: Vec<_> =
-            self.untested(expected).iter().map(|it| format!("warning ({}): {it}", Warning::of_doubt(it))).collect();
+        let mut lines: Vec<_> = self
+            .untested(expected)
+            .iter()
+            .map(|it| format!("warning ({}): {it}", Warning::of_doubt(it)))
+            .collect();
         let has_starved = self.time_left().is_zero()
             && self.tally.lock().summary.findings.is_empty()
             && expected.has_time
@@ -274,16 +382,36 @@ impl Rounds<'_> {
 
     /// Reports the campaign's result, unless its findings are its results.
     fn end(&self, expected: &Expected) -> TestVerdict {
-        let (attempting, last, lines) = (&self.harness.attempting, self.last.lock().take(), self.doubts(expected));
-        lines.iter().for_each(|line| _ = self.tally.lock().warn(line));
-        let is_interrupted = last.as_ref().is_some_and(|last| last.verdict == TestVerdict::Interrupted);
-        let state = if self.time_left().is_zero() && !is_interrupted { State::Over } else { State::Stopped };
+        let (attempting, last, lines) = (
+            &self.harness.attempting,
+            self.last.lock().take(),
+            self.doubts(expected),
+        );
+        lines
+            .iter()
+            .for_each(|line| _ = self.tally.lock().warn(line));
+        let is_interrupted = last
+            .as_ref()
+            .is_some_and(|last| last.verdict == TestVerdict::Interrupted);
+        let state = if self.time_left().is_zero() && !is_interrupted {
+            State::Over
+        } else {
+            State::Stopped
+        };
         let has_findings = !self.tally.lock().summary.findings.is_empty();
         match last {
-            Some(Last { mut outcome, verdict })
-                if !has_findings && verdict.is_ok() && expected.policy.is_strict && !lines.is_empty() =>
+            Some(Last {
+                mut outcome,
+                verdict,
+            }) if !has_findings
+                && verdict.is_ok()
+                && expected.policy.is_strict
+                && !lines.is_empty() =>
             {
-                let (hint, round) = (Warning::hint(&[Warning::Fault]), self.begun.load(Ordering::Relaxed));
+                let (hint, round) = (
+                    Warning::hint(&[Warning::Fault]),
+                    self.begun.load(Ordering::Relaxed),
+                );
                 let mut tally = self.tally.lock();
                 tally.find(
                     &Cause::Warned(hint.clone()),
@@ -291,22 +419,43 @@ impl Rounds<'_> {
                     self.fitness.wait().unwrap_or_default(),
                     self.since.elapsed(),
                 );
-                outcome.attempt.problem = Some(Problem::Warned { lines, hint, locations: Vec::new() });
-                tally.summary.findings[0].headline = (self.harness.report)(outcome, TestVerdict::Failed, Some(round));
+                outcome.attempt.problem = Some(Problem::Warned {
+                    lines,
+                    hint,
+                    locations: Vec::new(),
+                });
+                tally.summary.findings[0].headline =
+                    (self.harness.report)(outcome, TestVerdict::Failed, Some(round));
             }
-            Some(Last { mut outcome, verdict }) if !has_findings => {
+            Some(Last {
+                mut outcome,
+                verdict,
+            }) if !has_findings => {
                 if verdict.is_ok() {
-                    lines.into_iter().for_each(|line| attempting.note(Note::Caveat(line)));
-                    let warnings = self.tally.lock().summary.warnings.iter().map(|(text, _)| text.clone()).collect();
-                    (outcome.attempt.comments, outcome.attempt.took) = (warnings, self.since.elapsed());
+                    lines
+                        .into_iter()
+                        .for_each(|line| attempting.note(Note::Caveat(line)));
+                    let warnings = self
+                        .tally
+                        .lock()
+                        .summary
+                        .warnings
+                        .iter()
+                        .map(|(text, _)| text.clone())
+                        .collect();
+                    (outcome.attempt.comments, outcome.attempt.took) =
+                        (warnings, self.since.elapsed());
                 }
                 outcome.attempt.comments.push(self.publish(state));
                 (self.harness.report)(outcome, verdict.clone(), None);
                 return verdict;
             }
             last => {
-                lines.into_iter().for_each(|line| attempting.note(Note::Caveat(line)));
-                last.into_iter().for_each(|last| discard(last.outcome, attempting));
+                lines
+                    .into_iter()
+                    .for_each(|line| attempting.note(Note::Caveat(line)));
+                last.into_iter()
+                    .for_each(|last| discard(last.outcome, attempting));
             }
         }
         self.publish(state);

@@ -37,10 +37,16 @@ impl Cause {
     /// The histories of the attempt must have been added to it.
     pub(super) fn of(attempt: &Attempt, verdict: TestVerdict, trial: &Trial) -> Self {
         let (problem, crash) = (attempt.problem.as_ref(), trial.crash.get());
-        let diagnosis = attempt.diagnosis().cause.filter(|cause| cause.class() == Class::Proof);
+        let diagnosis = attempt
+            .diagnosis()
+            .cause
+            .filter(|cause| cause.class() == Class::Proof);
         let proof = diagnosis.as_ref().and_then(|cause| cause.head());
         let site = proof.and_then(|proof| Some(proof.sites().first()?.1.clone()));
-        if let Some(location) = site.or_else(|| crash?.location()).or_else(|| named_in_node(attempt)) {
+        if let Some(location) = site
+            .or_else(|| crash?.location())
+            .or_else(|| named_in_node(attempt))
+        {
             return Self::InNode(location);
         }
         match (crash.map(|crash| &crash.incident), proof, problem) {
@@ -52,23 +58,39 @@ impl Cause {
             _ => Self::InTest {
                 verdict,
                 location: problem.and_then(Problem::location).cloned(),
-                is_timeout: problem.and_then(Problem::own_error).is_some_and(|own| own.is_timeout),
+                is_timeout: problem
+                    .and_then(Problem::own_error)
+                    .is_some_and(|own| own.is_timeout),
             },
         }
     }
 }
 
 fn is_inconclusive(problem: &Problem, trial: &Trial) -> bool {
-    trial.histories.lock().iter().filter_map(|history| history.checked()).any(|checked| match &checked.verdict {
-        Verdict::Vacuous(why) | Verdict::Undecided(why) => problem.message().contains(why),
-        _ => false,
-    })
+    trial
+        .histories
+        .lock()
+        .iter()
+        .filter_map(|history| history.checked())
+        .any(|checked| match &checked.verdict {
+            Verdict::Vacuous(why) | Verdict::Undecided(why) => problem.message().contains(why),
+            _ => false,
+        })
 }
 
 /// Returns the location in a node that the failure itself names, if it is that node's panic or crash.
 fn named_in_node(attempt: &Attempt) -> Option<Location> {
     let problem = attempt.problem.as_ref()?.innermost();
     let is_of_node = matches!(problem, Problem::UnnoticedCrash(_) | Problem::Warned { .. });
-    let named = problem.locations().into_iter().find(|location| Some(location) != problem.location());
-    named.filter(|_| is_of_node || attempt.evidence.as_ref().is_some_and(|evidence| evidence.symptom.is_explained))
+    let named = problem
+        .locations()
+        .into_iter()
+        .find(|location| Some(location) != problem.location());
+    named.filter(|_| {
+        is_of_node
+            || attempt
+                .evidence
+                .as_ref()
+                .is_some_and(|evidence| evidence.symptom.is_explained)
+    })
 }

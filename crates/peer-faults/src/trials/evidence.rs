@@ -22,23 +22,52 @@ pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
 /// the faults best, if a nemesis has run.
 pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&'static str> {
     let histories = trial.histories.lock().clone();
-    let is_interrupted = matches!(outcome.attempt.problem.as_ref().map(Problem::innermost), Some(Problem::Interrupted));
+    let is_interrupted = matches!(
+        outcome.attempt.problem.as_ref().map(Problem::innermost),
+        Some(Problem::Interrupted)
+    );
     histories::add(outcome, &histories, !is_interrupted);
     if let Some((crash, problem)) = trial.crash.get().zip(outcome.attempt.problem.as_ref()) {
         // The error of the nemesis says which node has panicked, and where.
-        let is_failure = crash.to_string().lines().next().is_some_and(|line| problem.message().contains(line));
-        outcome.attempt.evidence.iter_mut().for_each(|evidence| evidence.symptom.is_explained |= is_failure);
+        let is_failure = crash
+            .to_string()
+            .lines()
+            .next()
+            .is_some_and(|line| problem.message().contains(line));
+        outcome
+            .attempt
+            .evidence
+            .iter_mut()
+            .for_each(|evidence| evidence.symptom.is_explained |= is_failure);
     }
-    if let Some(seed) = trial.seed.get().filter(|seed| trial.plan.get().is_none_or(|plan| plan.seed != Some(**seed))) {
+    if let Some(seed) = trial.seed.get().filter(|seed| {
+        trial
+            .plan
+            .get()
+            .is_none_or(|plan| plan.seed != Some(**seed))
+    }) {
         outcome.seed = Some(*seed);
-        outcome.attempt.comments.push(format!("PEER_SEED={seed} repeats the random choices of the clients"));
+        outcome.attempt.comments.push(format!(
+            "PEER_SEED={seed} repeats the random choices of the clients"
+        ));
     }
     let Plan { schedule, seed, .. } = trial.plan.get()?;
     outcome.seed = seed.or(outcome.seed);
-    let seed = seed.map(|seed| format!("; PEER_SEED={seed} draws the same schedule")).unwrap_or_default();
-    let (injected, planned) = (trial.injected.lock().len(), counted(schedule.steps.len(), "fault"));
-    let passes = if injected > schedule.steps.len() { " faults, in several passes" } else { "" };
-    outcome.attempt.comments.push(format!("the nemesis injected {injected}{passes} of {planned}{seed}"));
+    let seed = seed
+        .map(|seed| format!("; PEER_SEED={seed} draws the same schedule"))
+        .unwrap_or_default();
+    let (injected, planned) = (
+        trial.injected.lock().len(),
+        counted(schedule.steps.len(), "fault"),
+    );
+    let passes = if injected > schedule.steps.len() {
+        " faults, in several passes"
+    } else {
+        ""
+    };
+    outcome.attempt.comments.push(format!(
+        "the nemesis injected {injected}{passes} of {planned}{seed}"
+    ));
     attach(outcome, SCHEDULE_FILE, schedule);
     match trial.played()? {
         played if played.is_adaptive() || schedule.is_adaptive() || trial.hunt.is_some() => {
@@ -49,7 +78,10 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
 }
 
 fn attach(outcome: &mut AttemptOutcome, file: &str, schedule: &Schedule) {
-    outcome.contents.attachments.push((file.to_owned(), schedule.to_string().as_bytes().into()));
+    outcome
+        .contents
+        .attachments
+        .push((file.to_owned(), schedule.to_string().as_bytes().into()));
 }
 
 /// Adds the command that replays `file` of the bundle.
@@ -61,7 +93,12 @@ pub(super) fn add_replay(
     can_shrink: bool,
 ) {
     let command = rerun::command_or_executable(&test.path(), rerun::Ignored::of(test));
-    let command = trial.seed.get().map(|seed| format!("PEER_SEED={seed} ")).unwrap_or_default() + &command;
+    let command = trial
+        .seed
+        .get()
+        .map(|seed| format!("PEER_SEED={seed} "))
+        .unwrap_or_default()
+        + &command;
     // No seed draws the learned triggers of a round, or a schedule of the shrinker.
     let is_rerun = trial.round().is_some() || trial.candidate.is_some();
     // If the nemesis ran in the workload of an exploration that failed, the crash state is what reproduces the failure.

@@ -46,9 +46,19 @@ pub(super) enum Voice {
 
 impl Ran {
     pub(super) fn new(attempting: &Attempting<'_>, trial: Trial, voice: Voice) -> Self {
-        let Attempting { test, sink, announce, run, .. } = *attempting;
+        let Attempting {
+            test,
+            sink,
+            announce,
+            run,
+            ..
+        } = *attempting;
         let (trial, notes, scope) = (
-            Arc::new(Trial { is_attempt: true, timetrap: Some(attempting.timetrap), ..trial }),
+            Arc::new(Trial {
+                is_attempt: true,
+                timetrap: Some(attempting.timetrap),
+                ..trial
+            }),
             RefCell::new(Vec::new()),
             RefCell::new(None),
         );
@@ -67,43 +77,73 @@ impl Ran {
                 match voice {
                     Voice::Loud => announce(own),
                     Voice::Quiet => {}
-                    Voice::Lenient => own.incidents().add_policy(Policy::default().allowing(&[Warning::Fault])),
+                    Voice::Lenient => own
+                        .incidents()
+                        .add_policy(Policy::default().allowing(&[Warning::Fault])),
                 }
             },
             notes: &notes,
         });
-        let (policy, caveats) =
-            scope.take().map(|it| (it.incidents().policy(), it.incidents().fault_caveats())).unwrap_or_default();
-        let verdict = match TestVerdict::of_attempt(test.should_panic, outcome.attempt.problem.as_ref()) {
-            // An init hook has failed. Only the hook of an announced attempt gets a result of its own.
-            TestVerdict::Skipped(_) if voice != Voice::Loud => outcome.attempt.verdict(),
-            verdict => verdict,
-        };
-        let file = verdict.fails().then(|| add_trial(&mut outcome, &trial)).flatten();
-        let cause = verdict.fails().then(|| Cause::of(&outcome.attempt, verdict.clone(), &trial));
-        Self { trial, outcome, verdict, policy, caveats, notes: notes.take(), cause, file }
+        let (policy, caveats) = scope
+            .take()
+            .map(|it| (it.incidents().policy(), it.incidents().fault_caveats()))
+            .unwrap_or_default();
+        let verdict =
+            match TestVerdict::of_attempt(test.should_panic, outcome.attempt.problem.as_ref()) {
+                // An init hook has failed. Only the hook of an announced attempt gets a result of its own.
+                TestVerdict::Skipped(_) if voice != Voice::Loud => outcome.attempt.verdict(),
+                verdict => verdict,
+            };
+        let file = verdict
+            .fails()
+            .then(|| add_trial(&mut outcome, &trial))
+            .flatten();
+        let cause = verdict
+            .fails()
+            .then(|| Cause::of(&outcome.attempt, verdict.clone(), &trial));
+        Self {
+            trial,
+            outcome,
+            verdict,
+            policy,
+            caveats,
+            notes: notes.take(),
+            cause,
+            file,
+        }
     }
 
     /// Returns the faults that may have caused this failure. If the checker has found a wrong reply, the faults after it
     /// are innocent.
     pub(super) fn suspects(&self) -> Vec<Injection> {
         let rows = &self.outcome.attempt.bundle.violation.rows;
-        let wrong = rows.iter().filter(|row| row.kind == SpanKind::Wrong && self.cause == Some(Cause::InvalidHistory));
-        self.trial.suspects(wrong.map(|row| row.end).max().unwrap_or(Duration::MAX))
+        let wrong = rows
+            .iter()
+            .filter(|row| row.kind == SpanKind::Wrong && self.cause == Some(Cause::InvalidHistory));
+        self.trial
+            .suspects(wrong.map(|row| row.end).max().unwrap_or(Duration::MAX))
     }
 
     /// Writes the bundle of a failure that has no result of its own, and prints its cause.
     pub(super) fn keep_aside(mut self, attempting: &Attempting<'_>) {
-        self.file.into_iter().for_each(|file| add_replay(&mut self.outcome, attempting.test, &self.trial, file, true));
+        self.file.into_iter().for_each(|file| {
+            add_replay(&mut self.outcome, attempting.test, &self.trial, file, true)
+        });
         attempting.keep_aside(self.outcome, self.verdict);
     }
 }
 
 /// Removes the directory of a run that is not reported.
 pub(super) fn discard(outcome: AttemptOutcome, attempting: &Attempting<'_>) {
-    if let Some(directory) = outcome.attempt.directory.filter(|directory| directory.exists())
+    if let Some(directory) = outcome
+        .attempt
+        .directory
+        .filter(|directory| directory.exists())
         && let Err(error) = std::fs::remove_dir_all(&directory)
     {
-        attempting.note(Note::Problem(format!("cannot remove `{}`: {error}", directory.display())));
+        attempting.note(Note::Problem(format!(
+            "cannot remove `{}`: {error}",
+            directory.display()
+        )));
     }
 }

@@ -47,12 +47,19 @@ impl Shrinking {
             seed: ran.trial.seed.get().copied(),
             probes_end: Deadline::after(limit / 2),
             end: Deadline::after(limit),
-            state: Mutex::new(ShrinkingState { search, running: 0, others: Vec::new() }),
+            state: Mutex::new(ShrinkingState {
+                search,
+                running: 0,
+                others: Vec::new(),
+            }),
         })
     }
 
     fn next(&self, state: &ShrinkingState) -> Option<Job> {
-        state.search.next(!self.probes_end.left().is_zero()).filter(|_| !self.end.left().is_zero())
+        state
+            .search
+            .next(!self.probes_end.left().is_zero())
+            .filter(|_| !self.end.left().is_zero())
     }
 
     pub(super) fn has_job(&self) -> bool {
@@ -76,27 +83,53 @@ impl Shrinking {
     /// `progress` gets a line about the run. A run that fails with another cause leaves a bundle, but no result: the test
     /// may rightly fail without its faults.
     pub(super) fn run(&self, job: Job, attempting: &Attempting<'_>, progress: &dyn Fn(String)) {
-        let kinds = [&[Warning::Fault][..], &[Warning::Clock], &[Warning::Fault, Warning::Clock]];
-        let is_about_faults = kinds.iter().any(|kinds| self.cause == Cause::Warned(Warning::hint(kinds)));
+        let kinds = [
+            &[Warning::Fault][..],
+            &[Warning::Clock],
+            &[Warning::Fault, Warning::Clock],
+        ];
+        let is_about_faults = kinds
+            .iter()
+            .any(|kinds| self.cause == Cause::Warned(Warning::hint(kinds)));
         let (candidate, is_probe) = (Some(job.schedule.clone()), job.is_probe);
-        let trial = Trial { candidate, is_probe, round_seed: self.seed, ..Trial::default() };
-        let ran = Ran::new(attempting, trial, if is_about_faults { Voice::Quiet } else { Voice::Lenient });
+        let trial = Trial {
+            candidate,
+            is_probe,
+            round_seed: self.seed,
+            ..Trial::default()
+        };
+        let ran = Ran::new(
+            attempting,
+            trial,
+            if is_about_faults {
+                Voice::Quiet
+            } else {
+                Voice::Lenient
+            },
+        );
         let mut state = self.state.lock();
         state.running -= 1;
         let (outcome, word) = match &ran.cause {
-            _ if ran.verdict == TestVerdict::Interrupted => return discard(ran.outcome, attempting),
+            _ if ran.verdict == TestVerdict::Interrupted => {
+                return discard(ran.outcome, attempting);
+            }
             Some(again) if *again == self.cause => (Outcome::Failed(ran.suspects()), "failed"),
             Some(_) => (Outcome::FailedOtherwise, "failed in another way"),
             None => (Outcome::Passed, "passed"),
         };
         progress(format!("shrinking: {}: {word}", job.label()));
         state.search.end(job, outcome, self.end.left());
-        let is_new =
-            |it: &Cause| *it != self.cause && !state.others.contains(it) && state.others.len() < OTHER_FAILURES;
+        let is_new = |it: &Cause| {
+            *it != self.cause && !state.others.contains(it) && state.others.len() < OTHER_FAILURES
+        };
         let other = ran.cause.clone().filter(is_new);
         state.others.extend(other.clone());
         drop(state);
-        if other.is_some() { ran.keep_aside(attempting) } else { discard(ran.outcome, attempting) }
+        if other.is_some() {
+            ran.keep_aside(attempting)
+        } else {
+            discard(ran.outcome, attempting)
+        }
     }
 
     pub(super) fn result(&self) -> Shrunk {

@@ -34,10 +34,22 @@ pub(super) struct PlayedRound {
 
 impl Tally {
     pub(super) fn new(summary: Campaign) -> Self {
-        Self { summary, untested: Untested::default(), causes: Vec::new() }
+        Self {
+            summary,
+            untested: Untested::default(),
+            causes: Vec::new(),
+        }
     }
 
-    pub(super) fn count(&mut self, PlayedRound { faults, events, operations, has_failed }: PlayedRound) {
+    pub(super) fn count(
+        &mut self,
+        PlayedRound {
+            faults,
+            events,
+            operations,
+            has_failed,
+        }: PlayedRound,
+    ) {
         let summary = &mut self.summary;
         summary.rounds += 1;
         summary.failed += usize::from(has_failed);
@@ -52,9 +64,16 @@ impl Tally {
         let mut met = BTreeSet::new();
         for [fault, role, event] in faults {
             let meetings = &mut summary.meetings;
-            let found = meetings.iter().position(|it| (&it.fault, &it.role, &it.event) == (&fault, &role, &event));
+            let found = meetings
+                .iter()
+                .position(|it| (&it.fault, &it.role, &it.event) == (&fault, &role, &event));
             if found.is_none() && meetings.len() < MEETINGS {
-                meetings.push(Meeting { fault, role, event, ..Meeting::default() });
+                meetings.push(Meeting {
+                    fault,
+                    role,
+                    event,
+                    ..Meeting::default()
+                });
             } else if found.is_none() {
                 continue;
             }
@@ -67,7 +86,13 @@ impl Tally {
     }
 
     /// Adds a failure of `round` to the finding with its cause. Returns the index of that finding if it is new.
-    pub(super) fn find(&mut self, cause: &Cause, round: u32, seed: u64, after: Duration) -> Option<usize> {
+    pub(super) fn find(
+        &mut self,
+        cause: &Cause,
+        round: u32,
+        seed: u64,
+        after: Duration,
+    ) -> Option<usize> {
         if let Some(known) = self.causes.iter().position(|known| known == cause) {
             self.summary.findings[known].count += 1;
             return None;
@@ -77,14 +102,23 @@ impl Tally {
             return None;
         }
         self.causes.push(cause.clone());
-        self.summary.findings.push(CampaignFinding { round, seed, after, count: 1, ..CampaignFinding::default() });
+        self.summary.findings.push(CampaignFinding {
+            round,
+            seed,
+            after,
+            count: 1,
+            ..CampaignFinding::default()
+        });
         Some(self.causes.len() - 1)
     }
 
     /// Counts a warning. Returns whether it is the first that is listed with these words, apart from numbers and names.
     pub(super) fn warn(&mut self, text: &str) -> bool {
         let (warnings, words) = (&mut self.summary.warnings, pattern(text));
-        if let Some((_, count)) = warnings.iter_mut().find(|(known, _)| pattern(known) == words) {
+        if let Some((_, count)) = warnings
+            .iter_mut()
+            .find(|(known, _)| pattern(known) == words)
+        {
             *count += 1;
             return false;
         }
@@ -100,24 +134,47 @@ mod tests {
 
     #[test]
     fn a_fault_counts_each_time_but_its_round_once() {
-        let (mut tally, kill) = (Tally::new(Campaign::default()), |role: &str| ["kill", role, ""].map(String::from));
+        let (mut tally, kill) = (Tally::new(Campaign::default()), |role: &str| {
+            ["kill", role, ""].map(String::from)
+        });
         tally.count(PlayedRound {
             faults: vec![kill("leader"), kill(""), kill("leader")],
             events: [].into(),
             operations: 5,
             has_failed: true,
         });
-        tally.count(PlayedRound { faults: vec![kill("leader")], events: [].into(), operations: 2, has_failed: false });
-        let Campaign { rounds, failed, faults, operations, meetings, .. } = tally.summary;
+        tally.count(PlayedRound {
+            faults: vec![kill("leader")],
+            events: [].into(),
+            operations: 2,
+            has_failed: false,
+        });
+        let Campaign {
+            rounds,
+            failed,
+            faults,
+            operations,
+            meetings,
+            ..
+        } = tally.summary;
         assert_eq!([rounds, failed, faults, operations], [2, 1, 4, 7]);
-        assert!(meetings.iter().map(|it| [it.count, it.rounds, it.failed]).eq([[3, 2, 1], [1, 1, 1]]));
+        assert!(
+            meetings
+                .iter()
+                .map(|it| [it.count, it.rounds, it.failed])
+                .eq([[3, 2, 1], [1, 1, 1]])
+        );
     }
 
     #[test]
     fn nothing_grows_without_a_limit() {
         let mut tally = Tally::new(Campaign::default());
         for number in 0..1_200_usize {
-            let name: String = number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'g')).collect();
+            let name: String = number
+                .to_string()
+                .bytes()
+                .map(|digit| char::from(digit - b'0' + b'g'))
+                .collect();
             tally.count(PlayedRound {
                 faults: vec![[name.clone(), String::new(), String::new()]],
                 events: [(name.clone(), 1)].into(),
@@ -126,12 +183,28 @@ mod tests {
             });
             assert_eq!(tally.warn(&name), number < WARNINGS);
             let cause = Cause::Exit(name);
-            assert_eq!(tally.find(&cause, 1, 7, Duration::ZERO), (number < FINDINGS).then_some(number));
+            assert_eq!(
+                tally.find(&cause, 1, 7, Duration::ZERO),
+                (number < FINDINGS).then_some(number)
+            );
             assert_eq!(tally.find(&cause, 2, 8, Duration::ZERO), None);
         }
-        let Campaign { findings, unlisted, meetings, events, .. } = tally.summary;
+        let Campaign {
+            findings,
+            unlisted,
+            meetings,
+            events,
+            ..
+        } = tally.summary;
         assert_eq!(events.len(), EVENTS);
-        assert!(findings.iter().all(|finding| (finding.round, finding.count) == (1, 2)));
-        assert_eq!([findings.len(), unlisted, meetings.len()], [FINDINGS, 2 * (1_200 - FINDINGS), MEETINGS]);
+        assert!(
+            findings
+                .iter()
+                .all(|finding| (finding.round, finding.count) == (1, 2))
+        );
+        assert_eq!(
+            [findings.len(), unlisted, meetings.len()],
+            [FINDINGS, 2 * (1_200 - FINDINGS), MEETINGS]
+        );
     }
 }

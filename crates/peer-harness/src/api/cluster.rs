@@ -55,19 +55,30 @@ fn plan(
     let name = scope.name_cluster();
     let boot = |member: &Member| {
         let label = format!("{name}[{}]", member.rank());
-        let options = member.complete(options(member).map_err(|failure| without_options(&label, &failure))?);
+        let options =
+            member.complete(options(member).map_err(|failure| without_options(&label, &failure))?);
         let label = options.name.is_none().then_some(label);
-        Ok(Boot::Pending(scope::ct_peer_labelled(&name, options, label)))
+        Ok(Boot::Pending(scope::ct_peer_labelled(
+            &name, options, label,
+        )))
     };
-    Member::plan(count, ports, &scope)?.iter().map(boot).collect()
+    Member::plan(count, ports, &scope)?
+        .iter()
+        .map(boot)
+        .collect()
 }
 
 async fn finish(boots: Result<Vec<Boot>, Error>) -> Result<Nodes, Error> {
-    boots::finish(boots?, FirstError::InTime).await.map(Nodes::new)
+    boots::finish(boots?, FirstError::InTime)
+        .await
+        .map(Nodes::new)
 }
 
 fn without_options(label: &str, failure: &Failure) -> Error {
     let own = failure.error().downcast_ref().cloned();
     own.unwrap_or_else(|| Error::new(ErrorKind::BadOption, OPERATION, failure.to_string()))
-        .note(&format!("in the options of `{label}`, at {}", failure.location()))
+        .note(&format!(
+            "in the options of `{label}`, at {}",
+            failure.location()
+        ))
 }

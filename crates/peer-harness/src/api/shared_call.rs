@@ -24,18 +24,25 @@ const NESTED: f64 = 10.0;
 pub(crate) static FIRST_CALLER: OnceLock<String> = OnceLock::new();
 
 /// Returns the encoded result of `function`. Generated code calls it.
-pub async fn call_shared(function: &'static SharedFunction, arguments: Vec<Encoded>) -> Result<Vec<u8>, Error> {
+pub async fn call_shared(
+    function: &'static SharedFunction,
+    arguments: Vec<Encoded>,
+) -> Result<Vec<u8>, Error> {
     if peer_node::is_node() {
         let error = function.error(ErrorKind::NoScope, "a node cannot call it");
         return Err(error.hint("call it in the test, and pass its result to the node"));
     }
-    let arguments = Result::from_iter(arguments).map_err(|why| function.error(ErrorKind::Codec, why))?;
+    let arguments =
+        Result::from_iter(arguments).map_err(|why| function.error(ErrorKind::Codec, why))?;
     let scope = scope::checked(&format!("the shared function `{}`", function.name))?;
     let (done, reply) = oneshot::channel();
     let ask = move || drop(done.send(ask(function, arguments, &scope)));
     // A thread of the test could pass its test network on to the host. If no thread starts, the reply is missing.
     io_thread::spawn(async { drop(threads::spawn("peer-shared", ask)) });
-    match reply.await.unwrap_or_else(|_| Err(Problem::NotRun("no thread could be started".to_owned()))) {
+    match reply
+        .await
+        .unwrap_or_else(|_| Err(Problem::NotRun("no thread could be started".to_owned())))
+    {
         Ok(value) => Ok(value),
         Err(Problem::Skipped(why)) if scope::entered().is_some() => skip(why),
         Err(Problem::Skipped(why)) => Err(function
@@ -46,19 +53,43 @@ pub async fn call_shared(function: &'static SharedFunction, arguments: Vec<Encod
 }
 
 fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result<Vec<u8>, Problem> {
-    let (id, test) = (function.id(), FIRST_CALLER.get().map_or(scope.name(), String::as_str).to_owned());
-    let address = Address { name: function.name.to_owned(), socket: files::of_call(&id, &arguments), is_hook: false };
-    let open = || Client::open(address, &id, &Request::Open { test: Some(test), arguments }, &Cancel::default());
+    let (id, test) = (
+        function.id(),
+        FIRST_CALLER
+            .get()
+            .map_or(scope.name(), String::as_str)
+            .to_owned(),
+    );
+    let address = Address {
+        name: function.name.to_owned(),
+        socket: files::of_call(&id, &arguments),
+        is_hook: false,
+    };
+    let open = || {
+        Client::open(
+            address,
+            &id,
+            &Request::Open {
+                test: Some(test),
+                arguments,
+            },
+            &Cancel::default(),
+        )
+    };
     // The function has its own time limit. In a host, the wait counts in the end, so that a cycle of calls times out.
     let of_host = |_| run::scaled(function.timetrap.unwrap_or(run::TIMETRAP), NESTED);
-    let (client, opened) = scope.time_off().up_to(FIRST_CALLER.get().map_or(Duration::MAX, of_host), open)?;
+    let (client, opened) = scope
+        .time_off()
+        .up_to(FIRST_CALLER.get().map_or(Duration::MAX, of_host), open)?;
     let result = match opened {
         Opened::Ready(value, _) => Ok(value),
         Opened::Refused(remote) => Err(remote.problem().unwrap_or(Problem::Interrupted)),
         Opened::FailedBefore { test, headline } => {
             // Their output would repeat the error in each report.
             uses::forget_functions(scope);
-            return Err(Problem::error(format!("{headline}\nthe whole error is in the output of `{test}`")));
+            return Err(Problem::error(format!(
+                "{headline}\nthe whole error is in the output of `{test}`"
+            )));
         }
     };
     uses::add(scope, Arc::new(client));
@@ -78,7 +109,11 @@ fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result
 /// ```
 pub fn claim_output(text: impl Into<String>) {
     let scope = scope::scope();
-    if [concurrent::scopes(), ending::plain_tests()].concat().iter().any(|test| test.id() == scope.id()) {
+    if [concurrent::scopes(), ending::plain_tests()]
+        .concat()
+        .iter()
+        .any(|test| test.id() == scope.id())
+    {
         uses::claim(&scope, text.into());
     }
 }

@@ -47,14 +47,17 @@ pub fn skip(why: impl Into<String>) -> ! {
 }
 
 /// Implements `ct_peer!(options, release)`: skips the test if that release of OTP is not installed.
-pub fn ct_peer_or_skip(path: &str, options: StartOptions) -> impl Future<Output = Result<Peer, Error>> + use<> {
+pub fn ct_peer_or_skip(
+    path: &str,
+    options: StartOptions,
+) -> impl Future<Output = Result<Peer, Error>> + use<> {
     let release = options.release.clone().unwrap_or_default();
     let start = scope::ct_peer(path, options);
     async move {
         match start.await {
-            Err(error) if error.is_not_available() => {
-                skip(format!("OTP {release} is not available: add its `bin` to PATH"))
-            }
+            Err(error) if error.is_not_available() => skip(format!(
+                "OTP {release} is not available: add its `bin` to PATH"
+            )),
             started => started,
         }
     }

@@ -18,10 +18,17 @@ pub(crate) fn directory(test: &str) -> Result<PathBuf, WriteError> {
 /// Replaces the summary, and adds each shrunk schedule to its bundle. Returns the path of the page.
 pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, WriteError> {
     let write = || {
-        for (shrunk, page) in campaign.findings.iter().filter_map(|it| it.settled().zip(it.bundle.as_ref())) {
+        for (shrunk, page) in campaign
+            .findings
+            .iter()
+            .filter_map(|it| it.settled().zip(it.bundle.as_ref()))
+        {
             // The user may have removed the bundle.
             if !page.with_file_name(SHRUNK_FILE).exists() && page.exists() {
-                shrunk.files().iter().try_for_each(|(name, text)| replace(&page.with_file_name(name), text))?;
+                shrunk
+                    .files()
+                    .iter()
+                    .try_for_each(|(name, text)| replace(&page.with_file_name(name), text))?;
             }
         }
         replace(&directory.join(JSON), &campaign.json().line())?;

@@ -10,7 +10,10 @@ const HEAD: u64 = 16 << 10;
 
 /// Opens a file without blocking, since a node may have replaced it with a pipe.
 pub(super) fn open(path: &Path) -> io::Result<File> {
-    File::options().read(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed()).open(path)
+    File::options()
+        .read(true)
+        .custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed())
+        .open(path)
 }
 
 /// Reads the next [`HEAD`] bytes.
@@ -21,7 +24,9 @@ pub(super) fn piece(file: &File) -> io::Result<Vec<u8>> {
 
 /// Whether a file is binary, as the data files of a database are.
 pub(super) fn is_data(path: &Path) -> bool {
-    open(path).and_then(|file| piece(&file)).is_ok_and(|head| head.contains(&0))
+    open(path)
+        .and_then(|file| piece(&file))
+        .is_ok_and(|head| head.contains(&0))
 }
 
 /// Compares two files. Their times would not do, because they miss a write within the clock tick of a copy.

@@ -27,41 +27,67 @@ const HEAD: u64 = 4 << 20;
 /// Looks for the core file of `node`. Returns `None` unless the node was killed by a signal that dumps core. `seen`
 /// lists the core files that were already found in the test's directories.
 pub(crate) fn find(node: &Footprint, seen: &[PathBuf]) -> Option<Core> {
-    let dumps = matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
+    let dumps =
+        matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
     let pid = node.pid.filter(|_| dumps)?;
     let pattern = &os::core_pattern()?;
-    let folder = node.directory.join(Path::new(pattern).parent().unwrap_or(Path::new("")));
-    let is_new = |file: fs::Metadata| file.is_file() && file.modified().is_ok_and(|at| at >= node.since);
-    let new = fs::read_dir(folder).into_iter().flatten().flatten().filter(|file| file.metadata().is_ok_and(is_new));
-    let path = new.map(|file| file.path()).chain(seen.iter().cloned()).find(|path| is_core_of(path, pid));
+    let folder = node
+        .directory
+        .join(Path::new(pattern).parent().unwrap_or(Path::new("")));
+    let is_new =
+        |file: fs::Metadata| file.is_file() && file.modified().is_ok_and(|at| at >= node.since);
+    let new = fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|file| file.metadata().is_ok_and(is_new));
+    let path = new
+        .map(|file| file.path())
+        .chain(seen.iter().cloned())
+        .find(|path| is_core_of(path, pid));
     let program = installed(&node.program);
     let command = match &path {
         Some(path) => Ok(format!("gdb {} {}", quoted(&program), quoted(path))),
         None => elsewhere(pattern, pid, getrlimit(Resource::Core).current != Some(0)),
     };
-    Some(Core { node: node.name.clone(), path, program, command })
+    Some(Core {
+        node: node.name.clone(),
+        path,
+        program,
+        command,
+    })
 }
 
 /// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES` is set.
 pub(crate) fn copy(core: &Core, bundle: &Path, number: usize) -> Result<(), WriteError> {
-    let Some(path) = core.path.as_ref().filter(|_| setting::is_on(COPY)) else { return Ok(()) };
+    let Some(path) = core.path.as_ref().filter(|_| setting::is_on(COPY)) else {
+        return Ok(());
+    };
     let folder = bundle.join(format!("cores/{number}"));
     // A core file is readable only by its owner, and `fs::copy` would preserve that. Create a new file instead, so
     // that the copy gets the same permissions as the rest of the bundle.
-    let copy = |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
+    let copy =
+        |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
     let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
     let copied = copied.and_then(|_| copy(&core.program, "executable"));
-    copied.map(drop).map_err(|error| WriteError::Core(path.clone(), error))
+    copied
+        .map(drop)
+        .map_err(|error| WriteError::Core(path.clone(), error))
 }
 
 fn elsewhere(pattern: &str, pid: u32, is_enabled: bool) -> Result<String, String> {
-    match pattern.strip_prefix(['|', '@']).and_then(|handler| handler.split_whitespace().next()) {
+    match pattern
+        .strip_prefix(['|', '@'])
+        .and_then(|handler| handler.split_whitespace().next())
+    {
         _ if !is_enabled => Err("none; run the tests after `ulimit -c unlimited`".to_owned()),
         Some(handler) if handler.contains("systemd") => Ok(format!("coredumpctl gdb {pid}")),
         Some(handler) => Err(format!(
             "passed to `{handler}`; to get a core file instead, run `sudo sysctl kernel.core_pattern=core.%p`"
         )),
-        None => Err(format!("none found for process {pid}; kernel.core_pattern is `{pattern}`")),
+        None => Err(format!(
+            "none found for process {pid}; kernel.core_pattern is `{pattern}`"
+        )),
     }
 }
 
@@ -78,16 +104,25 @@ fn is_core_of(path: &Path, pid: u32) -> bool {
     let is_it = |bytes: &[u8]| bytes.starts_with(&note) && bytes.ends_with(&pid.to_ne_bytes());
     let head = |bytes| {
         let mut head = Vec::new();
-        File::open(path).and_then(|file| file.take(bytes).read_to_end(&mut head)).map(|_| head).unwrap_or_default()
+        File::open(path)
+            .and_then(|file| file.take(bytes).read_to_end(&mut head))
+            .map(|_| head)
+            .unwrap_or_default()
     };
     is_core(&head(size_of::<elf::FileHeader64<NativeEndian>>() as u64))
-        && head(HEAD).windows(note.len() + 24 + size_of::<u32>()).any(is_it)
+        && head(HEAD)
+            .windows(note.len() + 24 + size_of::<u32>())
+            .any(is_it)
 }
 
 fn installed(program: &Path) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).map(|folder| folder.join(program)).find(|path| path.is_file());
-    found.or_else(|| std::path::absolute(program).ok()).unwrap_or_default()
+    let found = std::env::split_paths(&path)
+        .map(|folder| folder.join(program))
+        .find(|path| path.is_file());
+    found
+        .or_else(|| std::path::absolute(program).ok())
+        .unwrap_or_default()
 }
 
 fn quoted(path: &Path) -> String {
@@ -100,8 +135,19 @@ mod tests {
 
     #[test]
     fn a_missing_core_file_is_explained() {
-        assert_eq!(elsewhere("|/usr/lib/systemd/systemd-coredump %P", 7, true).unwrap(), "coredumpctl gdb 7");
-        assert!(elsewhere("|/usr/share/apport/apport -p%p", 7, true).unwrap_err().contains("apport/apport`"));
-        assert!(elsewhere("core", 7, false).unwrap_err().contains("ulimit -c"));
+        assert_eq!(
+            elsewhere("|/usr/lib/systemd/systemd-coredump %P", 7, true).unwrap(),
+            "coredumpctl gdb 7"
+        );
+        assert!(
+            elsewhere("|/usr/share/apport/apport -p%p", 7, true)
+                .unwrap_err()
+                .contains("apport/apport`")
+        );
+        assert!(
+            elsewhere("core", 7, false)
+                .unwrap_err()
+                .contains("ulimit -c")
+        );
     }
 }

@@ -12,7 +12,9 @@ pub(crate) enum WriteError {
         target directory; set {DIRECTORY} to a directory"
     )]
     NoDirectory,
-    #[error("cannot write the test's failure bundle to `{0}`: {1}; set {DIRECTORY} to another directory")]
+    #[error(
+        "cannot write the test's failure bundle to `{0}`: {1}; set {DIRECTORY} to another directory"
+    )]
     Bundle(PathBuf, io::Error),
     #[error("cannot update the bundle of `{0}`: {1}")]
     Update(PathBuf, io::Error),
@@ -21,5 +23,9 @@ pub(crate) enum WriteError {
     #[error("cannot write the summary to `{0}`: {1}")]
     Campaign(PathBuf, io::Error),
     #[error("cannot write the job summary `{path}` ({variable}): {error}")]
-    JobSummary { path: String, variable: &'static str, error: io::Error },
+    JobSummary {
+        path: String,
+        variable: &'static str,
+        error: io::Error,
+    },
 }

@@ -90,29 +90,61 @@ impl Files {
         nodes: &[Footprint],
     ) -> Self {
         let mut files = Self::default();
-        let groups = groups.zip(1..).map(|(directory, number)| (directory, format!("group-files/{number}")));
-        let folders: VecDeque<_> = own.map(|own| (own, "files".to_owned())).into_iter().chain(groups).collect();
-        let entries =
-            folders.iter().flat_map(|(folder, _)| fs::read_dir(folder).into_iter().flatten().flatten().take(LISTED));
-        let moved = entries.map(|entry| entry.path()).filter(|path| is_moved_dir(path));
-        let roots = folders.iter().map(|(folder, _)| folder.clone()).chain(moved);
-        let roots: Vec<PathBuf> = roots.filter_map(|folder| folder.canonicalize().ok()).collect();
+        let groups = groups
+            .zip(1..)
+            .map(|(directory, number)| (directory, format!("group-files/{number}")));
+        let folders: VecDeque<_> = own
+            .map(|own| (own, "files".to_owned()))
+            .into_iter()
+            .chain(groups)
+            .collect();
+        let entries = folders.iter().flat_map(|(folder, _)| {
+            fs::read_dir(folder)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .take(LISTED)
+        });
+        let moved = entries
+            .map(|entry| entry.path())
+            .filter(|path| is_moved_dir(path));
+        let roots = folders
+            .iter()
+            .map(|(folder, _)| folder.clone())
+            .chain(moved);
+        let roots: Vec<PathBuf> = roots
+            .filter_map(|folder| folder.canonicalize().ok())
+            .collect();
         let mut found = files.walk(folders);
-        let shared =
-            shared.into_iter().zip(1..).map(|(directory, number)| (directory, format!("shared-logs/{number}")));
-        let is_in_logs = |file: &Path| file.parent().is_some_and(|it| it.ends_with("log") || it.ends_with("logs"));
+        let shared = shared
+            .into_iter()
+            .zip(1..)
+            .map(|(directory, number)| (directory, format!("shared-logs/{number}")));
+        let is_in_logs = |file: &Path| {
+            file.parent()
+                .is_some_and(|it| it.ends_with("log") || it.ends_with("logs"))
+        };
         let all = Self::default().walk(shared.collect()).into_iter();
         found.extend(all.filter(|file| is_log(&file.source) || is_in_logs(&file.source)));
         let elsewhere: BTreeSet<_> = nodes.iter().flat_map(changed_directories).collect();
-        for directory in elsewhere.into_iter().filter(|it| !roots.iter().any(|root| it.starts_with(root))) {
+        for directory in elsewhere
+            .into_iter()
+            .filter(|it| !roots.iter().any(|root| it.starts_with(root)))
+        {
             // Do not copy this directory: it may be `HOME` or `/tmp`, and contain unrelated files.
-            files.leave_out(directory, 0, "this directory is outside `priv_dir()`, so only its open files are copied");
+            files.leave_out(
+                directory,
+                0,
+                "this directory is outside `priv_dir()`, so only its open files are copied",
+            );
         }
         let mut known: HashSet<_> = found.iter().map(|file| identity(&file.metadata)).collect();
         let deadline = Deadline::after(COPY_FILES);
         for node in nodes {
             match node.pid {
-                Some(pid) => found.extend(written_by(node, pid).filter(|file| known.insert(identity(&file.metadata)))),
+                Some(pid) => found.extend(
+                    written_by(node, pid).filter(|file| known.insert(identity(&file.metadata))),
+                ),
                 None => match files.fetch(node, deadline) {
                     Ok(fetched) => found.extend(fetched),
                     Err(why) => files.leave_out(node.name.clone().into(), 0, why),
@@ -121,48 +153,87 @@ impl Files {
         }
         files.leave_out_unchanged(&mut found, nodes);
         let data = files.copy_all(found);
-        sort::by_key(&mut files.entries, |entry| (data.contains(&entry.source), entry.source.clone()));
+        sort::by_key(&mut files.entries, |entry| {
+            (data.contains(&entry.source), entry.source.clone())
+        });
         files
     }
 
     /// Leaves out the files that are still as the option `files` has copied them.
     fn leave_out_unchanged(&mut self, found: &mut Vec<Found>, nodes: &[Footprint]) {
-        let copies = nodes.iter().filter(|node| node.far.is_none()).flat_map(Footprint::copies);
-        let originals: HashMap<_, _> =
-            copies.filter_map(|(copy, original)| Some((identity(&copy.metadata().ok()?), original))).collect();
+        let copies = nodes
+            .iter()
+            .filter(|node| node.far.is_none())
+            .flat_map(Footprint::copies);
+        let originals: HashMap<_, _> = copies
+            .filter_map(|(copy, original)| Some((identity(&copy.metadata().ok()?), original)))
+            .collect();
         let deadline = Deadline::after(COPY_FILES);
         let is_unchanged = |file: &mut Found| {
             let is_compared = file.metadata.len() <= FILE_BYTES && !deadline.left().is_zero();
-            let original = originals.get(&identity(&file.metadata)).filter(|_| is_compared);
-            original.is_some_and(|original| contents::are_equal(original, &file.readable).unwrap_or(false))
+            let original = originals
+                .get(&identity(&file.metadata))
+                .filter(|_| is_compared);
+            original.is_some_and(|original| {
+                contents::are_equal(original, &file.readable).unwrap_or(false)
+            })
         };
         for file in found.extract_if(.., is_unchanged) {
-            self.leave_out(file.source, file.metadata.len(), "unchanged since the option `files` copied it");
+            self.leave_out(
+                file.source,
+                file.metadata.len(),
+                "unchanged since the option `files` copied it",
+            );
         }
     }
 
     /// Downloads the directory of a node that runs on another host.
     fn fetch(&mut self, node: &Footprint, deadline: Deadline) -> io::Result<Vec<Found>> {
-        let missing = |why| io::Error::other(format!("the files of this node are on another host, {why}"));
-        let (lease, directory) = node.far.as_ref().ok_or_else(|| missing("reached through a command prefix"))?;
+        let missing =
+            |why| io::Error::other(format!("the files of this node are on another host, {why}"));
+        let (lease, directory) = node
+            .far
+            .as_ref()
+            .ok_or_else(|| missing("reached through a command prefix"))?;
         let here = run::fresh(&run::create()?, ".fetched")?;
         self.fetched.push(here.clone());
-        let files = threads::block_on(io_thread::within(deadline, lease.fetch(directory))).flatten();
+        let files =
+            threads::block_on(io_thread::within(deadline, lease.fetch(directory))).flatten();
         let mut found = Vec::new();
-        for FetchedFile { path, size, content } in files.ok_or_else(|| missing("which did not send them in time"))? {
+        for FetchedFile {
+            path,
+            size,
+            content,
+        } in files.ok_or_else(|| missing("which did not send them in time"))?
+        {
             let (source, path) = (directory.join(&path), PathBuf::from(path));
             match content {
-                _ if path.ancestors().any(is_secret) => self.leave_out(source, size, "may hold a secret"),
+                _ if path.ancestors().any(is_secret) => {
+                    self.leave_out(source, size, "may hold a secret")
+                }
                 Err(why) => self.leave_out(source, size, why),
                 Ok(bytes) => {
                     if (bytes.len() as u64) < size {
-                        self.leave_out(source.clone(), size, format!("all but the last {} bytes", bytes.len()));
+                        self.leave_out(
+                            source.clone(),
+                            size,
+                            format!("all but the last {} bytes", bytes.len()),
+                        );
                     }
                     let readable = here.join(found.len().to_string());
                     fs::write(&readable, bytes)?;
                     let parts: Vec<String> = path.iter().map(encoded).collect();
-                    let path = format!("host-files/{}/{}", encoded(node.name.as_ref()), parts.join("/"));
-                    found.push(Found { source, metadata: readable.metadata()?, readable, path });
+                    let path = format!(
+                        "host-files/{}/{}",
+                        encoded(node.name.as_ref()),
+                        parts.join("/")
+                    );
+                    found.push(Found {
+                        source,
+                        metadata: readable.metadata()?,
+                        readable,
+                        path,
+                    });
                 }
             }
         }
@@ -175,31 +246,47 @@ impl Files {
         let (mut found, mut listed) = (Vec::new(), 0);
         while let Some((folder, path)) = folders.pop_front() {
             let share = (LISTED - listed).div_ceil(if folders.is_empty() { 1 } else { 2 });
-            let entries = fs::read_dir(&folder).map_err(|error| self.leave_out(folder.clone(), 0, error));
+            let entries =
+                fs::read_dir(&folder).map_err(|error| self.leave_out(folder.clone(), 0, error));
             let mut entries = entries.into_iter().flatten().flatten();
             for entry in entries.by_ref().take(share) {
                 listed += 1;
-                let (source, path) = (entry.path(), format!("{path}/{}", encoded(&entry.file_name())));
+                let (source, path) = (
+                    entry.path(),
+                    format!("{path}/{}", encoded(&entry.file_name())),
+                );
                 match entry.metadata() {
                     _ if is_secret(&source) => self.leave_out(source, 0, "may hold a secret"),
-                    Ok(metadata) if metadata.is_dir() || is_moved_dir(&source) => folders.push_back((source, path)),
-                    Ok(metadata) if metadata.is_file() => {
-                        found.push(Found { readable: source.clone(), source, path, metadata })
+                    Ok(metadata) if metadata.is_dir() || is_moved_dir(&source) => {
+                        folders.push_back((source, path))
                     }
+                    Ok(metadata) if metadata.is_file() => found.push(Found {
+                        readable: source.clone(),
+                        source,
+                        path,
+                        metadata,
+                    }),
                     // Skip a relative symlink to a directory, such as the short alias of a node's directory. The walk
                     // reaches the link's target anyway.
                     Ok(_)
                         if source.is_dir()
-                            && fs::read_link(&source).is_ok_and(|to| to.is_relative() && !to.starts_with("..")) => {}
+                            && fs::read_link(&source)
+                                .is_ok_and(|to| to.is_relative() && !to.starts_with("..")) => {}
                     Ok(_) => match fs::read_link(&source) {
-                        Ok(to) => self.leave_out(source, 0, format!("a link to `{}`", to.display())),
+                        Ok(to) => {
+                            self.leave_out(source, 0, format!("a link to `{}`", to.display()))
+                        }
                         Err(_) => self.leave_out(source, 0, "a socket, a pipe or a device"),
                     },
                     Err(error) => self.leave_out(source, 0, error),
                 }
             }
             if entries.next().is_some() {
-                self.leave_out(folder, 0, format!("too many entries: only the first {share} are listed"));
+                self.leave_out(
+                    folder,
+                    0,
+                    format!("too many entries: only the first {share} are listed"),
+                );
             }
         }
         found
@@ -212,12 +299,28 @@ impl Files {
             return HashSet::new();
         }
         for file in take_excess(&mut found) {
-            self.leave_out(file.source, file.metadata.len(), format!("a bundle has at most {COPIED} files"));
+            self.leave_out(
+                file.source,
+                file.metadata.len(),
+                format!("a bundle has at most {COPIED} files"),
+            );
         }
-        let data: HashSet<_> =
-            found.iter().filter(|it| contents::is_data(&it.readable)).map(|it| it.source.clone()).collect();
-        found.sort_by_cached_key(|file| (data.contains(&file.source), !is_log(&file.source), file.metadata.len()));
-        let logs = found.iter().filter(|file| is_log(&file.source) && !data.contains(&file.source)).count();
+        let data: HashSet<_> = found
+            .iter()
+            .filter(|it| contents::is_data(&it.readable))
+            .map(|it| it.source.clone())
+            .collect();
+        found.sort_by_cached_key(|file| {
+            (
+                data.contains(&file.source),
+                !is_log(&file.source),
+                file.metadata.len(),
+            )
+        });
+        let logs = found
+            .iter()
+            .filter(|file| is_log(&file.source) && !data.contains(&file.source))
+            .count();
         // If the run directory cannot be created, there will be no bundle. The report shows that error.
         let Ok(run) = run::create() else { return data };
         let budget = budget(&run);
@@ -227,7 +330,10 @@ impl Files {
             // not logs.
             let limit = FILE_BYTES.min(room / (logs.saturating_sub(number) as u64 + 1));
             let copied = if deadline.left().is_zero() {
-                Err(io::Error::other(format!("copying took more than {}", timeouts::display(COPY_FILES))))
+                Err(io::Error::other(format!(
+                    "copying took more than {}",
+                    timeouts::display(COPY_FILES)
+                )))
             } else {
                 self.copy_one(&file, limit)
             };
@@ -235,14 +341,23 @@ impl Files {
             match copied {
                 Ok(note) => {
                     room -= bytes.min(limit);
-                    self.entries.push(FileEntry { source, bytes, path: Some(file.path), note });
+                    self.entries.push(FileEntry {
+                        source,
+                        bytes,
+                        path: Some(file.path),
+                        note,
+                    });
                 }
                 Err(why) => self.leave_out(source, bytes, why),
             }
         }
         // Ignore write errors: their only effect is that later bundles get a larger budget.
-        let ledger = File::options().append(true).create(true).open(run.join(LEDGER));
-        let _ = ledger.and_then(|mut ledger| ledger.write_all(format!("{}\n", budget - room).as_bytes()));
+        let ledger = File::options()
+            .append(true)
+            .create(true)
+            .open(run.join(LEDGER));
+        let _ = ledger
+            .and_then(|mut ledger| ledger.write_all(format!("{}\n", budget - room).as_bytes()));
         data
     }
 
@@ -253,7 +368,10 @@ impl Files {
         let (head, bytes) = (contents::piece(&from)?, file.metadata.len());
         if cores::is_core(&head) {
             self.cores.push(file.source.clone());
-            return Err(io::Error::other(format!("this is a core file; set {}=1 to copy it to `cores`", cores::COPY)));
+            return Err(io::Error::other(format!(
+                "this is a core file; set {}=1 to copy it to `cores`",
+                cores::COPY
+            )));
         }
         if is_secret(&file.source) || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----") {
             return Err(io::Error::other("may hold a secret"));
@@ -261,59 +379,92 @@ impl Files {
         let (start, note) = match bytes.saturating_sub(limit) {
             0 => (0, None),
             _ if limit == 0 || head.contains(&0) => {
-                return Err(io::Error::other(format!("too large: the file exceeds the limit of {limit} bytes")));
+                return Err(io::Error::other(format!(
+                    "too large: the file exceeds the limit of {limit} bytes"
+                )));
             }
             // Keep the start of an Erlang crash dump, which has the crash reason and the process list.
-            _ if head.starts_with(b"=erl_crash_dump") => (0, Some(format!("only the first {limit} bytes"))),
+            _ if head.starts_with(b"=erl_crash_dump") => {
+                (0, Some(format!("only the first {limit} bytes")))
+            }
             excess => (excess, Some(format!("only the last {limit} bytes"))),
         };
         let to = match &self.staging {
             Some(staging) => staging.join(&file.path),
-            None => self.staging.insert(run::fresh(&run::create()?, ".files")?).join(&file.path),
+            None => self
+                .staging
+                .insert(run::fresh(&run::create()?, ".files")?)
+                .join(&file.path),
         };
         to.parent().map_or(Ok(()), fs::create_dir_all)?;
         from.seek(SeekFrom::Start(start))?;
         // Remove a partial copy, because on a full disk the report needs the space. Return the copy error even if the
         // removal fails.
-        io::copy(&mut from.take(bytes.min(limit)), &mut File::create_new(&to)?)
-            .inspect_err(|_| drop(fs::remove_file(&to)))?;
+        io::copy(
+            &mut from.take(bytes.min(limit)),
+            &mut File::create_new(&to)?,
+        )
+        .inspect_err(|_| drop(fs::remove_file(&to)))?;
         Ok(note)
     }
 
     fn leave_out(&mut self, source: PathBuf, bytes: u64, why: impl ToString) {
-        self.entries.push(FileEntry { source, bytes, path: None, note: Some(why.to_string()) });
+        self.entries.push(FileEntry {
+            source,
+            bytes,
+            path: None,
+            note: Some(why.to_string()),
+        });
     }
 
     pub(super) fn move_to(&self, bundle: &Path) -> io::Result<()> {
-        let Some(staging) = &self.staging else { return Ok(()) };
-        fs::read_dir(staging)?.flatten().try_for_each(|entry| fs::rename(entry.path(), bundle.join(entry.file_name())))
+        let Some(staging) = &self.staging else {
+            return Ok(());
+        };
+        fs::read_dir(staging)?
+            .flatten()
+            .try_for_each(|entry| fs::rename(entry.path(), bundle.join(entry.file_name())))
     }
 }
 
 impl Drop for Files {
     fn drop(&mut self) {
         // Ignore errors: leftovers are removed later, together with the run directory.
-        self.staging.iter().chain(&self.fetched).for_each(|directory| drop(fs::remove_dir_all(directory)));
+        self.staging
+            .iter()
+            .chain(&self.fetched)
+            .for_each(|directory| drop(fs::remove_dir_all(directory)));
     }
 }
 
 /// How many bytes an attempt may copy.
 fn budget(run: &Path) -> u64 {
-    let copied: u64 =
-        fs::read_to_string(run.join(LEDGER)).unwrap_or_default().lines().flat_map(str::parse::<u64>).sum();
-    let free = rustix::fs::statvfs(run).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    RUN_BYTES.saturating_sub(copied).clamp(LEAST_BYTES, ALL_BYTES).min(free.saturating_sub(RESERVE))
+    let copied: u64 = fs::read_to_string(run.join(LEDGER))
+        .unwrap_or_default()
+        .lines()
+        .flat_map(str::parse::<u64>)
+        .sum();
+    let free = rustix::fs::statvfs(run)
+        .map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    RUN_BYTES
+        .saturating_sub(copied)
+        .clamp(LEAST_BYTES, ALL_BYTES)
+        .min(free.saturating_sub(RESERVE))
 }
 
 /// Reduces `found` to at most [`COPIED`] files, and returns the removed files. Files whose names differ only in their
 /// digits, such as `1.wal` and `2.wal`, form a series. The oldest files of the longest series are removed first.
 fn take_excess(found: &mut Vec<Found>) -> Vec<Found> {
-    sort::by_key(found, |file| std::cmp::Reverse(file.metadata.modified().ok()));
+    sort::by_key(found, |file| {
+        std::cmp::Reverse(file.metadata.modified().ok())
+    });
     let mut series = HashMap::new();
     let mut ranked = Vec::new();
     for file in found.drain(..) {
         let (folder, name) = file.path.rsplit_once('/').unwrap_or_default();
-        let rank = series.entry((folder.to_owned(), name.replace(char::is_numeric, ""))).or_insert(0);
+        let rank = series
+            .entry((folder.to_owned(), name.replace(char::is_numeric, "")))
+            .or_insert(0);
         *rank += 1;
         ranked.push(((*rank, !is_log(&file.source)), file));
     }
@@ -335,7 +486,10 @@ fn identity(file: &Metadata) -> (u64, u64) {
 /// started.
 fn changed_directories(node: &Footprint) -> impl Iterator<Item = PathBuf> {
     let has_changed = |it: Metadata| it.is_dir() && it.modified().is_ok_and(|at| at >= node.since);
-    let named = node.named.iter().filter(move |path| node.pid.is_some() && path.metadata().is_ok_and(has_changed));
+    let named = node
+        .named
+        .iter()
+        .filter(move |path| node.pid.is_some() && path.metadata().is_ok_and(has_changed));
     named.filter_map(|path| path.canonicalize().ok())
 }
 
@@ -344,22 +498,46 @@ fn changed_directories(node: &Footprint) -> impl Iterator<Item = PathBuf> {
 fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     let is_up = !matches!(node.state, PeerState::Down(_));
     let open = is_up.then(|| os::written_files(pid)).into_iter().flatten();
-    let open = open.filter(|(fd, ..)| !(node.shares_output && matches!(fd, 1 | 2))).map(|(_, name, path)| (name, path));
+    let open = open
+        .filter(|(fd, ..)| !(node.shares_output && matches!(fd, 1 | 2)))
+        .map(|(_, name, path)| (name, path));
     // The test may have written an input file just before it started the node. So a file that the options name counts
     // as output only if it is a log, or was modified more than `FILE_TIME` after the node started.
     let is_output = |path: &&PathBuf| {
-        is_log(path) || path.metadata().and_then(|file| file.modified()).is_ok_and(|at| at > node.since + FILE_TIME)
+        is_log(path)
+            || path
+                .metadata()
+                .and_then(|file| file.modified())
+                .is_ok_and(|at| at > node.since + FILE_TIME)
     };
-    let named = node.named.iter().filter(is_output).filter_map(|path| Some((path.canonicalize().ok()?, path.clone())));
+    let named = node
+        .named
+        .iter()
+        .filter(is_output)
+        .filter_map(|path| Some((path.canonicalize().ok()?, path.clone())));
     open.chain(named).filter_map(|(source, readable)| {
         let metadata = fs::metadata(&readable).ok()?;
         let text = source.to_string_lossy();
-        let is_virtual = ["/proc/", "/sys/", "/memfd:"].iter().any(|start| text.starts_with(start));
-        let source = text.strip_suffix(" (deleted)").map_or_else(|| source.clone(), PathBuf::from);
+        let is_virtual = ["/proc/", "/sys/", "/memfd:"]
+            .iter()
+            .any(|start| text.starts_with(start));
+        let source = text
+            .strip_suffix(" (deleted)")
+            .map_or_else(|| source.clone(), PathBuf::from);
         let parts: Vec<String> = source.iter().skip(1).map(encoded).collect();
-        let path = format!("other-files/{}/{}", encoded(node.name.as_ref()), parts.join("/"));
-        let is_written = !is_virtual && metadata.is_file() && metadata.modified().ok()? >= node.since;
-        is_written.then_some(Found { source, readable, path, metadata })
+        let path = format!(
+            "other-files/{}/{}",
+            encoded(node.name.as_ref()),
+            parts.join("/")
+        );
+        let is_written =
+            !is_virtual && metadata.is_file() && metadata.modified().ok()? >= node.since;
+        is_written.then_some(Found {
+            source,
+            readable,
+            path,
+            metadata,
+        })
     })
 }
 

@@ -42,12 +42,17 @@ pub(crate) struct IndexEntry<'a> {
 }
 
 pub(crate) fn add(entry: &IndexEntry<'_>) -> io::Result<()> {
-    let Some(run) = run::parent().map(|parent| parent.join(&*run::NAME)) else { return Ok(()) };
+    let Some(run) = run::parent().map(|parent| parent.join(&*run::NAME)) else {
+        return Ok(());
+    };
     let journal = journal();
     if !secure_dir::is_own(&run) {
         return journal?.0.write_all(row(entry, &run).as_bytes());
     }
-    let mut index = File::options().append(true).create(true).open(run.join(page::FILE))?;
+    let mut index = File::options()
+        .append(true)
+        .create(true)
+        .open(run.join(page::FILE))?;
     let mut text = String::new();
     if index.metadata()?.len() == 0 {
         let started = run::time_of(&run::NAME).unwrap_or_else(SystemTime::now);
@@ -74,7 +79,8 @@ impl Drop for Locked {
 /// Opens and locks the journal of this run. The lock also guards the index. When the journal is first created, the
 /// journals of old runs are removed.
 fn journal() -> io::Result<Locked> {
-    let folder = resources::base().join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
+    let folder =
+        resources::base().join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
     secure_dir::create_or_open(&folder)?;
     let path = folder.join(&*run::NAME);
     if !path.exists() {
@@ -86,18 +92,44 @@ fn journal() -> io::Result<Locked> {
             }
         }
     }
-    let file = File::options().read(true).append(true).create(true).open(path)?;
+    let file = File::options()
+        .read(true)
+        .append(true)
+        .create(true)
+        .open(path)?;
     flock(&file, FlockOperation::LockExclusive)?;
     Ok(Locked(file))
 }
 
 fn row(entry: &IndexEntry<'_>, run: &Path) -> String {
-    let IndexEntry { name, verdict, attempt, is_retry, took, headline, fact, cause, page, campaign } = entry;
+    let IndexEntry {
+        name,
+        verdict,
+        attempt,
+        is_retry,
+        took,
+        headline,
+        fact,
+        cause,
+        page,
+        campaign,
+    } = entry;
     let (fact, cause) = (escaped(fact), escaped(cause));
-    let (name, executable, headline) = (escaped(name), escaped(&run::executable()), escaped(headline));
+    let (name, executable, headline) = (
+        escaped(name),
+        escaped(&run::executable()),
+        escaped(headline),
+    );
     // The path needs no escaping: bundle directory names contain no characters that are special in a URL.
-    let link = |page: &Option<&Path>| Some(format!(" href=\"{}\"", (*page)?.strip_prefix(run).ok()?.display()));
-    let campaign = link(campaign).map(|link| format!(" <a{link}>campaign summary</a>")).unwrap_or_default();
+    let link = |page: &Option<&Path>| {
+        Some(format!(
+            " href=\"{}\"",
+            (*page)?.strip_prefix(run).ok()?.display()
+        ))
+    };
+    let campaign = link(campaign)
+        .map(|link| format!(" <a{link}>campaign summary</a>"))
+        .unwrap_or_default();
     let (link, took) = (link(page).unwrap_or_default(), took.as_secs_f64());
     let ended = humantime::format_rfc3339_millis(SystemTime::now());
     format!(

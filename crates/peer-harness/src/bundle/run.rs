@@ -31,7 +31,11 @@ pub(super) const DIRECTORY: &str = "PEER_DUMP_DIR";
 pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
     let runner = client::runner().unwrap_or_else(std::process::id);
     // GitHub does not allow colons in the file names of an artifact.
-    format!("{}-{runner}", humantime::format_rfc3339_seconds(start_time(runner))).replace(':', ".")
+    format!(
+        "{}-{runner}",
+        humantime::format_rfc3339_seconds(start_time(runner))
+    )
+    .replace(':', ".")
 });
 
 pub(crate) fn is_wanted() -> bool {
@@ -41,19 +45,34 @@ pub(crate) fn is_wanted() -> bool {
 /// The directory that contains all run directories. `None` if cargo did not build this executable and `PEER_DUMP_DIR`
 /// names no directory.
 pub(super) fn parent() -> Option<PathBuf> {
-    let chosen = setting::text(DIRECTORY).filter(|text| setting::switch(text).is_err()).map(PathBuf::from);
-    let Some(target) = cargo::output_dir() else { return std::path::absolute(chosen?).ok() };
+    let chosen = setting::text(DIRECTORY)
+        .filter(|text| setting::switch(text).is_err())
+        .map(PathBuf::from);
+    let Some(target) = cargo::output_dir() else {
+        return std::path::absolute(chosen?).ok();
+    };
     let chosen = chosen.unwrap_or_else(|| "peer-dumps".into());
-    Some(target.join(["target", "./target"].iter().find_map(|own| chosen.strip_prefix(own).ok()).unwrap_or(&chosen)))
+    Some(
+        target.join(
+            ["target", "./target"]
+                .iter()
+                .find_map(|own| chosen.strip_prefix(own).ok())
+                .unwrap_or(&chosen),
+        ),
+    )
 }
 
 /// Removes a run directory if it contains only hidden files, which means that it has no bundle.
 pub(super) fn remove_if_empty(run: &Path) {
     let entries: Vec<_> = fs::read_dir(run).into_iter().flatten().flatten().collect();
-    let is_hidden_file = |it: &fs::DirEntry| it.file_name().as_encoded_bytes().starts_with(b".") && it.path().is_file();
+    let is_hidden_file = |it: &fs::DirEntry| {
+        it.file_name().as_encoded_bytes().starts_with(b".") && it.path().is_file()
+    };
     if entries.iter().all(is_hidden_file) {
         // Ignore errors: if another test process is writing a bundle just now, the directory stays.
-        entries.iter().for_each(|entry| drop(fs::remove_file(entry.path())));
+        entries
+            .iter()
+            .for_each(|entry| drop(fs::remove_file(entry.path())));
         let _ = fs::remove_dir(run);
     }
 }
@@ -67,18 +86,28 @@ pub(super) fn create() -> io::Result<PathBuf> {
         remove_old(&parent)?;
     }
     // In CI, use default permissions: a job may run its tests in a container and upload the bundles as another user.
-    let created = if setting::is_on("CI") { fs::create_dir(&run) } else { secure_dir::create(&run) };
+    let created = if setting::is_on("CI") {
+        fs::create_dir(&run)
+    } else {
+        secure_dir::create(&run)
+    };
     match created {
         // Accept an existing directory if this user owns it. Do not check its permissions, because some file systems do
         // not report the permissions that were set.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => Ok(run),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => {
+            Ok(run)
+        }
         created => created.map(|()| run),
     }
 }
 
 /// Writes a file of this process that belongs to no bundle into the directory of the run.
 pub(crate) fn save(suffix: &str, text: &str) -> io::Result<PathBuf> {
-    let file = create()?.join(format!("{}-{}-{suffix}", name::of_program(&name::own_path()), std::process::id()));
+    let file = create()?.join(format!(
+        "{}-{}-{suffix}",
+        name::of_program(&name::own_path()),
+        std::process::id()
+    ));
     fs::write(&file, text).map(|()| file)
 }
 
@@ -86,7 +115,9 @@ pub(crate) fn save(suffix: &str, text: &str) -> io::Result<PathBuf> {
 /// in different packages often have the same name, such as `tests/it.rs`.
 pub(crate) fn executable() -> String {
     let name = name::of_program(&name::own_path());
-    let package = std::env::var("CARGO_PKG_NAME").ok().filter(|package| package.replace('-', "_") != name);
+    let package = std::env::var("CARGO_PKG_NAME")
+        .ok()
+        .filter(|package| package.replace('-', "_") != name);
     package.map_or_else(|| name.clone(), |package| format!("{package}::{name}"))
 }
 
@@ -96,7 +127,9 @@ pub(super) fn fresh(parent: &Path, name: &str) -> io::Result<PathBuf> {
     let mut path = parent.join(name);
     for n in 2_u32.. {
         match fs::create_dir(&path) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => path = parent.join(format!("{name}-{n}")),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                path = parent.join(format!("{name}-{n}"))
+            }
             made => return made.map(|()| path),
         }
     }
@@ -106,12 +139,19 @@ pub(super) fn fresh(parent: &Path, name: &str) -> io::Result<PathBuf> {
 fn remove_old(parent: &Path) -> io::Result<()> {
     let mut runs = Vec::new();
     for entry in fs::read_dir(parent)? {
-        runs.extend(entry?.file_name().to_str().and_then(|name| Some((time_of(name)?, name.to_owned()))));
+        runs.extend(
+            entry?
+                .file_name()
+                .to_str()
+                .and_then(|name| Some((time_of(name)?, name.to_owned()))),
+        );
     }
     sort::by_key(&mut runs, Clone::clone);
     // Keep a run whose index has changed recently: a long run may still be adding bundles.
     let changed = |(started, name): &(SystemTime, String)| {
-        fs::metadata(parent.join(name).join(page::FILE)).and_then(|list| list.modified()).unwrap_or(*started)
+        fs::metadata(parent.join(name).join(page::FILE))
+            .and_then(|list| list.modified())
+            .unwrap_or(*started)
     };
     for (_, old) in retention::expired(&runs, changed) {
         // Ignore errors: another run may be removing the same directory.
@@ -135,8 +175,14 @@ mod tests {
     #[test]
     fn only_directories_of_runs_are_removed() {
         assert!(time_of("2026-03-31T09.30.00Z-4711").is_some());
-        for other in ["important", "2026-03-31", "2026-03-31T09.30.00Z", "2026-03-31T09:30:00Z-4711", "backup-4711", ""]
-        {
+        for other in [
+            "important",
+            "2026-03-31",
+            "2026-03-31T09.30.00Z",
+            "2026-03-31T09:30:00Z-4711",
+            "backup-4711",
+            "",
+        ] {
             assert_eq!(time_of(other), None, "{other}");
         }
     }

@@ -28,7 +28,9 @@ impl Bundle<'_> {
         let create = || {
             let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
             fs::create_dir_all(&executable)?;
-            let attempt = retried.map(|number| format!("-attempt-{number}")).unwrap_or_default();
+            let attempt = retried
+                .map(|number| format!("-attempt-{number}"))
+                .unwrap_or_default();
             run::fresh(&executable, &(name::for_file(name, LONGEST) + &attempt))
         };
         explained(create)
@@ -38,7 +40,10 @@ impl Bundle<'_> {
     pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, WriteError> {
         // Remove a partly written bundle: it is useless, and on a full disk it takes space from the next bundle. Return
         // the write error even if the removal fails.
-        explained(|| self.fill(directory).inspect_err(|_| drop(fs::remove_dir_all(directory))))?;
+        explained(|| {
+            self.fill(directory)
+                .inspect_err(|_| drop(fs::remove_dir_all(directory)))
+        })?;
         Ok(directory.join(page::FILE))
     }
 
@@ -49,7 +54,10 @@ impl Bundle<'_> {
         // Ignore errors: leftovers are removed later, together with the run directory.
         let _ = directories.next().map(fs::remove_dir_all);
         let _ = directories.next().map(fs::remove_dir);
-        directories.next().into_iter().for_each(run::remove_if_empty);
+        directories
+            .next()
+            .into_iter()
+            .for_each(run::remove_if_empty);
     }
 
     fn fill(&self, test: &Path) -> io::Result<()> {
@@ -57,7 +65,9 @@ impl Bundle<'_> {
         for (file, content) in self.attachments {
             fs::write(test.join(file), content)?;
         }
-        self.texts.iter().try_for_each(|(file, text)| fs::write(test.join(file), text))
+        self.texts
+            .iter()
+            .try_for_each(|(file, text)| fs::write(test.join(file), text))
     }
 }
 

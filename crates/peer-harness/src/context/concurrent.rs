@@ -40,7 +40,10 @@ impl Presence {
 impl Drop for Presence {
     fn drop(&mut self) {
         let own = self.lifetime();
-        for (scope, _) in TESTS.lock().extract_if(.., |(_, test)| test.same_channel(&own)) {
+        for (scope, _) in TESTS
+            .lock()
+            .extract_if(.., |(_, test)| test.same_channel(&own))
+        {
             ENDED.lock()[usize::from(scope.is_none())] = Some(Instant::now());
         }
     }
@@ -48,7 +51,11 @@ impl Drop for Presence {
 
 /// Returns the scopes of the running tests, except those of plain tests.
 pub(crate) fn scopes() -> Vec<Scope> {
-    TESTS.lock().iter().filter_map(|(scope, _)| scope.clone()).collect()
+    TESTS
+        .lock()
+        .iter()
+        .filter_map(|(scope, _)| scope.clone())
+        .collect()
 }
 
 /// Returns the running tests other than that of `scope`, which may have the thread `own`.
@@ -57,12 +64,21 @@ pub(crate) fn others(scope: &Scope, own: Option<&Lifetime>, has_libtest: bool) -
         Some(other) => scope.and_outer().all(|own| own.id() != other.id()),
         None => has_libtest && !own.is_some_and(|own| own.same_channel(test)),
     };
-    TESTS.lock().iter().filter(is_other).map(|(_, test)| test.clone()).collect()
+    TESTS
+        .lock()
+        .iter()
+        .filter(is_other)
+        .map(|(_, test)| test.clone())
+        .collect()
 }
 
 /// Whether another test of this process has run beside a running test that began at `since`.
 pub(crate) fn has_company(since: Instant, has_libtest: bool) -> bool {
-    let running = TESTS.lock().iter().filter(|(scope, _)| has_libtest || scope.is_some()).count();
+    let running = TESTS
+        .lock()
+        .iter()
+        .filter(|(scope, _)| has_libtest || scope.is_some())
+        .count();
     let [of_scope, of_thread] = *ENDED.lock();
     running > 1 || of_scope.max(of_thread.filter(|_| has_libtest)) > Some(since)
 }

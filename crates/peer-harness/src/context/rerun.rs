@@ -47,13 +47,18 @@ pub enum Ignored {
 
 impl Ignored {
     pub fn of(test: &Test) -> Self {
-        if test.ignore.is_some() { Self::Yes } else { Self::No }
+        if test.ignore.is_some() {
+            Self::Yes
+        } else {
+            Self::No
+        }
     }
 
     /// Infers from the command line whether a plain test may have `#[ignore]`. This crate cannot see the attributes of
     /// a plain test.
     pub(crate) fn of_plain_test() -> Self {
-        let is_included = env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored");
+        let is_included = env::args_os()
+            .any(|argument| argument == "--ignored" || argument == "--include-ignored");
         if is_included { Self::Perhaps } else { Self::No }
     }
 }
@@ -66,12 +71,21 @@ pub(crate) fn with_variables(
     seed: Option<u64>,
     schedule: Option<&Path>,
 ) -> Option<String> {
-    let value =
-        |name| schedule.filter(|_| name == NEMESIS).map(|it| it.display().to_string()).or_else(|| setting::text(name));
-    let seed = ("PEER_SEED", seed.map(|seed| seed.to_string()).or_else(|| setting::text("PEER_SEED")));
+    let value = |name| {
+        schedule
+            .filter(|_| name == NEMESIS)
+            .map(|it| it.display().to_string())
+            .or_else(|| setting::text(name))
+    };
+    let seed = (
+        "PEER_SEED",
+        seed.map(|seed| seed.to_string())
+            .or_else(|| setting::text("PEER_SEED")),
+    );
     let variables = std::iter::once(seed).chain(VARIABLES.map(|name| (name, value(name))));
-    let variables: String =
-        variables.filter_map(|(name, value)| Some(format!("{name}={} ", quoted(&value?)))).collect();
+    let variables: String = variables
+        .filter_map(|(name, value)| Some(format!("{name}={} ", quoted(&value?))))
+        .collect();
     Some(variables + &command(test, ignored)?)
 }
 
@@ -79,9 +93,12 @@ pub(crate) fn with_variables(
 /// cargo's directories.
 pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
     match test_target::own() {
-        Some(Built::AsTest(build)) if runner::is_nextest() => {
-            Some(by_nextest(build, setting::text("NEXTEST_PROFILE").as_deref(), test, ignored))
-        }
+        Some(Built::AsTest(build)) if runner::is_nextest() => Some(by_nextest(
+            build,
+            setting::text("NEXTEST_PROFILE").as_deref(),
+            test,
+            ignored,
+        )),
         Some(Built::AsTest(build)) => Some(by_cargo(build, test, ignored)),
         Some(Built::Otherwise) | None => Some(directly(test, ignored)),
         Some(Built::Elsewhere) => None,
@@ -108,14 +125,33 @@ fn filter(test: &str, ignored: Ignored) -> impl Iterator<Item = &str> {
 }
 
 fn by_cargo(build: &Build, test: &str, ignored: Ignored) -> String {
-    line(["cargo", "test"].into_iter().chain(selection(build, "--profile")).chain(["--"]).chain(filter(test, ignored)))
+    line(
+        ["cargo", "test"]
+            .into_iter()
+            .chain(selection(build, "--profile"))
+            .chain(["--"])
+            .chain(filter(test, ignored)),
+    )
 }
 
 fn by_nextest(build: &Build, profile: Option<&str>, test: &str, ignored: Ignored) -> String {
-    let mut words = [vec!["cargo", "nextest", "run"], selection(build, "--cargo-profile")].concat();
-    words
-        .extend(profile.filter(|profile| *profile != "default").into_iter().flat_map(|profile| ["--profile", profile]));
-    words.extend((ignored != Ignored::No).then_some(["--run-ignored", "all"]).into_iter().flatten());
+    let mut words = [
+        vec!["cargo", "nextest", "run"],
+        selection(build, "--cargo-profile"),
+    ]
+    .concat();
+    words.extend(
+        profile
+            .filter(|profile| *profile != "default")
+            .into_iter()
+            .flat_map(|profile| ["--profile", profile]),
+    );
+    words.extend(
+        (ignored != Ignored::No)
+            .then_some(["--run-ignored", "all"])
+            .into_iter()
+            .flatten(),
+    );
     // A function path contains no character that needs escaping in a nextest filterset.
     line(words.into_iter().chain(["-E", &format!("test(={test})")]))
 }
@@ -128,7 +164,11 @@ fn selection<'a>(build: &'a Build, profile_flag: &'a str) -> Vec<&'a str> {
         "release" => vec!["--release"],
         profile => vec![profile_flag, profile],
     };
-    ["-p", &build.package].into_iter().chain(build.flags.iter().map(String::as_str)).chain(profile).collect()
+    ["-p", &build.package]
+        .into_iter()
+        .chain(build.flags.iter().map(String::as_str))
+        .chain(profile)
+        .collect()
 }
 
 fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
@@ -146,12 +186,19 @@ mod tests {
     use super::*;
 
     fn build(profile: &str) -> Build {
-        Build { package: "kv".into(), flags: vec!["--lib".into()], profile: profile.into() }
+        Build {
+            package: "kv".into(),
+            flags: vec!["--lib".into()],
+            profile: profile.into(),
+        }
     }
 
     #[test]
     fn each_runner_gets_its_own_flags() {
-        assert_eq!(by_cargo(&build("debug"), "a::b", Ignored::No), "cargo test -p kv --lib -- --exact a::b");
+        assert_eq!(
+            by_cargo(&build("debug"), "a::b", Ignored::No),
+            "cargo test -p kv --lib -- --exact a::b"
+        );
         assert_eq!(
             by_cargo(&build("ci"), "r#in", Ignored::Perhaps),
             "cargo test -p kv --lib --profile ci -- --include-ignored --exact 'r#in'"

@@ -8,7 +8,8 @@ use peer_runtime::os::functions::has_constant;
 
 /// Whether this executable contains libtest. The answer is the same in every profile, because it needs no symbol.
 pub(crate) fn has_libtest() -> bool {
-    static FOUND: LazyLock<bool> = LazyLock::new(|| libtest::variables().iter().any(|name| has_constant(name)));
+    static FOUND: LazyLock<bool> =
+        LazyLock::new(|| libtest::variables().iter().any(|name| has_constant(name)));
     *FOUND
 }
 
@@ -28,7 +29,8 @@ pub(crate) fn is_process_per_test() -> bool {
 /// Whether nextest may run the test of this process again if it fails. Older versions do not count the attempts.
 pub(crate) fn may_retry() -> bool {
     is_nextest()
-        && setting::text("NEXTEST_ATTEMPT").is_none_or(|it| Some(it) != setting::text("NEXTEST_TOTAL_ATTEMPTS"))
+        && setting::text("NEXTEST_ATTEMPT")
+            .is_none_or(|it| Some(it) != setting::text("NEXTEST_TOTAL_ATTEMPTS"))
 }
 
 /// The iteration of nextest's stress test.

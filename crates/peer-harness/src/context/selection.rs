@@ -13,7 +13,8 @@ use peer_runtime::util::cargo;
 use crate::declare::{Group, TESTS};
 
 /// The options of libtest and `peer::main!()` that take a value, besides `--skip`.
-const LIBTEST_OPTIONS: &str = "--logfile --test-threads --color --format --shuffle-seed -Z -j --jobs --junit";
+const LIBTEST_OPTIONS: &str =
+    "--logfile --test-threads --color --format --shuffle-seed -Z -j --jobs --junit";
 
 /// The arguments of nextest that leave out no test of an executable that runs: with a value, and without one.
 const NEXTEST_OPTIONS: &str = "-p --package --exclude --bin --example --test --bench -F --features --build-jobs \
@@ -40,18 +41,28 @@ impl TestFilter {
     /// The selection of this process.
     pub(crate) fn own() -> &'static Self {
         static OWN: LazyLock<TestFilter> = LazyLock::new(|| {
-            TestFilter::default().and_libtest(env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()))
+            TestFilter::default().and_libtest(
+                env::args_os()
+                    .skip(1)
+                    .map(|it| it.to_string_lossy().into_owned()),
+            )
         });
         &OWN
     }
 
     /// The selection of the nextest process `pid`, if it is known.
     pub(crate) fn of_nextest(pid: u32) -> Option<Self> {
-        let arguments = processes::arguments(pid).into_iter().map(|it| String::from_utf8_lossy(&it).into_owned());
+        let arguments = processes::arguments(pid)
+            .into_iter()
+            .map(|it| String::from_utf8_lossy(&it).into_owned());
         let usual = cargo::workspace_root()?.join(".config/nextest.toml");
-        Self::parse_nextest(arguments, |file| match fs::read_to_string(file.map_or(&*usual, AsRef::as_ref)) {
-            Ok(text) => text.lines().any(|line| !line.trim_start().starts_with('#') && line.contains("default-filter")),
-            Err(error) => file.is_some() || error.kind() != io::ErrorKind::NotFound,
+        Self::parse_nextest(arguments, |file| {
+            match fs::read_to_string(file.map_or(&*usual, AsRef::as_ref)) {
+                Ok(text) => text.lines().any(|line| {
+                    !line.trim_start().starts_with('#') && line.contains("default-filter")
+                }),
+                Err(error) => file.is_some() || error.kind() != io::ErrorKind::NotFound,
+            }
         })
     }
 
@@ -115,11 +126,20 @@ impl TestFilter {
     /// The paths of the selected tests in `group`.
     pub(crate) fn members(&self, group: &Group) -> HashSet<String> {
         let all = TESTS.iter().filter(|test| group.contains(test.module));
-        all.filter_map(|test| Some(test.path()).filter(|path| self.has(path, test.ignore.is_some()))).collect()
+        all.filter_map(|test| {
+            Some(test.path()).filter(|path| self.has(path, test.ignore.is_some()))
+        })
+        .collect()
     }
 
     fn has(&self, test: &str, is_ignored: bool) -> bool {
-        let matches = |filter: &String| if self.is_exact { test == filter } else { test.contains(filter) };
+        let matches = |filter: &String| {
+            if self.is_exact {
+                test == filter
+            } else {
+                test.contains(filter)
+            }
+        };
         (self.with_ignored || is_ignored == self.only_ignored)
             && (self.filters.is_empty() || self.filters.iter().any(matches))
             && !self.skips.iter().any(matches)
@@ -150,7 +170,9 @@ mod tests {
 
     /// The selected tests among `get`, `get_all`, `put`, and the ignored test `slow`.
     fn chosen(selection: TestFilter) -> String {
-        let all = ["get", "get_all", "put", "slow"].into_iter().filter(|test| selection.has(test, *test == "slow"));
+        let all = ["get", "get_all", "put", "slow"]
+            .into_iter()
+            .filter(|test| selection.has(test, *test == "slow"));
         all.collect::<Vec<_>>().join(" ")
     }
 
@@ -167,28 +189,51 @@ mod tests {
         ] {
             assert_eq!(chosen(of(line)), tests, "{line}");
         }
-        let lines = ["--exact get --nocapture", "get", "--exact get put", "--exact --skip get"];
-        assert_eq!(lines.map(|line| of(line).is_one_test()), [true, false, false, false]);
+        let lines = [
+            "--exact get --nocapture",
+            "get",
+            "--exact get put",
+            "--exact --skip get",
+        ];
+        assert_eq!(
+            lines.map(|line| of(line).is_one_test()),
+            [true, false, false, false]
+        );
     }
 
     #[test]
     fn the_selection_of_nextest_is_unknown_unless_every_argument_is_understood() {
         let of = |line: &str, may_filter| {
-            TestFilter::parse_nextest(words(&format!("cargo-nextest nextest {line}")), |_| may_filter).map(chosen)
+            TestFilter::parse_nextest(words(&format!("cargo-nextest nextest {line}")), |_| {
+                may_filter
+            })
+            .map(chosen)
         };
         for (line, tests) in [
-            ("--color never run -p put -j2 --retries=1 --workspace", "get get_all put"),
+            (
+                "--color never run -p put -j2 --retries=1 --workspace",
+                "get get_all put",
+            ),
             ("run --test put get -- --skip all", "get"),
             ("r --run-ignored only", "slow"),
             ("run --run-ignored=default", "get get_all put"),
             ("run l -- --include-ignored", "get_all slow"),
         ] {
-            assert_eq!((of(line, false).as_deref(), of(line, true)), (Some(tests), None), "{line}");
+            assert_eq!(
+                (of(line, false).as_deref(), of(line, true)),
+                (Some(tests), None),
+                "{line}"
+            );
         }
         assert!(of("run --ignore-default-filter", true).is_some());
-        for line in
-            ["run --partition count:1/2", "run -Eall()", "run -rE x", "run --new", "run --config-file a", "bench"]
-        {
+        for line in [
+            "run --partition count:1/2",
+            "run -Eall()",
+            "run -rE x",
+            "run --new",
+            "run --config-file a",
+            "bench",
+        ] {
             assert_eq!(of(line, false), None, "{line}");
         }
     }

@@ -32,17 +32,57 @@ impl Settings {
         let seed = |text: &str| setting::number(text, 0..=u64::MAX);
         let problems = &mut setting::invalid_switches().collect();
         let settings = Self {
-            jobs: read(self.jobs, "PEER_JOBS", jobs, "how many nodes run at once, in all your runs together", problems),
+            jobs: read(
+                self.jobs,
+                "PEER_JOBS",
+                jobs,
+                "how many nodes run at once, in all your runs together",
+                problems,
+            ),
             // Libtest reads the same variable.
-            threads: read(self.threads, "RUST_TEST_THREADS", threads, "how many nodes this run uses at once", problems),
-            seed: read(self.seed, "PEER_SEED", seed, "the seed of random orders", problems),
-            factor: read(self.factor, "PEER_TIMETRAP_FACTOR", setting::factor, "multiplies all time limits", problems),
-            campaign: read(None, "PEER_CAMPAIGN", setting::duration, "how long a test with a nemesis runs", problems)
-                .filter(|limit| *limit != Duration::MAX),
+            threads: read(
+                self.threads,
+                "RUST_TEST_THREADS",
+                threads,
+                "how many nodes this run uses at once",
+                problems,
+            ),
+            seed: read(
+                self.seed,
+                "PEER_SEED",
+                seed,
+                "the seed of random orders",
+                problems,
+            ),
+            factor: read(
+                self.factor,
+                "PEER_TIMETRAP_FACTOR",
+                setting::factor,
+                "multiplies all time limits",
+                problems,
+            ),
+            campaign: read(
+                None,
+                "PEER_CAMPAIGN",
+                setting::duration,
+                "how long a test with a nemesis runs",
+                problems,
+            )
+            .filter(|limit| *limit != Duration::MAX),
         };
-        problems.extend(setting::variable("PEER_HOST_TIMEOUT", setting::duration).err().map(|it| it.to_string()));
-        problems.extend(placement::problem().map(|problem| format!("{}: {problem}", placement::PLACEMENT)));
-        if problems.is_empty() { Ok(settings) } else { Err(std::mem::take(problems)) }
+        problems.extend(
+            setting::variable("PEER_HOST_TIMEOUT", setting::duration)
+                .err()
+                .map(|it| it.to_string()),
+        );
+        problems.extend(
+            placement::problem().map(|problem| format!("{}: {problem}", placement::PLACEMENT)),
+        );
+        if problems.is_empty() {
+            Ok(settings)
+        } else {
+            Err(std::mem::take(problems))
+        }
     }
 }
 
@@ -55,7 +95,11 @@ fn read<N>(
     problems: &mut Vec<String>,
 ) -> Option<N> {
     let parse = |text: &str| parse(text).map_err(|valid| format!("{valid} ({what})"));
-    set.or_else(|| setting::variable(name, parse).map_err(|problem| problems.push(problem.to_string())).ok()?)
+    set.or_else(|| {
+        setting::variable(name, parse)
+            .map_err(|problem| problems.push(problem.to_string()))
+            .ok()?
+    })
 }
 
 /// Whether to show output live: `RUST_TEST_NOCAPTURE` or `PEER_DEBUG` is set.

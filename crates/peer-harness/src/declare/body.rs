@@ -72,12 +72,20 @@ impl BodyError {
         let at = true_time();
         match any.downcast_ref::<Error>() {
             Some(own) => Self::of_own(own.clone()),
-            None => Self { content: Content::Text(format!("{error:?}")), location: None, at: Some(at) },
+            None => Self {
+                content: Content::Text(format!("{error:?}")),
+                location: None,
+                at: Some(at),
+            },
         }
     }
 
     pub(crate) fn of_own(error: Error) -> Self {
-        Self { content: Content::Own(error), location: None, at: None }
+        Self {
+            content: Content::Own(error),
+            location: None,
+            at: None,
+        }
     }
 
     pub(crate) fn of_failure(failure: &Failure) -> Self {

@@ -23,7 +23,10 @@ pub struct Kind {
 impl Kind {
     /// Returns the `Kind` of the type `T`.
     pub const fn of<T: 'static>() -> Self {
-        Self { id: TypeId::of::<T>, name: std::any::type_name::<T> }
+        Self {
+            id: TypeId::of::<T>,
+            name: std::any::type_name::<T>,
+        }
     }
 
     pub(crate) fn id(self) -> TypeId {
@@ -64,10 +67,16 @@ pub struct Codec {
 impl Codec {
     pub(super) fn of<T: Shareable>() -> Self {
         Self {
-            encode: |fixtures| fixtures.innermost::<T>().map_or(Ok(Vec::new()), value::encode),
+            encode: |fixtures| {
+                fixtures
+                    .innermost::<T>()
+                    .map_or(Ok(Vec::new()), value::encode)
+            },
             decode: |bytes| match bytes {
                 [] => Ok(None),
-                bytes => Ok(Some(Arc::new(ManuallyDrop::into_inner(value::decode::<Undropped<T>>(bytes)?.0)))),
+                bytes => Ok(Some(Arc::new(ManuallyDrop::into_inner(
+                    value::decode::<Undropped<T>>(bytes)?.0,
+                )))),
             },
         }
     }

@@ -36,7 +36,10 @@ pub struct Repeat {
 
 impl Repeat {
     /// A single round.
-    pub const ONCE: Self = Self { rounds: 1, until: None };
+    pub const ONCE: Self = Self {
+        rounds: 1,
+        until: None,
+    };
 }
 
 /// A module of tests, or the target as a whole.
@@ -83,18 +86,26 @@ impl Group {
     };
 
     pub(crate) fn policy(&self) -> Policy {
-        Policy { is_strict: self.strict, ..Policy::default() }.allowing(self.allow)
+        Policy {
+            is_strict: self.strict,
+            ..Policy::default()
+        }
+        .allowing(self.allow)
     }
 
     /// Whether `module` is the module of this group, or is inside it.
     pub(crate) fn contains(&self, module: &str) -> bool {
-        let is_inside = |rest: &str| self.module.is_empty() || rest.is_empty() || rest.starts_with("::");
+        let is_inside =
+            |rest: &str| self.module.is_empty() || rest.is_empty() || rest.starts_with("::");
         module.strip_prefix(self.module).is_some_and(is_inside)
     }
 
     /// Returns the group that represents the whole test target.
     pub(crate) fn suite() -> &'static Self {
-        GROUPS.iter().find(|group| group.module.is_empty()).unwrap_or(&Self::DEFAULT)
+        GROUPS
+            .iter()
+            .find(|group| group.module.is_empty())
+            .unwrap_or(&Self::DEFAULT)
     }
 
     /// Returns the `Moment` at which the group's init hook runs, and the `Moment` at which its end hook runs.

@@ -59,10 +59,14 @@ impl Hook {
     /// the suite if it stands in the root of the crate or beside a hook of the suite.
     pub(crate) fn group(&self) -> &'static str {
         let is_of_suite = self.moment.is_of_suite()
-            || matches!(self.moment, Moment::InitPerTestcase | Moment::EndPerTestcase)
-                && GROUPS.iter().all(|group| group.module != self.module)
+            || matches!(
+                self.moment,
+                Moment::InitPerTestcase | Moment::EndPerTestcase
+            ) && GROUPS.iter().all(|group| group.module != self.module)
                 && (!self.module.contains("::")
-                    || HOOKS.iter().any(|other| other.moment.is_of_suite() && other.module == self.module));
+                    || HOOKS
+                        .iter()
+                        .any(|other| other.moment.is_of_suite() && other.module == self.module));
         if is_of_suite { "" } else { self.module }
     }
 
@@ -101,7 +105,9 @@ impl<T: 'static, E> Returned<Result<T, E>> {
         T: Send + Sync,
         E: Debug + 'static,
     {
-        result.map_err(BodyError::of).and_then(Returned::<T>::provide)
+        result
+            .map_err(BodyError::of)
+            .and_then(Returned::<T>::provide)
     }
 }
 

@@ -72,7 +72,10 @@ impl FromInputs<'_> for Nodes {
     const REQUIRES: Requirement = Requirement::Nodes;
 
     fn from_inputs(inputs: &Inputs) -> Self {
-        inputs.nodes.clone().expect("a function that takes nodes has nodes")
+        inputs
+            .nodes
+            .clone()
+            .expect("a function that takes nodes has nodes")
     }
 }
 
@@ -80,7 +83,10 @@ impl FromInputs<'_> for Rank {
     const REQUIRES: Requirement = Requirement::Rank;
 
     fn from_inputs(inputs: &Inputs) -> Self {
-        inputs.rank.clone().expect("a function that takes a rank has a rank")
+        inputs
+            .rank
+            .clone()
+            .expect("a function that takes a rank has a rank")
     }
 }
 
@@ -88,7 +94,10 @@ impl FromInputs<'_> for TestStatus {
     const REQUIRES: Requirement = Requirement::Status;
 
     fn from_inputs(inputs: &Inputs) -> Self {
-        inputs.status.clone().expect("a function that takes a status has a status")
+        inputs
+            .status
+            .clone()
+            .expect("a function that takes a status has a status")
     }
 }
 
@@ -96,7 +105,10 @@ impl<'a, T: Send + Sync + 'static> FromInputs<'a> for &'a T {
     const REQUIRES: Requirement = Requirement::Fixture(Kind::of::<T>());
 
     fn from_inputs(inputs: &'a Inputs) -> Self {
-        inputs.fixtures.innermost().expect("an init above provides each fixture")
+        inputs
+            .fixtures
+            .innermost()
+            .expect("an init above provides each fixture")
     }
 }
 
@@ -111,18 +123,30 @@ impl Requirement {
             | (Self::Status, Role::Hook(Moment::EndPerTestcase))
             | (Self::Fixture(_) | Self::Network, Role::Test { .. } | Role::Hook(_)) => {}
             (Self::Nodes, Role::Test { .. }) => {
-                panic!("a test that takes `Nodes` needs `nodes = N`: write `#[peer_test(nodes = 4)]`")
+                panic!(
+                    "a test that takes `Nodes` needs `nodes = N`: write `#[peer_test(nodes = 4)]`"
+                )
             }
             (Self::Nodes, Role::Hook(_)) => {
-                panic!("a hook cannot take `Nodes`: start nodes with `ct_peer!` in an `init_per_*` hook")
+                panic!(
+                    "a hook cannot take `Nodes`: start nodes with `ct_peer!` in an `init_per_*` hook"
+                )
             }
-            (Self::Rank, Role::Hook(_)) => panic!("a hook cannot take a `Rank`: remove this parameter"),
+            (Self::Rank, Role::Hook(_)) => {
+                panic!("a hook cannot take a `Rank`: remove this parameter")
+            }
             (Self::Rank, _) => {
-                panic!("only an `everywhere` test has a rank: write `#[peer_test(nodes = 3, everywhere)]`")
+                panic!(
+                    "only an `everywhere` test has a rank: write `#[peer_test(nodes = 3, everywhere)]`"
+                )
             }
-            (Self::Status, _) => panic!("only `#[end_per_testcase]` takes a `TestStatus`: remove this parameter"),
+            (Self::Status, _) => {
+                panic!("only `#[end_per_testcase]` takes a `TestStatus`: remove this parameter")
+            }
             (_, Role::Everywhere) => {
-                panic!("an `everywhere` test runs in the nodes and takes only its `Rank`: remove this parameter")
+                panic!(
+                    "an `everywhere` test runs in the nodes and takes only its `Rank`: remove this parameter"
+                )
             }
         }
     }

@@ -41,9 +41,23 @@ impl Member {
     /// Creates the descriptions of `count` nodes, and leases their ports and addresses for the current scope.
     pub(crate) fn plan(count: usize, ports: &[&str], scope: &Scope) -> Result<Vec<Self>, Error> {
         let lease = |name: &&str| Ok(((*name).to_owned(), scope::free_port()?));
-        let of_one = |_| ports.iter().map(lease).collect::<Result<_, Error>>().map(NamedPorts);
-        let endpoints = (0..count).map(|_| scope.network().reserve()).collect::<Result<_, _>>()?;
-        Ok(Self { rank: 0, endpoints, ports: (0..count).map(of_one).collect::<Result<_, _>>()? }.all().collect())
+        let of_one = |_| {
+            ports
+                .iter()
+                .map(lease)
+                .collect::<Result<_, Error>>()
+                .map(NamedPorts)
+        };
+        let endpoints = (0..count)
+            .map(|_| scope.network().reserve())
+            .collect::<Result<_, _>>()?;
+        Ok(Self {
+            rank: 0,
+            endpoints,
+            ports: (0..count).map(of_one).collect::<Result<_, _>>()?,
+        }
+        .all()
+        .collect())
     }
 
     /// Returns this node's index in [`Nodes`](peer_runtime::Nodes), starting at 0.
@@ -64,7 +78,8 @@ impl Member {
     /// Returns this node's IP address in the test's `network`, or this machine's address if the test has no network. A
     /// node on another host has no address before it starts: use [`Peer::ip`](peer_runtime::Peer::ip) for such a node.
     pub fn ip(&self) -> IpAddr {
-        self.endpoint().map_or_else(ip::own, |endpoint| endpoint.ip())
+        self.endpoint()
+            .map_or_else(ip::own, |endpoint| endpoint.ip())
     }
 
     /// Returns the socket address that consists of this node's [`ip`](Self::ip) and `port`.
@@ -74,7 +89,10 @@ impl Member {
 
     /// Returns all nodes of the test or the cluster in rank order, including this node.
     pub fn all(&self) -> impl Iterator<Item = Self> {
-        (0..self.ports.len()).map(|rank| Self { rank, ..self.clone() })
+        (0..self.ports.len()).map(|rank| Self {
+            rank,
+            ..self.clone()
+        })
     }
 
     /// Adds this node's ports to `options`, and its endpoint unless they choose one.

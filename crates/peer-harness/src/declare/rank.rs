@@ -120,7 +120,10 @@ impl Rank {
     pub fn send<M: Serialize>(&self, to: usize, name: &str, message: M) {
         let Some(home) = self.0.homes.get(to) else {
             let size = self.size();
-            panic!("rank {to} does not exist: the test has {size} ranks, from 0 to {}", size.saturating_sub(1));
+            panic!(
+                "rank {to} does not exist: the test has {size} ranks, from 0 to {}",
+                size.saturating_sub(1)
+            );
         };
         peer_node::node::route::send_to_root(*home, name, &message);
     }
@@ -129,6 +132,10 @@ impl Rank {
 impl fmt::Debug for Rank {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (rank, size, name) = (self.rank(), self.size(), self.name());
-        f.debug_struct("Rank").field("rank", &rank).field("size", &size).field("name", &name).finish()
+        f.debug_struct("Rank")
+            .field("rank", &rank)
+            .field("size", &size)
+            .field("name", &name)
+            .finish()
     }
 }

@@ -18,7 +18,10 @@ pub(crate) struct RuntimeSpec {
 
 impl RuntimeSpec {
     /// Builds the runtime. Every thread that it starts calls `on_start` first.
-    pub(crate) fn build(self, on_start: impl Fn() + Send + Sync + 'static) -> std::io::Result<tokio::runtime::Runtime> {
+    pub(crate) fn build(
+        self,
+        on_start: impl Fn() + Send + Sync + 'static,
+    ) -> std::io::Result<tokio::runtime::Runtime> {
         let mut builder = match self.flavor {
             Flavor::CurrentThread => tokio::runtime::Builder::new_current_thread(),
             Flavor::MultiThread => tokio::runtime::Builder::new_multi_thread(),

@@ -44,13 +44,30 @@ impl SharedFunction {
     /// path counts only if one source location defines several functions of this name.
     pub(crate) fn id(&self) -> String {
         let source = self.source();
-        let is_unique = SHARED.iter().filter(|other| other.source() == source).count() == 1;
-        if is_unique { source } else { format!("{}::{source}", self.module) }
+        let is_unique = SHARED
+            .iter()
+            .filter(|other| other.source() == source)
+            .count()
+            == 1;
+        if is_unique {
+            source
+        } else {
+            format!("{}::{source}", self.module)
+        }
     }
 
     fn source(&self) -> String {
-        let SourceLocation { file, line, column, written: (inner, _) } = self.place;
-        format!("{}@{}:{line}:{column}:{inner}", self.name, normalized(file.as_ref()).display())
+        let SourceLocation {
+            file,
+            line,
+            column,
+            written: (inner, _),
+        } = self.place;
+        format!(
+            "{}@{}:{line}:{column}:{inner}",
+            self.name,
+            normalized(file.as_ref()).display()
+        )
     }
 
     pub(crate) fn find(id: &str) -> Option<&'static Self> {
@@ -58,21 +75,30 @@ impl SharedFunction {
     }
 
     pub(crate) fn error(&self, kind: ErrorKind, what: impl ToString) -> Error {
-        Error::new(kind, format!("the shared function `{}`", self.name), what.to_string())
+        Error::new(
+            kind,
+            format!("the shared function `{}`", self.name),
+            what.to_string(),
+        )
     }
 
     fn decode<T: Transferable>(&self, reply: Result<Vec<u8>, Error>) -> Result<T, Error> {
-        value::decode(&reply?)
-            .map_err(|why| self.error(ErrorKind::Codec, format!("its result cannot be decoded: {why}")))
+        value::decode(&reply?).map_err(|why| {
+            self.error(
+                ErrorKind::Codec,
+                format!("its result cannot be decoded: {why}"),
+            )
+        })
     }
 }
 
 /// Removes the `..` that `#[path]` leaves in the name of a file.
 fn normalized(file: &Path) -> PathBuf {
-    file.components().fold(PathBuf::new(), |path, part| match (part, path.parent()) {
-        (Component::ParentDir, Some(parent)) if path.file_name().is_some() => parent.to_owned(),
-        _ => path.join(part),
-    })
+    file.components()
+        .fold(PathBuf::new(), |path, part| match (part, path.parent()) {
+            (Component::ParentDir, Some(parent)) if path.file_name().is_some() => parent.to_owned(),
+            _ => path.join(part),
+        })
 }
 
 /// An argument or a result of a shared function.
@@ -118,7 +144,9 @@ impl<T, E> SharedResult<Result<T, E>> {
         T: Transferable,
         E: SharedError,
     {
-        result.map_err(|error| format!("{error:?}")).and_then(<SharedResult<T> as SharedValue<T>>::encode)
+        result
+            .map_err(|error| format!("{error:?}"))
+            .and_then(<SharedResult<T> as SharedValue<T>>::encode)
     }
 
     /// Makes the result for a caller.
@@ -164,7 +192,10 @@ mod tests {
 
     #[test]
     fn a_file_has_one_name_however_it_is_included() {
-        for (written, file) in [("tests/api/.././common.rs", "tests/common.rs"), ("a/../../../b.rs", "../../b.rs")] {
+        for (written, file) in [
+            ("tests/api/.././common.rs", "tests/common.rs"),
+            ("a/../../../b.rs", "../../b.rs"),
+        ] {
             assert_eq!(normalized(written.as_ref()), Path::new(file));
         }
     }

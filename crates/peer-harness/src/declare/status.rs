@@ -51,8 +51,14 @@ impl fmt::Display for TestStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Passed => f.write_str("passed"),
-            Self::Failed { reason, place: Some(place) } => write!(f, "failed at {place}: {reason}"),
-            Self::Failed { reason, place: None } => write!(f, "failed: {reason}"),
+            Self::Failed {
+                reason,
+                place: Some(place),
+            } => write!(f, "failed at {place}: {reason}"),
+            Self::Failed {
+                reason,
+                place: None,
+            } => write!(f, "failed: {reason}"),
             Self::TimedOut(limit) => write!(f, "timed out after {}", timeouts::display(*limit)),
             Self::Skipped(why) => write!(f, "skipped: {why}"),
         }

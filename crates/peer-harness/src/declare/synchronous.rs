@@ -60,7 +60,10 @@ pub(crate) fn drive<T>(runtime: &Runtime, future: impl Future<Output = T>) -> T 
             return result;
         }
         PLACE.set(Place::Outside);
-        if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+        if let Poll::Ready(result) = future
+            .as_mut()
+            .poll(&mut Context::from_waker(Waker::noop()))
+        {
             return result;
         }
     }
@@ -72,11 +75,16 @@ mod tests {
 
     #[test]
     fn only_the_synchronous_parts_have_no_runtime() {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
         let has_runtime = || tokio::runtime::Handle::try_current().is_ok();
         let seen = drive(&runtime, async {
             let before = has_runtime();
-            let (first, second) = (synchronous(has_runtime).await, synchronous(has_runtime).await);
+            let (first, second) = (
+                synchronous(has_runtime).await,
+                synchronous(has_runtime).await,
+            );
             [before, first, second, has_runtime()]
         });
         assert_eq!(seen, [true, false, false, true]);

@@ -183,8 +183,15 @@ impl Test {
     };
 
     pub(crate) fn policy(&self) -> Policy {
-        let (crashes, is_strict, forbids_leaks) = (self.crashes, self.strict, self.leaks == Leaks::Fail);
-        Policy { crashes, is_strict, forbids_leaks, allowed: 0 }.allowing(self.allow)
+        let (crashes, is_strict, forbids_leaks) =
+            (self.crashes, self.strict, self.leaks == Leaks::Fail);
+        Policy {
+            crashes,
+            is_strict,
+            forbids_leaks,
+            allowed: 0,
+        }
+        .allowing(self.allow)
     }
 
     /// The test's path within the crate, as libtest lists it.
@@ -203,7 +210,8 @@ impl Test {
     /// The expression by which the test's source code refers to the node with this rank, such as `nodes[1]`.
     pub(crate) fn label(&self, rank: usize) -> String {
         let mut parameters = self.requires.iter().zip(self.parameters);
-        let nodes = parameters.find(|(requires, name)| matches!(requires, Requirement::Nodes) && !name.is_empty());
+        let nodes = parameters
+            .find(|(requires, name)| matches!(requires, Requirement::Nodes) && !name.is_empty());
         format!("{}[{rank}]", nodes.map_or("nodes", |(_, name)| name))
     }
 
@@ -213,15 +221,23 @@ impl Test {
         if self.is_synchronous && (has_inits || self.each.is_some()) {
             // Use a worker thread, so that tasks spawned by init hooks or by `each` keep running while the body blocks
             // its own thread.
-            return RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: Some(1) };
+            return RuntimeSpec {
+                flavor: Flavor::MultiThread,
+                worker_threads: Some(1),
+            };
         }
-        RuntimeSpec { flavor: self.flavor, worker_threads: self.worker_threads }
+        RuntimeSpec {
+            flavor: self.flavor,
+            worker_threads: self.worker_threads,
+        }
     }
 
     /// The start options for the disks and clocks that the test asks for.
     pub(crate) fn devices(&self) -> StartOptions {
         let options = StartOptions::new().disk(self.disks).clock(self.clocks);
-        options.fillable(self.fillable).incremental_syncs(self.incremental_syncs)
+        options
+            .fillable(self.fillable)
+            .incremental_syncs(self.incremental_syncs)
     }
 }
 
@@ -244,7 +260,12 @@ impl Test {
     pub(crate) const PASSES: Self = Self {
         module: "suite::sample",
         name: "passes",
-        place: SourceLocation { file: "suite.rs", line: 3, column: 1, written: (3, 1) },
+        place: SourceLocation {
+            file: "suite.rs",
+            line: 3,
+            column: 1,
+            written: (3, 1),
+        },
         ..Self::DEFAULT
     };
 }

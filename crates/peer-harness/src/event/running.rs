@@ -25,8 +25,17 @@ pub(crate) fn register(name: &str) -> Registration {
 
 /// Records that the latest attempt of the registered test or hook `name` begins now, in `scope`.
 pub(crate) fn set_attempt(name: &str, kind: UnitKind, scope: &Scope) -> Arc<Running> {
-    let running = Arc::new(Running { name: name.to_owned(), kind, since: Instant::now(), scope: scope.clone() });
-    let earlier = ALL.lock().iter_mut().find(|(known, _)| known == name).map(|it| it.1.replace(Arc::clone(&running)));
+    let running = Arc::new(Running {
+        name: name.to_owned(),
+        kind,
+        since: Instant::now(),
+        scope: scope.clone(),
+    });
+    let earlier = ALL
+        .lock()
+        .iter_mut()
+        .find(|(known, _)| known == name)
+        .map(|it| it.1.replace(Arc::clone(&running)));
     // The lock is released before the earlier attempt is dropped.
     drop(earlier);
     running
@@ -40,13 +49,19 @@ pub(crate) fn names() -> Vec<String> {
 /// The latest attempts of all running tests and hooks, in the order in which the tests and hooks started.
 #[cfg(feature = "harness")]
 pub(crate) fn attempts() -> Vec<Arc<Running>> {
-    ALL.lock().iter().filter_map(|(_, attempt)| attempt.clone()).collect()
+    ALL.lock()
+        .iter()
+        .filter_map(|(_, attempt)| attempt.clone())
+        .collect()
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
         let mut all = ALL.lock();
-        let ended = all.iter().position(|(name, _)| *name == self.0).map(|at| all.remove(at));
+        let ended = all
+            .iter()
+            .position(|(name, _)| *name == self.0)
+            .map(|at| all.remove(at));
         // Release the lock before dropping the attempt.
         drop(all);
         drop(ended);

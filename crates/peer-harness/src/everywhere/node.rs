@@ -16,7 +16,9 @@ use peer_node::api::mailbox::Address;
 use peer_node::diag::failure;
 use peer_node::diag::panic::{self, RemotePanic, Skip};
 use peer_node::node;
-use peer_node::protocol::registry::{Handler, RemoteFunction, SourceLocation, answer, answer_async};
+use peer_node::protocol::registry::{
+    Handler, RemoteFunction, SourceLocation, answer, answer_async,
+};
 use peer_runtime::{os, scope};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
@@ -57,7 +59,12 @@ pub(crate) static FUNCTIONS: [RemoteFunction; 2] = [
         signature: "run_rank(Vec<u8>) -> Vec<u8>",
         arity: 1,
         erlang: "",
-        place: SourceLocation { file: file!(), line: line!(), column: column!(), written: (line!(), column!()) },
+        place: SourceLocation {
+            file: file!(),
+            line: line!(),
+            column: column!(),
+            written: (line!(), column!()),
+        },
         handler: Handler::Async(|request| answer_async::<_, (Vec<u8>,), _>(run_rank, request)),
     },
     RemoteFunction {
@@ -67,14 +74,22 @@ pub(crate) static FUNCTIONS: [RemoteFunction; 2] = [
         signature: "is_failing() -> bool",
         arity: 0,
         erlang: "",
-        place: SourceLocation { file: file!(), line: line!(), column: column!(), written: (line!(), column!()) },
+        place: SourceLocation {
+            file: file!(),
+            line: line!(),
+            column: column!(),
+            written: (line!(), column!()),
+        },
         handler: Handler::Sync(|request| answer::<_, (), _>(is_failing, request)),
     },
 ];
 
 /// Sends a comment of this rank to the origin. Returns false if this process is not a rank.
 pub(crate) fn comment(text: &str) -> bool {
-    COMMENTS.get().map(|(rank, to)| to.send((*rank, text.to_owned()))).is_some()
+    COMMENTS
+        .get()
+        .map(|(rank, to)| to.send((*rank, text.to_owned())))
+        .is_some()
 }
 
 /// Whether a panic or an error has occurred in this node. If so, the test body may be about to fail.
@@ -94,12 +109,16 @@ pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
 
 /// Decodes the result of [`run_rank`].
 pub(super) fn result(encoded: &[u8]) -> Result<(), RankError> {
-    codec::from_postcard(encoded).unwrap_or_else(|problem| Err(failed(format!("cannot decode the result: {problem}"))))
+    codec::from_postcard(encoded)
+        .unwrap_or_else(|problem| Err(failed(format!("cannot decode the result: {problem}"))))
 }
 
 async fn run(job: Assignment) -> Result<(), RankError> {
     let Some((test, body)) = find(&job) else {
-        return Err(failed(format!("this executable has no `everywhere` test `{}::{}`", job.module, job.name)));
+        return Err(failed(format!(
+            "this executable has no `everywhere` test `{}::{}`",
+            job.module, job.name
+        )));
     };
     // Each attempt boots new nodes, so `COMMENTS` is still unset.
     let _ = COMMENTS.set((job.rank, job.comments.clone()));
@@ -109,18 +128,32 @@ async fn run(job: Assignment) -> Result<(), RankError> {
         on_own_thread(test, body, Rank::new(job.rank, job.names, job.homes), done);
     };
     if let Err(error) = threads::spawn(&test.path(), run) {
-        return Err(failed(format!("cannot start a thread for the test body: {error}")));
+        return Err(failed(format!(
+            "cannot start a thread for the test body: {error}"
+        )));
     }
-    let outcome = outcome.await.unwrap_or_else(|_| Err(failed("the thread of the test body has finished".to_owned())));
+    let outcome = outcome.await.unwrap_or_else(|_| {
+        Err(failed(
+            "the thread of the test body has finished".to_owned(),
+        ))
+    });
     if outcome.is_ok() {
         // Only a rank that passed ends its scope. A failed rank reports at once, and the origin then stops its node.
-        scope::Scope::end(&[scope::root()], scope::Occasion::DuringTest { why: "the test body has finished" }).await;
+        scope::Scope::end(
+            &[scope::root()],
+            scope::Occasion::DuringTest {
+                why: "the test body has finished",
+            },
+        )
+        .await;
     }
     outcome
 }
 
 fn find(job: &Assignment) -> Option<(&'static Test, RankBody)> {
-    let test = TESTS.iter().find(|test| test.module == job.module && test.name == job.name)?;
+    let test = TESTS
+        .iter()
+        .find(|test| test.module == job.module && test.name == job.name)?;
     match test.body {
         Body::Everywhere(body) => Some((test, body)),
         Body::Here(_) | Body::Given(_) => None,
@@ -128,7 +161,12 @@ fn find(job: &Assignment) -> Option<(&'static Test, RankBody)> {
 }
 
 fn failed(text: String) -> RankError {
-    RankError::Failed { text, place: None, infrastructure: false, at: true_time() }
+    RankError::Failed {
+        text,
+        place: None,
+        infrastructure: false,
+        at: true_time(),
+    }
 }
 
 /// Installs a callback through which the origin can ask where the test body currently is. The body must run on the
@@ -151,20 +189,37 @@ fn watch(test: &Test) -> (Arc<Notify>, impl Fn(awaits::Suspended) + use<>) {
     (look, move |place| drop(say.send(place))) // The node may be ending.
 }
 
-fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<Result<(), RankError>>) {
+fn on_own_thread(
+    test: &Test,
+    body: RankBody,
+    rank: Rank,
+    done: oneshot::Sender<Result<(), RankError>>,
+) {
     let runtime = match test.runtime(false).build(os::watch_this_thread) {
         Ok(runtime) => runtime,
         // Sending fails, here and below, if the origin has stopped waiting for the result.
-        Err(error) => return drop(done.send(Err(failed(format!("cannot start the tokio runtime: {error}"))))),
+        Err(error) => {
+            return drop(done.send(Err(failed(format!(
+                "cannot start the tokio runtime: {error}"
+            )))));
+        }
     };
-    let inputs = Inputs { rank: Some(rank), ..Inputs::default() };
+    let inputs = Inputs {
+        rank: Some(rank),
+        ..Inputs::default()
+    };
     let (look, say) = watch(test);
     let body = Box::pin(async move { body(&inputs).await });
-    let result = catch_unwind(AssertUnwindSafe(|| drive(&runtime, awaits::observed(body, &look, say))));
+    let result = catch_unwind(AssertUnwindSafe(|| {
+        drive(&runtime, awaits::observed(body, &look, say))
+    }));
     let result = match result {
         Ok(result) => result.map_err(returned),
         Err(payload) => Err(match payload.downcast::<Skip>() {
-            Ok(skip) => RankError::Skipped { why: skip.0, at: true_time() },
+            Ok(skip) => RankError::Skipped {
+                why: skip.0,
+                at: true_time(),
+            },
             Err(payload) => {
                 let (panic, at) = panic::caught_at(payload);
                 RankError::Panicked { panic, at }
@@ -178,9 +233,20 @@ fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<
 /// Why the body did not pass, as its node reports it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum RankError {
-    Panicked { panic: RemotePanic, at: SystemTime },
-    Failed { text: String, place: Option<Location>, infrastructure: bool, at: SystemTime },
-    Skipped { why: String, at: SystemTime },
+    Panicked {
+        panic: RemotePanic,
+        at: SystemTime,
+    },
+    Failed {
+        text: String,
+        place: Option<Location>,
+        infrastructure: bool,
+        at: SystemTime,
+    },
+    Skipped {
+        why: String,
+        at: SystemTime,
+    },
 }
 
 fn returned(error: BodyError) -> RankError {
@@ -188,5 +254,10 @@ fn returned(error: BodyError) -> RankError {
         Content::Own(error) => (error.to_string(), error.is_infrastructure()),
         Content::Text(text) => (text, false),
     };
-    RankError::Failed { text, place: error.location, infrastructure, at: error.at.unwrap_or_else(true_time) }
+    RankError::Failed {
+        text,
+        place: error.location,
+        infrastructure,
+        at: error.at.unwrap_or_else(true_time),
+    }
 }

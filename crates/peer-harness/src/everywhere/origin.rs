@@ -59,7 +59,11 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
     ranks.calls.clear();
     match ranks.first_cause() {
         None => Ok(()),
-        Some(RankFailure { cause: RankCause::Skipped, message, .. }) => Err(Problem::Skipped(message)),
+        Some(RankFailure {
+            cause: RankCause::Skipped,
+            message,
+            ..
+        }) => Err(Problem::Skipped(message)),
         Some(failed) => Err(Problem::Rank(Box::new(failed))),
     }
 }
@@ -70,7 +74,10 @@ impl Ranks {
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
         // A node's `home` is the number that identifies its process in mailbox addresses. The node sent this number in
         // its hello message.
-        let homes: Vec<u128> = nodes.iter().map(|node| node.handle.current().link.home().unwrap_or_default()).collect();
+        let homes: Vec<u128> = nodes
+            .iter()
+            .map(|node| node.handle.current().link.home().unwrap_or_default())
+            .collect();
         let mut calls: Pending<_> = Vec::new();
         for (rank, node) in nodes.iter().enumerate() {
             let job = Assignment {
@@ -81,12 +88,24 @@ impl Ranks {
                 homes: homes.clone(),
                 comments: comments.address(),
             };
-            let shown = CallName { function: test.whole_path().into(), rank: Some(rank) };
-            let call = node.call_as(shown, node::run_rank, (codec::encoded(&job),)).timeout(UNLIMITED);
+            let shown = CallName {
+                function: test.whole_path().into(),
+                rank: Some(rank),
+            };
+            let call = node
+                .call_as(shown, node::run_rank, (codec::encoded(&job),))
+                .timeout(UNLIMITED);
             calls.push(Box::pin(async move { (rank, call.await) }));
         }
         let running = (0..nodes.len()).collect();
-        Self { nodes: nodes.to_vec(), calls, running, failed: Vec::new(), comments, scope }
+        Self {
+            nodes: nodes.to_vec(),
+            calls,
+            running,
+            failed: Vec::new(),
+            comments,
+            scope,
+        }
     }
 
     /// Waits until one more rank has ended. Returns false if none is running or the deadline passes.
@@ -112,27 +131,61 @@ impl Ranks {
     fn ended(&mut self, rank: usize, result: RankResult) {
         self.running.retain(|other| *other != rank);
         let node = &self.nodes[rank];
-        let of = |cause, message| RankFailure { rank, node: node.node(), cause, message, ..RankFailure::default() };
-        self.failed.push(match result.map(|result| node::result(&result)) {
-            Ok(Ok(())) => return self.scope.barriers().rank_leaves(&node.handle.id().name, &node.node()),
-            Ok(Err(RankError::Panicked { mut panic, at })) => {
-                node.handle.current().panic_received(panic.location());
-                attach(&node.handle.current(), &mut panic);
-                let failure = of(RankCause::Panicked, panic.message().to_owned());
-                (RankFailure { at: Some(at), location: Location::parse(panic.location()), ..failure }, Some(panic))
-            }
-            Ok(Err(RankError::Failed { text, place: location, infrastructure: is_infrastructure, at })) => {
-                (RankFailure { at: Some(at), location, is_infrastructure, ..of(RankCause::Failed, text) }, None)
-            }
-            Ok(Err(RankError::Skipped { why, at })) => {
-                (RankFailure { at: Some(at), ..of(RankCause::Skipped, why) }, None)
-            }
-            Err(error) => match error.down_reason() {
-                // Omit the node's output, which the report shows elsewhere.
-                Some(reason) => (of(RankCause::Down, reason.to_string()), None),
-                None => (of(RankCause::Lost, error.to_string()), None),
-            },
-        });
+        let of = |cause, message| RankFailure {
+            rank,
+            node: node.node(),
+            cause,
+            message,
+            ..RankFailure::default()
+        };
+        self.failed
+            .push(match result.map(|result| node::result(&result)) {
+                Ok(Ok(())) => {
+                    return self
+                        .scope
+                        .barriers()
+                        .rank_leaves(&node.handle.id().name, &node.node());
+                }
+                Ok(Err(RankError::Panicked { mut panic, at })) => {
+                    node.handle.current().panic_received(panic.location());
+                    attach(&node.handle.current(), &mut panic);
+                    let failure = of(RankCause::Panicked, panic.message().to_owned());
+                    (
+                        RankFailure {
+                            at: Some(at),
+                            location: Location::parse(panic.location()),
+                            ..failure
+                        },
+                        Some(panic),
+                    )
+                }
+                Ok(Err(RankError::Failed {
+                    text,
+                    place: location,
+                    infrastructure: is_infrastructure,
+                    at,
+                })) => (
+                    RankFailure {
+                        at: Some(at),
+                        location,
+                        is_infrastructure,
+                        ..of(RankCause::Failed, text)
+                    },
+                    None,
+                ),
+                Ok(Err(RankError::Skipped { why, at })) => (
+                    RankFailure {
+                        at: Some(at),
+                        ..of(RankCause::Skipped, why)
+                    },
+                    None,
+                ),
+                Err(error) => match error.down_reason() {
+                    // Omit the node's output, which the report shows elsewhere.
+                    Some(reason) => (of(RankCause::Down, reason.to_string()), None),
+                    None => (of(RankCause::Lost, error.to_string()), None),
+                },
+            });
     }
 
     /// After the first failure, waits for ranks that may have failed earlier but report later. Asks each running rank
@@ -144,17 +197,23 @@ impl Ranks {
         let deadline = Deadline::after(FIRST_CAUSE);
         let mut questions: Pending<_> = Vec::new();
         for &rank in &self.running {
-            let question = self.nodes[rank].call_as(CallName::of("end of a rank"), node::is_failing, ());
-            questions.push(Box::pin(async move { (rank, question.timeout(FIRST_CAUSE).await) }));
+            let question =
+                self.nodes[rank].call_as(CallName::of("end of a rank"), node::is_failing, ());
+            questions.push(Box::pin(async move {
+                (rank, question.timeout(FIRST_CAUSE).await)
+            }));
         }
         let mut suspects = Vec::new();
-        while let Some(Some(answer)) = io_thread::within(deadline, io_thread::next(&mut questions)).await {
+        while let Some(Some(answer)) =
+            io_thread::within(deadline, io_thread::next(&mut questions)).await
+        {
             match answer {
                 (_, Ok(false)) => {}
                 (rank, _) => suspects.push(rank),
             }
         }
-        while suspects.iter().any(|rank| self.running.contains(rank)) && self.next(deadline).await {}
+        while suspects.iter().any(|rank| self.running.contains(rank)) && self.next(deadline).await {
+        }
         self.wait_for_nodes(look_for_end, SUSPECTED_CRASH).await;
         // The exit of a crashed node is reported only after its stack has been symbolized.
         self.wait_for_nodes(is_dying, EXIT_REPORT).await;
@@ -163,7 +222,10 @@ impl Ranks {
     /// Waits for the running ranks whose nodes are selected.
     async fn wait_for_nodes(&mut self, is_selected: fn(&Incarnation) -> bool, limit: Duration) {
         let deadline = Deadline::after(limit);
-        while self.running.iter().any(|rank| is_selected(&self.nodes[*rank].handle.current()))
+        while self
+            .running
+            .iter()
+            .any(|rank| is_selected(&self.nodes[*rank].handle.current()))
             && self.next(deadline).await
         {}
     }
@@ -180,7 +242,9 @@ impl Ranks {
         let mut failed = self.failed.drain(..);
         let (mut first, panic) = failed.next()?;
         self.scope.panics().keep_remote(panic);
-        first.then = failed.map(|(other, _)| format!("{}, {}", other.subject(), other.reason())).collect();
+        first.then = failed
+            .map(|(other, _)| format!("{}, {}", other.subject(), other.reason()))
+            .collect();
         first.running = self.running.clone();
         Some(first)
     }
@@ -191,7 +255,12 @@ struct OwnBarriers(Scope);
 
 impl OwnBarriers {
     fn new(scope: &Scope, nodes: &[Peer]) -> Self {
-        scope.barriers().restrict(Some(nodes.iter().map(|node| node.handle.id().name.to_string()).collect()));
+        scope.barriers().restrict(Some(
+            nodes
+                .iter()
+                .map(|node| node.handle.id().name.to_string())
+                .collect(),
+        ));
         Self(scope.clone())
     }
 }

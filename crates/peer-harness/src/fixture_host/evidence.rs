@@ -24,14 +24,19 @@ pub(super) fn claim(test: String, text: String) {
 pub(super) fn for_test(test: &str, evidence: Remote) -> Remote {
     let claims = CLAIMS.lock().clone();
     evidence.without_lines(|line| {
-        let mut owners = claims.iter().filter(|(text, _)| line.contains(text)).peekable();
+        let mut owners = claims
+            .iter()
+            .filter(|(text, _)| line.contains(text))
+            .peekable();
         owners.peek().is_some() && owners.all(|(_, owner)| owner != test)
     })
 }
 
 /// Converts a time that another process has sent.
 pub(super) fn instant(scope: &Scope, time: SystemTime) -> Instant {
-    Instant::now().checked_sub(time.elapsed().unwrap_or_default()).unwrap_or(scope.since())
+    Instant::now()
+        .checked_sub(time.elapsed().unwrap_or_default())
+        .unwrap_or(scope.since())
 }
 
 pub(super) fn is_crash(incident: &Judged) -> bool {
@@ -41,11 +46,19 @@ pub(super) fn is_crash(incident: &Judged) -> bool {
 /// What these incidents mean for a test that `began` at this time.
 pub(super) fn checked(scope: &Scope, incidents: Vec<Judged>, began: SystemTime) -> Checked {
     let Consequences { problem, warnings } = Consequences::of(incidents, Ended::Passed);
-    Checked { failures: Vec::from_iter(problem.map(|it| diagnose(scope, it, began, Duration::ZERO))), warnings }
+    Checked {
+        failures: Vec::from_iter(problem.map(|it| diagnose(scope, it, began, Duration::ZERO))),
+        warnings,
+    }
 }
 
 /// Collects the evidence for a test that `began` at this time, and failed `ago`.
-pub(super) fn diagnose(scope: &Scope, problem: Problem, began: SystemTime, ago: Duration) -> Remote {
+pub(super) fn diagnose(
+    scope: &Scope,
+    problem: Problem,
+    began: SystemTime,
+    ago: Duration,
+) -> Remote {
     let (now, age) = (Instant::now(), scope.since().elapsed());
     let took = began.elapsed().unwrap_or_default();
     scope::settle_fully(scope);
@@ -55,7 +68,8 @@ pub(super) fn diagnose(scope: &Scope, problem: Problem, began: SystemTime, ago: 
     let failed_at = exits.chain(now.checked_sub(ago)).max().unwrap_or(now);
     let peers = Peers::after(scope, Some(&problem));
     let mut outcome = AttemptOutcome::new(Some(problem), took, peers);
-    (outcome.attempt.output, outcome.attempt.directory) = (scope.output(&[], false), scope.directory());
+    (outcome.attempt.output, outcome.attempt.directory) =
+        (scope.output(&[], false), scope.directory());
     outcome.diagnose(scope, failed_at);
     timestamps::backdate(&mut outcome.attempt.output, began + took - age);
     Remote::from(outcome.into_attempt()).during(took, age)

@@ -53,7 +53,13 @@ pub(super) fn serve(
     listener: UnixListener,
     wait_for_run: impl FnOnce(),
 ) -> io::Result<()> {
-    let worker = GroupScope::new(&format!("shared::{}", function.name), None, &Cancel::default(), &[], false);
+    let worker = GroupScope::new(
+        &format!("shared::{}", function.name),
+        None,
+        &Cancel::default(),
+        &[],
+        false,
+    );
     let host = Arc::new(FunctionHost {
         function,
         limit: run::scaled(function.timetrap.unwrap_or(run::TIMETRAP), factor),
@@ -90,7 +96,9 @@ pub(super) fn serve(
 impl FunctionHost {
     fn answer(&self, stream: &UnixStream) -> io::Result<()> {
         match wire::receive(stream)? {
-            Request::Open { test, arguments } => wire::send(stream, &self.open(&test.unwrap_or_default(), arguments)),
+            Request::Open { test, arguments } => {
+                wire::send(stream, &self.open(&test.unwrap_or_default(), arguments))
+            }
             Request::Drain => {
                 scope::settle(&self.scope);
                 wire::send(stream, &())
@@ -99,13 +107,25 @@ impl FunctionHost {
                 evidence::claim(test, text);
                 wire::send(stream, &())
             }
-            Request::Diagnose { .. } if self.has_only_prepared() => wire::send(stream, &Remote::default()),
-            Request::Diagnose { test, problem, began, ago } => {
-                wire::send(stream, &evidence::for_test(&test, evidence::diagnose(&self.scope, problem, began, ago)))
+            Request::Diagnose { .. } if self.has_only_prepared() => {
+                wire::send(stream, &Remote::default())
             }
-            Request::Check { began, policy, .. } => wire::send(stream, &self.check(Some(began), policy)),
+            Request::Diagnose {
+                test,
+                problem,
+                began,
+                ago,
+            } => wire::send(
+                stream,
+                &evidence::for_test(&test, evidence::diagnose(&self.scope, problem, began, ago)),
+            ),
+            Request::Check { began, policy, .. } => {
+                wire::send(stream, &self.check(Some(began), policy))
+            }
             Request::CheckRest { policy } => wire::send(stream, &self.check(None, policy)),
-            Request::Output => wire::send(stream, &self.scope.newest_output(&[], false, LAST_LINES)),
+            Request::Output => {
+                wire::send(stream, &self.scope.newest_output(&[], false, LAST_LINES))
+            }
             Request::Keep => {
                 self.has_failed_user.store(true, Ordering::SeqCst);
                 if !self.has_only_prepared() {
@@ -121,24 +141,39 @@ impl FunctionHost {
     fn open(&self, test: &str, arguments: Arguments) -> (Opened, &Reach) {
         let first = FIRST_CALLER.get_or_init(|| test.to_owned());
         let (opened, reach) = self.result.get_or_init(|| {
-            let opened = match self.worker.lock().run_function(self.function, arguments, self.limit) {
+            let opened = match self
+                .worker
+                .lock()
+                .run_function(self.function, arguments, self.limit)
+            {
                 Ok(value) => Opened::Ready(value, Policy::default()),
                 Err(problem) => Opened::Refused(Box::new(problem.into())),
             };
             self.scope.make_directory_disposable();
             // The panic of a task belongs to no test, so it is printed, as are all later ones.
-            let printed = |line: Line| report::print_note(self.scope.name(), &Note::Problem(line.text));
+            let printed =
+                |line: Line| report::print_note(self.scope.name(), &Note::Problem(line.text));
             self.scope.panics().take(true).into_iter().for_each(printed);
             (opened, uses::pass_on(&self.scope))
         });
-        (opened.after(first).filter(|_| test != first).unwrap_or_else(|| opened.clone()), reach)
+        (
+            opened
+                .after(first)
+                .filter(|_| test != first)
+                .unwrap_or_else(|| opened.clone()),
+            reach,
+        )
     }
 
     /// Returns the incidents that no test has judged. A test that `began` at some time also gets those since then, and all
     /// crashes. Its `policy` applies only to what has happened during that test.
     fn check(&self, began: Option<SystemTime>, policy: Policy) -> Checked {
         // The error of the function stands for its incidents.
-        if self.result.get().is_none_or(|(opened, _)| opened.after("").is_some()) {
+        if self
+            .result
+            .get()
+            .is_none_or(|(opened, _)| opened.after("").is_some())
+        {
             return Checked::default();
         }
         let scope = &self.scope;
@@ -150,22 +185,36 @@ impl FunctionHost {
         let judged = |since, policy| scope.incidents().judged(since, Context::Test, policy);
         let own = began.map_or(unchecked, |began| evidence::instant(scope, began));
         let earlier = |since| {
-            let (later, mut all) = (judged(own, Policy::default()).len(), judged(since, Policy::default()));
+            let (later, mut all) = (
+                judged(own, Policy::default()).len(),
+                judged(since, Policy::default()),
+            );
             all.truncate(all.len().saturating_sub(later));
             all.into_iter()
         };
         let crashes = earlier(scope.since()).filter(|it| began.is_some() && evidence::is_crash(it));
-        let all = crashes.chain(earlier(unchecked).filter(|it| !evidence::is_crash(it))).chain(judged(own, policy));
+        let all = crashes
+            .chain(earlier(unchecked).filter(|it| !evidence::is_crash(it)))
+            .chain(judged(own, policy));
         evidence::checked(scope, all.collect(), began.unwrap_or_else(SystemTime::now))
     }
 
     /// Whether the function has passed, and all its peers have ended as planned. They explain no failure of a test.
     fn has_only_prepared(&self) -> bool {
-        let (peers, is_ready) = (self.scope.peers(), matches!(self.result.get(), Some((Opened::Ready(..), _))));
+        let (peers, is_ready) = (
+            self.scope.peers(),
+            matches!(self.result.get(), Some((Opened::Ready(..), _))),
+        );
         is_ready
             && !peers.is_empty()
-            && peers.iter().all(|peer| matches!(peer.footprint().state, PeerState::Down(_)))
-            && self.scope.incidents().judged(self.scope.since(), Context::Test, Policy::default()).is_empty()
+            && peers
+                .iter()
+                .all(|peer| matches!(peer.footprint().state, PeerState::Down(_)))
+            && self
+                .scope
+                .incidents()
+                .judged(self.scope.since(), Context::Test, Policy::default())
+                .is_empty()
     }
 
     /// Kills all peers, also if the function is still running. The directories stay only for a user that has failed.
@@ -179,7 +228,14 @@ impl FunctionHost {
                 let _ = peer.kill().await;
             }
             let too_late = Box::pin(std::future::ready(()));
-            Scope::end(&scopes, Occasion::OwnerEnded { why: "the run ended", too_late }).await;
+            Scope::end(
+                &scopes,
+                Occasion::OwnerEnded {
+                    why: "the run ended",
+                    too_late,
+                },
+            )
+            .await;
         });
         for scope in scopes {
             let cleared = scope.run_cleanups(has_passed).and(scope.clear_now(removes));

@@ -49,13 +49,24 @@ pub struct Contents {
 
 impl From<Attempt> for AttemptOutcome {
     fn from(attempt: Attempt) -> Self {
-        Self { attempt, ..Self::default() }
+        Self {
+            attempt,
+            ..Self::default()
+        }
     }
 }
 
 impl AttemptOutcome {
     pub(crate) fn new(problem: Option<Problem>, took: Duration, peers: Peers) -> Self {
-        Self { peers, ..Attempt { problem, took, ..Attempt::default() }.into() }
+        Self {
+            peers,
+            ..Attempt {
+                problem,
+                took,
+                ..Attempt::default()
+            }
+            .into()
+        }
     }
 
     /// Copies the nodes' files for the bundle. Later calls do not copy the files again.
@@ -64,19 +75,38 @@ impl AttemptOutcome {
         self.contents.attachments = scope.attachments();
         self.attempt.bundle.test = scope.lane().entries(scope.since());
         self.seed = scope.network().seed();
-        if let Some(scope::Replayable { variable, file, seed }) = scope.replayable() {
-            let command = rerun::command_or_executable(scope.name(), rerun::Ignored::of_plain_test());
-            self.attempt.bundle.replay =
-                Some(Replay { variable, file, command, can_shrink: false, is_rerun: false, rate: None });
+        if let Some(scope::Replayable {
+            variable,
+            file,
+            seed,
+        }) = scope.replayable()
+        {
+            let command =
+                rerun::command_or_executable(scope.name(), rerun::Ignored::of_plain_test());
+            self.attempt.bundle.replay = Some(Replay {
+                variable,
+                file,
+                command,
+                can_shrink: false,
+                is_rerun: false,
+                rate: None,
+            });
             self.seed = Some(seed);
         }
         #[cfg(feature = "harness")]
         if self.contents.files.is_none() && bundle::is_wanted() && !self.attempt.is_skip() {
-            let peers = scope.and_outer().flat_map(Scope::peers).chain(scope.shared_peers());
+            let peers = scope
+                .and_outer()
+                .flat_map(Scope::peers)
+                .chain(scope.shared_peers());
             let nodes: Vec<_> = peers.map(|peer| peer.footprint()).collect();
             let groups = scope.outer().iter().filter_map(Scope::directory);
-            self.contents.files =
-                Some(bundle::Files::copy(scope.directory(), groups, scope.shared_servers().directories, &nodes));
+            self.contents.files = Some(bundle::Files::copy(
+                scope.directory(),
+                groups,
+                scope.shared_servers().directories,
+                &nodes,
+            ));
         }
     }
 
@@ -85,35 +115,65 @@ impl AttemptOutcome {
             return;
         }
         // Ignore the error: the loss of the network switch is reported separately.
-        let NetworkReport { doubts, traffic, files } = scope.network().report(true).unwrap_or_default();
+        let NetworkReport {
+            doubts,
+            traffic,
+            files,
+        } = scope.network().report(true).unwrap_or_default();
         self.has_network_report = true;
-        self.attempt.comments.extend(doubts.iter().map(ToString::to_string).chain(traffic));
-        files.into_iter().for_each(|(name, content)| scope.attach(name, content));
+        self.attempt
+            .comments
+            .extend(doubts.iter().map(ToString::to_string).chain(traffic));
+        files
+            .into_iter()
+            .for_each(|(name, content)| scope.attach(name, content));
     }
 
     /// Collects the evidence for the cause of the problem from the peers and their output. Adds comments about what could
     /// not be inspected.
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
         let Self { attempt, peers, .. } = self;
-        let Some(problem) = &attempt.problem else { return };
+        let Some(problem) = &attempt.problem else {
+            return;
+        };
         self.failed_at = Some(failed_at);
         if !problem.may_have_cause() {
             return;
         }
-        let evidence = Failure { scope, peers, output: &attempt.output, problem, at: failed_at }.evidence();
+        let evidence = Failure {
+            scope,
+            peers,
+            output: &attempt.output,
+            problem,
+            at: failed_at,
+        }
+        .evidence();
         let symptom = attempt.evidence.insert(evidence).symptom.clone();
         let (cause, nodes) = (attempt.diagnosis().cause, peers.stacks.nodes());
         // Each node's `notes` say what could not be inspected when its stacks were captured. Add the notes to the
         // report's comments only if the test timed out and the diagnosis found no source line. In all other cases, only
         // the bundle contains them.
-        if symptom.has_waited && cause.as_ref().and_then(FirstCause::head).is_none_or(|head| head.sites().is_empty()) {
-            attempt.comments.extend(nodes.iter().flat_map(|node| node.notes.clone()).collect::<BTreeSet<_>>());
+        if symptom.has_waited
+            && cause
+                .as_ref()
+                .and_then(FirstCause::head)
+                .is_none_or(|head| head.sites().is_empty())
+        {
+            attempt.comments.extend(
+                nodes
+                    .iter()
+                    .flat_map(|node| node.notes.clone())
+                    .collect::<BTreeSet<_>>(),
+            );
         }
         // A source line in the diagnosis does not replace this comment: with the missing names, the diagnosis might
         // have found a deadlock behind that line.
         if symptom.has_waited {
-            let unrecognised: BTreeSet<_> = nodes.iter().flat_map(|node| &node.unrecognised).collect();
-            attempt.comments.extend(unrecognised.iter().map(ToString::to_string));
+            let unrecognised: BTreeSet<_> =
+                nodes.iter().flat_map(|node| &node.unrecognised).collect();
+            attempt
+                .comments
+                .extend(unrecognised.iter().map(ToString::to_string));
         }
         if !attempt.has_proof() && symptom.is_lost_connection {
             attempt.comments.extend(scope::stale_handles());
@@ -122,21 +182,54 @@ impl AttemptOutcome {
 
     /// Adds the output that other tests' peers printed between the start of this attempt and its failure.
     pub(crate) fn add_shared_output(&mut self, scope: &Scope) {
-        let Some(until) = self.failed_at.map(|at| at.saturating_duration_since(scope.since())) else { return };
-        self.attempt.output.extend(scope.shared_output().into_iter().filter(|line| line.at <= until));
+        let Some(until) = self
+            .failed_at
+            .map(|at| at.saturating_duration_since(scope.since()))
+        else {
+            return;
+        };
+        self.attempt.output.extend(
+            scope
+                .shared_output()
+                .into_iter()
+                .filter(|line| line.at <= until),
+        );
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut self.attempt.output, |line| line.at);
     }
 
     /// Adds the facts about the nodes to the evidence. Call it when the attempt has the output of all peers.
     pub(crate) fn add_facts(&mut self, scope: &Scope) {
-        let (until, Self { attempt: Attempt { evidence, problem, output, nodes, .. }, peers, .. }) =
-            (self.seen_at(), self);
-        let (Some(evidence), Some(_), Some(until)) = (evidence, peers.since, until) else { return };
-        let (nodes, claims) = (standings::of(scope, peers, nodes), &scope.shared_servers().claims);
+        let (
+            until,
+            Self {
+                attempt:
+                    Attempt {
+                        evidence,
+                        problem,
+                        output,
+                        nodes,
+                        ..
+                    },
+                peers,
+                ..
+            },
+        ) = (self.seen_at(), self);
+        let (Some(evidence), Some(_), Some(until)) = (evidence, peers.since, until) else {
+            return;
+        };
+        let (nodes, claims) = (
+            standings::of(scope, peers, nodes),
+            &scope.shared_servers().claims,
+        );
         for request in &mut evidence.hang.requests {
-            let mut ports = nodes.iter().filter(|node| node.id == request.node).flat_map(|node| &node.ports);
-            request.port_name = ports.find(|port| port.number == request.port).and_then(|port| port.name.clone());
+            let mut ports = nodes
+                .iter()
+                .filter(|node| node.id == request.node)
+                .flat_map(|node| &node.ports);
+            request.port_name = ports
+                .find(|port| port.number == request.port)
+                .and_then(|port| port.name.clone());
         }
         let message = problem.as_ref().map_or("", Problem::message);
         evidence.add_facts(Scene {
@@ -153,18 +246,29 @@ impl AttemptOutcome {
     /// The time of the failure or of the first snapshot. After a timeout, the recorded failure time is too late, because
     /// it is taken after the stacks have been captured.
     fn seen_at(&self) -> Option<Duration> {
-        let earliest = self.peers.listed().map(Snapshot::at).chain(self.failed_at).min()?;
+        let earliest = self
+            .peers
+            .listed()
+            .map(Snapshot::at)
+            .chain(self.failed_at)
+            .min()?;
         Some(earliest.saturating_duration_since(self.peers.since.unwrap_or_else(Instant::now)))
     }
 
     /// Adds a comment for each peer that was traced, if the tracing may have contributed to the failure.
     pub(crate) fn note_tracing(&mut self) {
-        self.attempt.comments.extend(self.peers.all().filter_map(|peer| peer.tracing_remark()));
+        self.attempt
+            .comments
+            .extend(self.peers.all().filter_map(|peer| peer.tracing_remark()));
     }
 
     /// The labels that the report of this attempt will have.
     pub(crate) fn labels(&self) -> Labels {
-        let mut attempt = Attempt { labels: self.attempt.labels.clone(), nodes: self.nodes(), ..Attempt::default() };
+        let mut attempt = Attempt {
+            labels: self.attempt.labels.clone(),
+            nodes: self.nodes(),
+            ..Attempt::default()
+        };
         attempt.label_nodes();
         attempt.labels
     }
@@ -183,20 +287,39 @@ impl AttemptOutcome {
     }
 
     /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt `has_failed`.
-    #[cfg_attr(not(feature = "harness"), expect(unused_variables, reason = "there are no bundles"))]
+    #[cfg_attr(
+        not(feature = "harness"),
+        expect(unused_variables, reason = "there are no bundles")
+    )]
     pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, Contents) {
         let earliest = self.seen_at();
-        self.attempt.failed_at = earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
+        self.attempt.failed_at =
+            earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
         // The snapshots are from the end of the body. The crash that fails the test may have been found only at the stop.
         if matches!(self.attempt.problem, Some(Problem::UnnoticedCrash(_))) {
-            self.peers.own.iter_mut().for_each(Snapshot::include_later_crash);
+            self.peers
+                .own
+                .iter_mut()
+                .for_each(Snapshot::include_later_crash);
         }
         self.attempt.nodes = self.nodes();
         #[cfg(feature = "harness")]
         if has_failed && bundle::is_wanted() {
-            bundle_facts::add(&mut self.attempt, &self.peers, self.contents.files.as_ref(), &self.contents.attachments);
+            bundle_facts::add(
+                &mut self.attempt,
+                &self.peers,
+                self.contents.files.as_ref(),
+                &self.contents.attachments,
+            );
         }
-        (Attempt { barriers: self.peers.barriers, bands: self.peers.bands, ..self.attempt }, self.contents)
+        (
+            Attempt {
+                barriers: self.peers.barriers,
+                bands: self.peers.bands,
+                ..self.attempt
+            },
+            self.contents,
+        )
     }
 }

@@ -7,7 +7,9 @@ use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_base::util::sort;
-use peer_report::cause::evidence::{Call, Evidence, Exit, LostError, MissedBarrier, Panic, Relation, Role, Symptom};
+use peer_report::cause::evidence::{
+    Call, Evidence, Exit, LostError, MissedBarrier, Panic, Relation, Role, Symptom,
+};
 use peer_report::cause::node_facts::NodeFacts;
 use peer_report::facts::line::Line;
 use peer_report::facts::place::RunningFunction;
@@ -39,7 +41,9 @@ impl Failure<'_> {
         let (text, mut hang) = (self.problem.message(), self.peers.stacks.hang());
         // A client's error message may contain the server's address. Sort the requests so that those whose port appears
         // in the message come first.
-        sort::by_key(&mut hang.requests, |request| !mentions(text, &format!(":{}", request.port)));
+        sort::by_key(&mut hang.requests, |request| {
+            !mentions(text, &format!(":{}", request.port))
+        });
         let barrier = missed_barrier(self.scope, self.problem);
         let symptom = self.symptom(text, barrier.as_ref());
         let (exits, calls) = (self.exits(), self.calls(&hang, text));
@@ -61,46 +65,91 @@ impl Failure<'_> {
     /// Classifies the failure. `text` is the failure message, which may quote errors from any client library.
     fn symptom(&self, text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
         let error = self.problem.own_error();
-        let is_subject = |name: &str| self.problem.node().is_some_and(|node| node.split('@').next() == Some(name));
-        let is_of_rank =
-            matches!(self.problem.innermost(), Problem::Rank(it) if it.is_panic() || it.cause == RankCause::Down);
+        let is_subject = |name: &str| {
+            self.problem
+                .node()
+                .is_some_and(|node| node.split('@').next() == Some(name))
+        };
+        let is_of_rank = matches!(self.problem.innermost(), Problem::Rank(it) if it.is_panic() || it.cause == RankCause::Down);
         let unlinked = self.scope.unlinked_exits();
         let mut names: Vec<&str> = self.peers.listed().map(Snapshot::name).collect();
         names.extend(unlinked.iter().map(|it| it.exit.node.as_str()));
         names.retain(|name| is_subject(name) || mentions(text, name));
         sort::by_key(&mut names, |name| !is_subject(name));
         // The error of a barrier also names the nodes that have arrived.
-        let missing = barrier.map(|barrier| barrier.missing.clone()).filter(|missing| !missing.is_empty());
+        let missing = barrier
+            .map(|barrier| barrier.missing.clone())
+            .filter(|missing| !missing.is_empty());
         Symptom {
             has_waited: self.problem.is_timeout() || barrier.is_some(),
-            is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
+            is_polling: self
+                .scope
+                .lane()
+                .polled_until()
+                .is_some_and(|until| self.at < until + AT_ONCE),
             is_barrier: barrier.is_some() || error.is_some_and(|error| error.is_barrier),
-            is_returned: self.peers.all().any(|peer| peer.has_returned_error(self.scope.since())),
+            is_returned: self
+                .peers
+                .all()
+                .any(|peer| peer.has_returned_error(self.scope.since())),
             is_lost_connection: client_errors::is_lost_connection(text),
             is_explained: barrier.is_none() && error.is_some_and(|error| error.is_of_node)
                 || is_of_rank && !self.problem.is_timeout()
-                || self.scope.and_outer().flat_map(|it| it.incidents().failed_starts()).any(|it| mentions(text, &it)),
+                || self
+                    .scope
+                    .and_outer()
+                    .flat_map(|it| it.incidents().failed_starts())
+                    .any(|it| mentions(text, &it)),
             is_invalid_history: false,
-            nodes: missing.unwrap_or_else(|| names.into_iter().map(|name| self.peers.id(name)).collect()),
+            nodes: missing
+                .unwrap_or_else(|| names.into_iter().map(|name| self.peers.id(name)).collect()),
         }
     }
 
     fn exits(&self) -> Vec<Exit> {
-        let linked = self.scope.and_outer().flat_map(|scope| scope.incidents().exits());
-        let is_own = |exit: &UnexpectedExit| exit.ending.exit.is_trap() || !self.is_in_teardown(&exit.node, exit.at);
-        let linked: Vec<_> = linked.filter(|exit| exit.may_explain(self.at) && is_own(exit)).collect();
+        let linked = self
+            .scope
+            .and_outer()
+            .flat_map(|scope| scope.incidents().exits());
+        let is_own = |exit: &UnexpectedExit| {
+            exit.ending.exit.is_trap() || !self.is_in_teardown(&exit.node, exit.at)
+        };
+        let linked: Vec<_> = linked
+            .filter(|exit| exit.may_explain(self.at) && is_own(exit))
+            .collect();
         // A client whose exits the test ignores often fails first when its server crashes.
-        let has_crash = linked.iter().any(|exit| exit.is_crash() && !exit.is_ignored());
+        let has_crash = linked
+            .iter()
+            .any(|exit| exit.is_crash() && !exit.is_ignored());
         let linked = linked.iter().map(|exit| {
-            self.exit(exit, if has_crash && exit.is_ignored() { Relation::Expected } else { Relation::Linked })
+            self.exit(
+                exit,
+                if has_crash && exit.is_ignored() {
+                    Relation::Expected
+                } else {
+                    Relation::Linked
+                },
+            )
         });
         let relation = |unlinked: &UnlinkedExit| match unlinked.may_explain(self.at) {
             false => Relation::Expected,
-            true if self.peers.all().any(|peer| peer.name() != unlinked.exit.node) => Relation::Unlinked,
+            true if self
+                .peers
+                .all()
+                .any(|peer| peer.name() != unlinked.exit.node) =>
+            {
+                Relation::Unlinked
+            }
             true => Relation::Only,
         };
-        let unlinked = self.scope.unlinked_exits().into_iter().filter(|it| it.exit.at <= self.at);
-        let mut all: Vec<_> = linked.chain(unlinked.map(|it| self.exit(&it.exit, relation(&it)))).collect();
+        let unlinked = self
+            .scope
+            .unlinked_exits()
+            .into_iter()
+            .filter(|it| it.exit.at <= self.at);
+        let mut all: Vec<_> = linked
+            .chain(unlinked.map(|it| self.exit(&it.exit, relation(&it))))
+            .collect();
         sort::by_key(&mut all, |exit| std::cmp::Reverse(exit.before));
         all
     }
@@ -127,8 +176,15 @@ impl Failure<'_> {
     fn panics(&self, text: &str, symptom: &Symptom, exits: &[Exit]) -> Vec<Panic> {
         // If the failure mentions a poisoned lock, include panics that the test received as errors: such a panic may
         // have poisoned the lock.
-        let printed = self.peers.panics.of_test(self.scope, client_errors::is_poisoned_lock(text));
-        let own = self.problem.location().map(Location::to_string).unwrap_or_default();
+        let printed = self
+            .peers
+            .panics
+            .of_test(self.scope, client_errors::is_poisoned_lock(text));
+        let own = self
+            .problem
+            .location()
+            .map(Location::to_string)
+            .unwrap_or_default();
         let panic = |(at, panic): (usize, &NodePanic)| {
             let (node, message) = (self.peers.id(&panic.node), panic.message.clone());
             // A line of output gets its timestamp when the origin reads it, which may be only after the node has
@@ -136,13 +192,20 @@ impl Failure<'_> {
             // node that has exited as earlier than the failure.
             let is_earlier = panic.at <= self.at && !self.is_in_teardown(&panic.node, panic.at)
                 || exits.iter().any(|exit| exit.node == node);
-            if !is_earlier || panic.location == own || mentions(text, &panic.location) || is_abort_notice(panic) {
+            if !is_earlier
+                || panic.location == own
+                || mentions(text, &panic.location)
+                || is_abort_notice(panic)
+            {
                 return None;
             }
-            let next = printed[at + 1..].iter().find(|next| next.node == panic.node);
+            let next = printed[at + 1..]
+                .iter()
+                .find(|next| next.node == panic.node);
             // A panic closes the node's connections, so the test may fail while the panicking process is still exiting.
             // A panic therefore counts as `Role::Past` only if its process had already crashed before the failure.
-            let has_crashed = |peer: &&Snapshot| peer.crashed_between(&panic.node, panic.at, self.at);
+            let has_crashed =
+                |peer: &&Snapshot| peer.crashed_between(&panic.node, panic.at, self.at);
             let is_past = |peer: &Snapshot| {
                 peer.process().is_some()
                     || !symptom.nodes.contains(&node) && !exits.iter().any(|exit| exit.node == node)
@@ -153,15 +216,31 @@ impl Failure<'_> {
                 () if client_errors::is_consequence(&message) => Role::Consequence,
                 () => Role::Original,
             };
-            let (raised_at, before) = (Location::parse(&panic.location)?, self.at.saturating_duration_since(panic.at));
-            let caller = self.peers.panics.caller(panic, self.output, &self.peers.stacks);
+            let (raised_at, before) = (
+                Location::parse(&panic.location)?,
+                self.at.saturating_duration_since(panic.at),
+            );
+            let caller = self
+                .peers
+                .panics
+                .caller(panic, self.output, &self.peers.stacks);
             let (location, raised_at) = match caller.location {
                 Some(caller) => (caller, Some(raised_at)),
                 None => (raised_at, None),
             };
             let lacks_backtrace = caller.lacks_backtrace;
             let replies = self.peers.panics.replies_after(panic.at);
-            Some(Panic { node, location, raised_at, lacks_backtrace, message, before, status: None, role, replies })
+            Some(Panic {
+                node,
+                location,
+                raised_at,
+                lacks_backtrace,
+                message,
+                before,
+                status: None,
+                role,
+                replies,
+            })
         };
         printed.iter().enumerate().filter_map(panic).collect()
     }
@@ -170,17 +249,32 @@ impl Failure<'_> {
         let policy = self.scope.incidents().policy();
         let own = self.scope.incidents().lost_errors();
         let mut all = Vec::new();
-        for lost in self.scope.and_outer().flat_map(|scope| scope.incidents().lost_errors()) {
-            let is_in_teardown = lost.node.as_ref().is_some_and(|node| self.is_in_teardown(node, lost.at));
-            let is_during_test = (self.scope.since()..=self.at).contains(&lost.at) && !is_in_teardown;
-            let is_in_message =
-                lost.kind == LostKind::ListedPanic && lost.node.as_ref().is_some_and(|node| mentions(message, node));
+        for lost in self
+            .scope
+            .and_outer()
+            .flat_map(|scope| scope.incidents().lost_errors())
+        {
+            let is_in_teardown = lost
+                .node
+                .as_ref()
+                .is_some_and(|node| self.is_in_teardown(node, lost.at));
+            let is_during_test =
+                (self.scope.since()..=self.at).contains(&lost.at) && !is_in_teardown;
+            let is_in_message = lost.kind == LostKind::ListedPanic
+                && lost
+                    .node
+                    .as_ref()
+                    .is_some_and(|node| mentions(message, node));
             if !is_during_test || is_in_message || lost.receipt() == Receipt::Received {
                 continue;
             }
 
             let is_panic = matches!(lost.kind, LostKind::Panic | LostKind::ListedPanic);
-            let warning = if is_panic { Warning::Panic } else { Warning::Lost };
+            let warning = if is_panic {
+                Warning::Panic
+            } else {
+                Warning::Lost
+            };
             all.push(LostError {
                 node: lost.node.as_ref().map(|node| self.peers.id(node)),
                 text: lost.text.clone(),
@@ -198,12 +292,25 @@ impl Failure<'_> {
 
     fn calls(&self, hang: &Hang, text: &str) -> Vec<Call> {
         let in_flight = self.peers.functions().in_flight;
-        let call = |RunningFunction { node, function, place }| {
+        let call = |RunningFunction {
+                        node,
+                        function,
+                        place,
+                    }| {
             let is_it = |(called, chain): &&(String, Chain)| {
-                *called == function && chain.parties.first().is_some_and(|party| *party.node.name == node)
+                *called == function
+                    && chain
+                        .parties
+                        .first()
+                        .is_some_and(|party| *party.node.name == node)
             };
             Call {
-                chain: hang.calls.iter().find(is_it).map(|(_, chain)| chain.clone()).unwrap_or_default(),
+                chain: hang
+                    .calls
+                    .iter()
+                    .find(is_it)
+                    .map(|(_, chain)| chain.clone())
+                    .unwrap_or_default(),
                 is_awaited: in_flight.contains(&(node.clone(), function.clone())),
                 is_named: mentions(text, &function),
                 node: self.peers.id(&node),
@@ -217,7 +324,8 @@ impl Failure<'_> {
 
 /// Whether this panic is only the standard library's notice that another panic cannot unwind.
 fn is_abort_notice(panic: &NodePanic) -> bool {
-    peer_node::diag::panic::ABORTING.contains(&&*panic.message) || panic.location.contains("core/src/panicking.rs")
+    peer_node::diag::panic::ABORTING.contains(&&*panic.message)
+        || panic.location.contains("core/src/panicking.rs")
 }
 
 /// Whether this panic is only the standard library's notice that the preceding panic happened during unwinding.

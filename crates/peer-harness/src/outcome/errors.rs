@@ -48,15 +48,25 @@ fn described(error: &BodyError) -> ErrorProblem {
     let mut problem = outline(error);
     if let (Some(own), Content::Own(error)) = (&mut problem.own, &error.content) {
         let error = error.clone().without_output();
-        (problem.text, own.text_for_hang) = (error.to_string(), error.without_timeout_hint().to_string());
+        (problem.text, own.text_for_hang) =
+            (error.to_string(), error.without_timeout_hint().to_string());
     }
     problem
 }
 
 fn outline(error: &BodyError) -> ErrorProblem {
-    let problem = ErrorProblem { at: error.at, location: error.location.clone(), ..ErrorProblem::default() };
+    let problem = ErrorProblem {
+        at: error.at,
+        location: error.location.clone(),
+        ..ErrorProblem::default()
+    };
     let error = match &error.content {
-        Content::Text(text) => return ErrorProblem { text: text.clone(), ..problem },
+        Content::Text(text) => {
+            return ErrorProblem {
+                text: text.clone(),
+                ..problem
+            };
+        }
         Content::Own(error) => error,
     };
     let own = OwnError {
@@ -67,7 +77,10 @@ fn outline(error: &BodyError) -> ErrorProblem {
         is_of_node: error.is_panic() || error.is_boot_failed() || error.down_reason().is_some(),
         is_infrastructure: error.is_infrastructure(),
     };
-    ErrorProblem { own: Some(Box::new(own)), ..problem }
+    ErrorProblem {
+        own: Some(Box::new(own)),
+        ..problem
+    }
 }
 
 /// Takes the panic of `problem` out of the scope's output, since the report shows it as the failure. A backtrace takes
@@ -75,12 +88,19 @@ fn outline(error: &BodyError) -> ErrorProblem {
 pub(crate) fn claim_panic(problem: &mut Problem, scope: &Scope, is_reported: bool) {
     match problem.innermost_mut() {
         Problem::Panicked(panic) => {
-            let frames = panic.number.take().and_then(|number| scope.panics().remove(number));
-            panic.backtrace = frames.filter(|_| is_reported).and_then(|frames| frames.asked());
+            let frames = panic
+                .number
+                .take()
+                .and_then(|number| scope.panics().remove(number));
+            panic.backtrace = frames
+                .filter(|_| is_reported)
+                .and_then(|frames| frames.asked());
         }
         Problem::Rank(failure) => {
             let panic = scope.panics().take_remote().filter(|_| is_reported);
-            failure.backtrace = panic.map(|panic| panic.backtrace().to_owned()).filter(|text| !text.is_empty());
+            failure.backtrace = panic
+                .map(|panic| panic.backtrace().to_owned())
+                .filter(|text| !text.is_empty());
         }
         _ => {}
     }
@@ -104,9 +124,15 @@ mod tests {
             let sent = codec::encoded(&("no leader", "src/kv.rs:7:5", Some(1_u64)));
             let mut panic: RemotePanic = codec::from_postcard(&sent).unwrap();
             let (ask, asked) = mpsc::channel();
-            panic.fetch_with(move |number| ask.send(number).map(|()| "kv::elect".to_owned()).unwrap());
+            panic.fetch_with(move |number| {
+                ask.send(number).map(|()| "kv::elect".to_owned()).unwrap()
+            });
 
-            let raised = Raised::Error(returned(Error::new(ErrorKind::Panic(panic), "the call", "")));
+            let raised = Raised::Error(returned(Error::new(
+                ErrorKind::Panic(panic),
+                "the call",
+                "",
+            )));
             assert!(raised.outline().own_error().unwrap().is_of_node);
             assert!(asked.try_recv().is_err());
             assert!(raised.into_problem().message().contains("kv::elect"));

@@ -26,7 +26,10 @@ pub(crate) enum Subject {
 pub(crate) struct Finished {
     pub(crate) report: Report,
     /// The files for the bundle of the last attempt.
-    #[cfg_attr(not(feature = "harness"), expect(dead_code, reason = "there are no bundles"))]
+    #[cfg_attr(
+        not(feature = "harness"),
+        expect(dead_code, reason = "there are no bundles")
+    )]
     pub(crate) contents: Contents,
     /// The arguments for the command that reruns a failed test: whether the test is ignored, and its seed.
     rerun: Option<(Ignored, Option<u64>)>,
@@ -34,23 +37,53 @@ pub(crate) struct Finished {
 
 impl Finished {
     /// Creates the result of a test or a hook that has a single round.
-    pub(crate) fn new(name: &str, subject: Subject, verdict: TestVerdict, mut outcomes: Vec<AttemptOutcome>) -> Self {
+    pub(crate) fn new(
+        name: &str,
+        subject: Subject,
+        verdict: TestVerdict,
+        mut outcomes: Vec<AttemptOutcome>,
+    ) -> Self {
         let last = outcomes.pop();
-        let rerun = last.as_ref().filter(|_| verdict.fails()).and_then(|last| Some((rerun_as(subject)?, last.seed)));
+        let rerun = last
+            .as_ref()
+            .filter(|_| verdict.fails())
+            .and_then(|last| Some((rerun_as(subject)?, last.seed)));
         let (mut last, contents) = last.map(|last| last.finish(verdict.fails())).unzip();
         last.iter_mut().for_each(Attempt::label_nodes);
-        let attempts: Vec<_> = outcomes.into_iter().map(|earlier| earlier.attempt).chain(last).collect();
+        let attempts: Vec<_> = outcomes
+            .into_iter()
+            .map(|earlier| earlier.attempt)
+            .chain(last)
+            .collect();
         let unit = match subject {
             Subject::Test(test) => Unit::Test(declaration(test, verdict.is_ok())),
             Subject::Hook => Unit::Hook,
             Subject::PlainTest => Unit::PlainTest,
         };
         let own = matches!(subject, Subject::Hook).then_some(name);
-        let hooks = own.into_iter().chain(attempts.iter().flat_map(failed_hooks));
-        let hooks = hooks.filter_map(|hook| Some((hook.to_owned(), location(&Hook::find(hook)?.place)))).collect();
+        let hooks = own
+            .into_iter()
+            .chain(attempts.iter().flat_map(failed_hooks));
+        let hooks = hooks
+            .filter_map(|hook| Some((hook.to_owned(), location(&Hook::find(hook)?.place))))
+            .collect();
         let (name, attempt) = (name.to_owned(), attempts.len().max(1));
-        let report = Report { name, unit, verdict, attempts, attempt, round: 1, rounds: 1, hooks, rerun: None };
-        Self { report, contents: contents.unwrap_or_default(), rerun }
+        let report = Report {
+            name,
+            unit,
+            verdict,
+            attempts,
+            attempt,
+            round: 1,
+            rounds: 1,
+            hooks,
+            rerun: None,
+        };
+        Self {
+            report,
+            contents: contents.unwrap_or_default(),
+            rerun,
+        }
     }
 
     /// Adds the command that reruns a failed test. That may ask cargo, so the reporter does it, while the run goes on.
@@ -60,11 +93,20 @@ impl Finished {
 
     /// Returns the command that reruns the test, perhaps with the schedule in this file.
     pub(crate) fn rerun_with(&self, schedule: Option<&Path>) -> Option<String> {
-        self.rerun.and_then(|(ignored, seed)| rerun::with_variables(&self.report.name, ignored, seed, schedule))
+        self.rerun.and_then(|(ignored, seed)| {
+            rerun::with_variables(&self.report.name, ignored, seed, schedule)
+        })
     }
 
     pub(crate) fn in_round(self, round: u32, rounds: u32) -> Self {
-        Self { report: Report { round, rounds, ..self.report }, ..self }
+        Self {
+            report: Report {
+                round,
+                rounds,
+                ..self.report
+            },
+            ..self
+        }
     }
 }
 
@@ -74,18 +116,33 @@ fn declaration(test: &'static Test, is_ok: bool) -> Declaration {
         should_panic: test.should_panic,
         retries: test.retries,
         is_ignored: test.ignore.is_some(),
-        left_out: if !is_ok && runner::is_process_per_test() { before_in_sequence(test) } else { 0 },
+        left_out: if !is_ok && runner::is_process_per_test() {
+            before_in_sequence(test)
+        } else {
+            0
+        },
     }
 }
 
 fn location(place: &SourceLocation) -> Location {
-    Location { file: place.file.to_owned(), line: place.line, column: Some(place.column) }
+    Location {
+        file: place.file.to_owned(),
+        line: place.line,
+        column: Some(place.column),
+    }
 }
 
 /// The paths of the hooks that failed after the body of the test.
 fn failed_hooks(attempt: &Attempt) -> impl Iterator<Item = &str> {
-    let first = if let Some(Problem::End { hook, .. }) = &attempt.problem { Some(hook) } else { None };
-    first.into_iter().chain(attempt.later.iter().map(|(hook, _)| hook)).map(String::as_str)
+    let first = if let Some(Problem::End { hook, .. }) = &attempt.problem {
+        Some(hook)
+    } else {
+        None
+    };
+    first
+        .into_iter()
+        .chain(attempt.later.iter().map(|(hook, _)| hook))
+        .map(String::as_str)
 }
 
 /// Returns `None` for what cannot be rerun alone: a hook, and a test that depends on earlier tests in its sequence.

@@ -24,7 +24,11 @@ pub(crate) enum Ended {
 
 impl Ended {
     pub(crate) fn context(self) -> Context {
-        if self == Self::CutShort { Context::Unfinished } else { Context::Test }
+        if self == Self::CutShort {
+            Context::Unfinished
+        } else {
+            Context::Test
+        }
     }
 }
 
@@ -41,9 +45,14 @@ impl Consequences {
     pub(crate) fn of(mut incidents: Vec<Judged>, ended: Ended) -> Self {
         if ended == Ended::Failed {
             incidents.retain(is_missing_in_report);
-            return Self { problem: None, warnings: lines(&incidents, true) };
+            return Self {
+                problem: None,
+                warnings: lines(&incidents, true),
+            };
         }
-        let mut crashes: Vec<_> = incidents.extract_if(.., |it| it.verdict == Judgement::Fails(None)).collect();
+        let mut crashes: Vec<_> = incidents
+            .extract_if(.., |it| it.verdict == Judgement::Fails(None))
+            .collect();
         let problem = if crashes.is_empty() {
             forbidden(incidents.extract_if(.., |it| it.fails()).collect())
         } else {
@@ -52,10 +61,19 @@ impl Consequences {
                 Incident::Printed(printed) => !printed.is_fatal.load(Ordering::Acquire),
                 _ => !it.kind().is_some_and(Warning::is_about_pass),
             });
-            sort::by_key(&mut crashes, |it| if let Incident::Exit(exit) = &it.incident { Some(exit.at) } else { None });
+            sort::by_key(&mut crashes, |it| {
+                if let Incident::Exit(exit) = &it.incident {
+                    Some(exit.at)
+                } else {
+                    None
+                }
+            });
             Some(Problem::UnnoticedCrash(crashes.iter().map(crash).collect()))
         };
-        Self { problem, warnings: lines(&incidents, true) }
+        Self {
+            problem,
+            warnings: lines(&incidents, true),
+        }
     }
 
     /// Returns the lines for what the peers of a group did during one of its tests. The group answers for these.
@@ -69,7 +87,11 @@ impl Consequences {
 }
 
 fn crash(judged: &Judged) -> Crash {
-    let exit = if let Incident::Exit(exit) = &judged.incident { Some(exit) } else { None };
+    let exit = if let Incident::Exit(exit) = &judged.incident {
+        Some(exit)
+    } else {
+        None
+    };
     Crash {
         text: exit.map_or_else(|| judged.to_string(), ToString::to_string),
         location: judged.location(),
@@ -80,7 +102,13 @@ fn crash(judged: &Judged) -> Crash {
 }
 
 fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
-    let leak = |it: &Judged| if let Incident::Leak(leak) = &it.incident { Some(leak.clone()) } else { None };
+    let leak = |it: &Judged| {
+        if let Incident::Leak(leak) = &it.incident {
+            Some(leak.clone())
+        } else {
+            None
+        }
+    };
     let mut kinds: Vec<_> = warnings.iter().filter_map(Judged::kind).collect();
     sort::by_key(&mut kinds, |kind| *kind as u32);
     kinds.dedup();
@@ -99,11 +127,15 @@ fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
 fn is_missing_in_report(judged: &Judged) -> bool {
     match &judged.incident {
         Incident::Printed(printed) => {
-            !printed.is_fatal.load(Ordering::Acquire) && printed.report().is_some_and(|it| it.kind != Kind::Panic)
+            !printed.is_fatal.load(Ordering::Acquire)
+                && printed.report().is_some_and(|it| it.kind != Kind::Panic)
         }
         Incident::Inner { .. } => true,
         _ if matches!(judged.dropped, Some(Dropped::Server(_))) => true,
-        _ => matches!(judged.kind(), Some(Warning::Child | Warning::Inspection | Warning::Answer | Warning::Outdated)),
+        _ => matches!(
+            judged.kind(),
+            Some(Warning::Child | Warning::Inspection | Warning::Answer | Warning::Outdated)
+        ),
     }
 }
 
@@ -112,22 +144,43 @@ fn is_missing_in_report(judged: &Judged) -> bool {
 fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
     // Repetitions of a printed report may differ in a port or an id. Their line has their number.
     let key = |it: &Judged| match &it.incident {
-        Incident::Printed(printed) => printed.report().map(|report| format!("{} {}", printed.node, report.site())),
+        Incident::Printed(printed) => printed
+            .report()
+            .map(|report| format!("{} {}", printed.node, report.site())),
         Incident::Lost(lost) => Some(lost.to_string()),
         _ => None,
     };
     // Read each key only once, because more output can change a report.
-    let (keys, mut repetitions) = (incidents.iter().map(key).collect::<Vec<_>>(), HashMap::new());
-    keys.iter().flatten().for_each(|key| *repetitions.entry(key.clone()).or_insert(0) += 1);
+    let (keys, mut repetitions) = (
+        incidents.iter().map(key).collect::<Vec<_>>(),
+        HashMap::new(),
+    );
+    keys.iter()
+        .flatten()
+        .for_each(|key| *repetitions.entry(key.clone()).or_insert(0) += 1);
     let (mut seen, mut counts, mut lines) = (HashSet::new(), HashMap::new(), Vec::new());
     for (incident, key) in incidents.iter().zip(keys) {
-        let label = incident.kind().filter(|_| labelled).map(|kind| format!("warning ({kind}): "));
+        let label = incident
+            .kind()
+            .filter(|_| labelled)
+            .map(|kind| format!("warning ({kind}): "));
         let line = format!("{}{incident}", label.unwrap_or_default());
-        let times = key.as_ref().map(|key| repetitions[key]).filter(|times| *times > 1);
+        let times = key
+            .as_ref()
+            .map(|key| repetitions[key])
+            .filter(|times| *times > 1);
         if seen.insert(key.unwrap_or_else(|| line.clone()))
-            && *counts.entry(incident.kind()).and_modify(|count| *count += 1).or_insert(1) <= SHOWN
+            && *counts
+                .entry(incident.kind())
+                .and_modify(|count| *count += 1)
+                .or_insert(1)
+                <= SHOWN
         {
-            lines.push(line + &times.map(|times| format!(" (at least {times} times)")).unwrap_or_default());
+            lines.push(
+                line + &times
+                    .map(|times| format!(" (at least {times} times)"))
+                    .unwrap_or_default(),
+            );
         }
     }
     let left_out = seen.len() - lines.len();
@@ -144,12 +197,21 @@ mod tests {
     use super::*;
 
     fn consequences(is_strict: bool, ended: Ended, faults: usize) -> Consequences {
-        let incidents = Incidents::new(Policy { is_strict, ..Policy::default() });
-        incidents.raise(Doubt::NoTraffic("cut".to_owned())).withdraw();
+        let incidents = Incidents::new(Policy {
+            is_strict,
+            ..Policy::default()
+        });
+        incidents
+            .raise(Doubt::NoTraffic("cut".to_owned()))
+            .withdraw();
         for number in (0..faults).chain(0..faults) {
             incidents.raise(Doubt::NoTraffic(number.to_string()));
         }
-        incidents.raise(Doubt::Killed { node: "kv".to_owned(), why: Escalation::Suspended, place: None });
+        incidents.raise(Doubt::Killed {
+            node: "kv".to_owned(),
+            why: Escalation::Suspended,
+            place: None,
+        });
         Consequences::of(incidents.settle(ended.context(), |_| false), ended)
     }
 
@@ -158,7 +220,10 @@ mod tests {
         let warnings = consequences(false, Ended::Passed, 100).warnings;
         assert_eq!(warnings[0], "warning (fault): the fault `0` met no traffic");
         assert!(warnings[SHOWN].contains("SIGKILL"), "{warnings:?}");
-        assert_eq!(warnings[SHOWN + 1..], ["90 more lines like these are left out"]);
+        assert_eq!(
+            warnings[SHOWN + 1..],
+            ["90 more lines like these are left out"]
+        );
     }
 
     #[test]
@@ -167,7 +232,10 @@ mod tests {
             Some(Problem::Warned { hint, .. }) => Some(hint),
             _ => None,
         };
-        assert_eq!(hint(Ended::Passed), Some(Warning::hint(&[Warning::Stop, Warning::Fault])));
+        assert_eq!(
+            hint(Ended::Passed),
+            Some(Warning::hint(&[Warning::Stop, Warning::Fault]))
+        );
         assert_eq!(hint(Ended::CutShort), Some(Warning::hint(&[Warning::Stop])));
         assert_eq!(hint(Ended::Failed), None);
     }

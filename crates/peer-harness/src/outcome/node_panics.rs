@@ -64,48 +64,75 @@ impl NodePanics {
             let (node, asked) = (peer.name(), SystemTime::now());
             let list = peer.backtrace(LIST, Deadline::after(PANIC_LIST.min(deadline.left())));
             let mut numbers = Vec::new();
-            for Listed { number, age, location, message } in list.lines().filter_map(|line| Listed::parse(line, asked))
+            for Listed {
+                number,
+                age,
+                location,
+                message,
+            } in list.lines().filter_map(|line| Listed::parse(line, asked))
             {
                 numbers.push((location, number));
                 if let Some(at) = Instant::now().checked_sub(age)
-                    && !printed.iter().any(|it| it.node == node && it.location == location)
+                    && !printed
+                        .iter()
+                        .any(|it| it.node == node && it.location == location)
                 {
                     all.unprinted.push(NodePanic {
                         at,
                         node: node.into(),
                         location: location.into(),
                         message: message.into(),
-                        is_received: scope.and_outer().any(|it| it.incidents().has_received(node, location)),
+                        is_received: scope
+                            .and_outer()
+                            .any(|it| it.incidents().has_received(node, location)),
                     });
                 }
             }
-            let unknown = all.of_test(scope, false).into_iter().filter(|panic| panic.node == node);
+            let unknown = all
+                .of_test(scope, false)
+                .into_iter()
+                .filter(|panic| panic.node == node);
             for location in unknown.map(|panic| panic.location).collect::<HashSet<_>>() {
                 if peer.has_caught(&location, deadline) {
                     all.caught.insert((node.into(), location));
-                } else if let Some((_, number)) =
-                    numbers.iter().rfind(|(at, _)| *at == location).filter(|_| is_in_library(&location))
+                } else if let Some((_, number)) = numbers
+                    .iter()
+                    .rfind(|(at, _)| *at == location)
+                    .filter(|_| is_in_library(&location))
                 {
                     let root = cargo::workspace_root().unwrap_or_default();
-                    let caller = users_location(&peer.backtrace(*number, deadline), &root.to_string_lossy());
-                    all.callers.extend(caller.map(|caller| (node.into(), location, caller)));
+                    let caller =
+                        users_location(&peer.backtrace(*number, deadline), &root.to_string_lossy());
+                    all.callers
+                        .extend(caller.map(|caller| (node.into(), location, caller)));
                 }
             }
         }
         if !all.of_test(scope, false).is_empty() || !scope.incidents().lost_errors().is_empty() {
             let pids: Vec<_> = peers.clone().filter_map(Snapshot::local_pid).collect();
-            all.replies =
-                peer_inspect::replies(&pids, &peers.clone().filter_map(Snapshot::probed_port).collect::<Vec<_>>());
-            let calls =
-                peers.flat_map(|peer| peer.activities(scope.since())).filter(|it| it.kind == ActivityKind::Call);
-            all.replies.extend(calls.map(|call| (scope.since() + call.at, 1)));
+            all.replies = peer_inspect::replies(
+                &pids,
+                &peers
+                    .clone()
+                    .filter_map(Snapshot::probed_port)
+                    .collect::<Vec<_>>(),
+            );
+            let calls = peers
+                .flat_map(|peer| peer.activities(scope.since()))
+                .filter(|it| it.kind == ActivityKind::Call);
+            all.replies
+                .extend(calls.map(|call| (scope.since() + call.at, 1)));
         }
         all
     }
 
     /// Returns how many calls and requests the nodes are known to have answered after `time`.
     pub(super) fn replies_after(&self, time: Instant) -> usize {
-        self.replies.iter().filter(|(since, _)| *since >= time).map(|(_, count)| count).sum()
+        self.replies
+            .iter()
+            .filter(|(since, _)| *since >= time)
+            .map(|(_, count)| count)
+            .sum()
     }
 
     /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller received as an error
@@ -115,12 +142,32 @@ impl NodePanics {
         // Avoid duplicates. A node may have listed a panic before the origin read that panic in the node's output. The
         // panic is then in both `self.unprinted` and `all`.
         let is_new = |all: &[NodePanic], it: &NodePanic| {
-            let is_same = |known: &NodePanic| known.location.split(':').take(2).eq(it.location.split(':').take(2));
-            !all.iter().any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))
+            let is_same = |known: &NodePanic| {
+                known
+                    .location
+                    .split(':')
+                    .take(2)
+                    .eq(it.location.split(':').take(2))
+            };
+            !all.iter()
+                .any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))
         };
-        all.extend(self.unprinted.iter().filter(|it| is_new(&all, it)).cloned().collect::<Vec<_>>());
-        all.retain(|it| with_received || !it.is_received && !scope.incidents().has_stopped_before(it.at));
-        all.retain(|it| it.at >= scope.since() && !self.caught.contains(&(it.node.clone(), it.location.clone())));
+        all.extend(
+            self.unprinted
+                .iter()
+                .filter(|it| is_new(&all, it))
+                .cloned()
+                .collect::<Vec<_>>(),
+        );
+        all.retain(|it| {
+            with_received || !it.is_received && !scope.incidents().has_stopped_before(it.at)
+        });
+        all.retain(|it| {
+            it.at >= scope.since()
+                && !self
+                    .caught
+                    .contains(&(it.node.clone(), it.location.clone()))
+        });
         sort::by_key(&mut all, |panic| panic.at);
         all
     }
@@ -131,13 +178,24 @@ impl NodePanics {
         if !is_in_library(location) {
             return Caller::default();
         }
-        let lines = output.iter().filter(|line| line.node == *node).map(|line| line.text.as_str());
+        let lines = output
+            .iter()
+            .filter(|line| line.node == *node)
+            .map(|line| line.text.as_str());
         let backtrace = printed_panic::lines_behind(lines, location);
-        let asked =
-            self.callers.iter().find(|(of, at, _)| of == node && at == location).map(|(.., caller)| caller.clone());
-        let caller = asked.or_else(|| users_location(&backtrace, stacks.root(node).unwrap_or_default()));
-        let has_backtrace = printed_panic::has_backtrace(&backtrace) || backtrace.contains(panic::BACKTRACE_OF);
-        Caller { lacks_backtrace: caller.is_none() && !has_backtrace, location: caller }
+        let asked = self
+            .callers
+            .iter()
+            .find(|(of, at, _)| of == node && at == location)
+            .map(|(.., caller)| caller.clone());
+        let caller =
+            asked.or_else(|| users_location(&backtrace, stacks.root(node).unwrap_or_default()));
+        let has_backtrace =
+            printed_panic::has_backtrace(&backtrace) || backtrace.contains(panic::BACKTRACE_OF);
+        Caller {
+            lacks_backtrace: caller.is_none() && !has_backtrace,
+            location: caller,
+        }
     }
 }
 
@@ -150,16 +208,30 @@ pub(super) struct Caller {
 }
 
 fn is_in_library(location: &str) -> bool {
-    Location::parse(location).is_some_and(|it| it.file.ends_with(".rs") && !is_users_file(&it.file, ""))
+    Location::parse(location)
+        .is_some_and(|it| it.file.ends_with(".rs") && !is_users_file(&it.file, ""))
 }
 
 /// Returns the panics that the peers of `scope` and of its groups have printed.
 fn printed(scope: &Scope) -> Vec<NodePanic> {
-    let all = scope.and_outer().flat_map(|scope| scope.incidents().printed());
+    let all = scope
+        .and_outer()
+        .flat_map(|scope| scope.incidents().printed());
     all.filter_map(|printed| {
-        let (Report { location, message, .. }, at) = (printed.report()?, printed.at);
+        let (
+            Report {
+                location, message, ..
+            },
+            at,
+        ) = (printed.report()?, printed.at);
         let is_received = printed.is_received.load(Ordering::Acquire);
-        Some(NodePanic { at, node: printed.node.to_string(), location: location?, message, is_received })
+        Some(NodePanic {
+            at,
+            node: printed.node.to_string(),
+            location: location?,
+            message,
+            is_received,
+        })
     })
     .collect()
 }

@@ -67,10 +67,19 @@ struct InspectedFailure {
 
 impl InspectedFailure {
     fn of(scope: &Scope, problem: &Problem) -> Self {
-        let with_awaits = problem.is_timeout() || scope.and_outer().any(|it| !it.barriers().missed().is_empty());
+        let with_awaits = problem.is_timeout()
+            || scope
+                .and_outer()
+                .any(|it| !it.barriers().missed().is_empty());
         let is_interrupted = matches!(problem, Problem::Interrupted);
-        let may_be_late = problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
-        Self { failed_at: problem.at(), with_awaits, is_interrupted, may_be_late }
+        let may_be_late =
+            problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
+        Self {
+            failed_at: problem.at(),
+            with_awaits,
+            is_interrupted,
+            may_be_late,
+        }
     }
 }
 
@@ -80,49 +89,98 @@ impl Peers {
         let of_groups = scope.outer().iter().flat_map(Scope::peers).collect();
         let (since, barriers) = (Some(scope.since()), scope.barriers().waits_of_own_threads());
         let (own, shared) = (scope.peers(), scope.shared_peers());
-        Self { since, own, barriers, of_groups, shared, bands: scope.bands(), ..Self::default() }
+        Self {
+            since,
+            own,
+            barriers,
+            of_groups,
+            shared,
+            bands: scope.bands(),
+            ..Self::default()
+        }
     }
 
     /// Like [`of`](Self::of), but after a failure it also captures the peers' stacks, because the cause may be on
     /// another node.
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
-        let before = scope.view_before_teardown().and_then(|view| view.downcast::<BeforeDrop>().ok());
-        let Some(problem) = problem.filter(|problem| !problem.is_skip()) else { return Self::of(scope) };
+        let before = scope
+            .view_before_teardown()
+            .and_then(|view| view.downcast::<BeforeDrop>().ok());
+        let Some(problem) = problem.filter(|problem| !problem.is_skip()) else {
+            return Self::of(scope);
+        };
         let now = || Self::inspected(scope, InspectedFailure::of(scope, problem));
         // A helper that owns the guard may have returned its error to a caller that panics.
-        let is_all_dropped =
-            || scope.peers().iter().all(|peer| peer.process().is_none()) && scope.incidents().exits().is_empty();
+        let is_all_dropped = || {
+            scope.peers().iter().all(|peer| peer.process().is_none())
+                && scope.incidents().exits().is_empty()
+        };
         let is_at_failure = |before: &Arc<BeforeDrop>| {
-            problem.is_seen_late() || problem.at() <= before.at || before.is_inspected && is_all_dropped()
+            problem.is_seen_late()
+                || problem.at() <= before.at
+                || before.is_inspected && is_all_dropped()
         };
         match before.filter(is_at_failure) {
             Some(before) if before.is_inspected => before.peers.clone(),
-            Some(before) => Self { own: before.peers.own.clone(), ..now() },
+            Some(before) => Self {
+                own: before.peers.own.clone(),
+                ..now()
+            },
             None => now(),
         }
     }
 
     /// Takes the snapshot from before the guards of a returning test, if it has any.
     pub(crate) fn before_teardown(scope: &Scope) -> Option<Self> {
-        Some(scope.view_before_teardown()?.downcast_ref::<BeforeDrop>()?.peers.clone())
+        Some(
+            scope
+                .view_before_teardown()?
+                .downcast_ref::<BeforeDrop>()?
+                .peers
+                .clone(),
+        )
     }
 
     fn inspected(
         scope: &Scope,
-        InspectedFailure { failed_at, with_awaits, is_interrupted, may_be_late }: InspectedFailure,
+        InspectedFailure {
+            failed_at,
+            with_awaits,
+            is_interrupted,
+            may_be_late,
+        }: InspectedFailure,
     ) -> Self {
         let readings = Readings::of(scope);
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::sampled(scope, with_awaits, deadline);
         let left = deadline.left();
-        peers.stacks.inspect(may_be_late.then(|| scope.since()), failed_at, is_interrupted, &peers.functions());
-        Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), readings, ..peers }
+        peers.stacks.inspect(
+            may_be_late.then(|| scope.since()),
+            failed_at,
+            is_interrupted,
+            &peers.functions(),
+        );
+        Self {
+            panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)),
+            readings,
+            ..peers
+        }
     }
 
     /// Records the peers before a guard ends one of them. The test may be returning an error, but may also pass. So the
     /// slow inspection needs a sign of trouble.
-    fn before_drop(Dropping { scope, is_failing, is_first_server, earlier }: Dropping<'_>) -> Option<View> {
-        let is_inspected = |view: &View| view.downcast_ref::<BeforeDrop>().is_some_and(|it| it.is_inspected);
+    fn before_drop(
+        Dropping {
+            scope,
+            is_failing,
+            is_first_server,
+            earlier,
+        }: Dropping<'_>,
+    ) -> Option<View> {
+        let is_inspected = |view: &View| {
+            view.downcast_ref::<BeforeDrop>()
+                .is_some_and(|it| it.is_inspected)
+        };
         if let Some(earlier) = earlier.filter(is_inspected) {
             return Some(earlier);
         }
@@ -130,13 +188,30 @@ impl Peers {
         scope::settle(scope);
         let peers = Self::of(scope);
         let has_calls = !peers.functions().in_flight.is_empty();
-        let has_polled = scope.lane().polled_until().is_some_and(|until| at < until + AT_ONCE);
+        let has_polled = scope
+            .lane()
+            .polled_until()
+            .is_some_and(|until| at < until + AT_ONCE);
         let pids: Vec<_> = peers.all().filter_map(|peer| peer.process()?.1).collect();
         let is_inspected = is_failing || has_calls || has_polled || peer_inspect::may_hang(&pids);
-        let moment =
-            InspectedFailure { failed_at: at, with_awaits: has_calls, is_interrupted: false, may_be_late: true };
-        let peers = if is_inspected { Self::inspected(scope, moment) } else { peers };
-        (is_inspected || is_first_server).then(|| Arc::new(BeforeDrop { peers, at, is_inspected }) as View)
+        let moment = InspectedFailure {
+            failed_at: at,
+            with_awaits: has_calls,
+            is_interrupted: false,
+            may_be_late: true,
+        };
+        let peers = if is_inspected {
+            Self::inspected(scope, moment)
+        } else {
+            peers
+        };
+        (is_inspected || is_first_server).then(|| {
+            Arc::new(BeforeDrop {
+                peers,
+                at,
+                is_inspected,
+            }) as View
+        })
     }
 
     /// Monitors the connections to the peers until the returned `Watch` is dropped, so that [`after`](Self::after) can
@@ -144,7 +219,13 @@ impl Peers {
     pub(crate) fn watch(scope: &Scope) -> Watch {
         scope::look_before_drops(Self::before_drop);
         let scope = scope.clone();
-        Watch::start(move || scope.and_outer().flat_map(Scope::peers).filter_map(|peer| peer.process()?.1).collect())
+        Watch::start(move || {
+            scope
+                .and_outer()
+                .flat_map(Scope::peers)
+                .filter_map(|peer| peer.process()?.1)
+                .collect()
+        })
     }
 
     /// Like [`of`](Self::of), but also captures the stacks. If `with_awaits` is true, also finds where async functions
@@ -152,7 +233,9 @@ impl Peers {
     #[cfg(feature = "harness")]
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::sampled(scope, with_awaits, deadline);
-        peers.stacks.inspect(None, Instant::now(), false, &peers.functions());
+        peers
+            .stacks
+            .inspect(None, Instant::now(), false, &peers.functions());
         peers
     }
 
@@ -161,11 +244,24 @@ impl Peers {
         if !peer_inspect::CAN_INSPECT {
             return peers;
         }
-        let ask = |name: &str| peers.all().find(|peer| peer.name() == name)?.copied_stacks(deadline);
-        let stacks = Stacks::of(peers.all().filter_map(|peer| Some((peer.id(), peer.process()?.1))).collect(), ask);
+        let ask = |name: &str| {
+            peers
+                .all()
+                .find(|peer| peer.name() == name)?
+                .copied_stacks(deadline)
+        };
+        let stacks = Stacks::of(
+            peers
+                .all()
+                .filter_map(|peer| Some((peer.id(), peer.process()?.1)))
+                .collect(),
+            ask,
+        );
         // Thread stacks do not show where async functions are waiting, so the nodes must be asked. Answering runs user
         // code in the node, so ask only if `with_awaits` is true.
-        let waiting = peers.all().filter(|peer| with_awaits && !peer.is_at_barrier());
+        let waiting = peers
+            .all()
+            .filter(|peer| with_awaits && !peer.is_at_barrier());
         let awaits = waiting.flat_map(|peer| {
             let places = peer.places(deadline).into_iter();
             places.map(|(function, place)| RunningFunction {
@@ -174,7 +270,11 @@ impl Peers {
                 place: Place::of_reply(place),
             })
         });
-        Self { awaits: awaits.collect(), stacks, ..peers }
+        Self {
+            awaits: awaits.collect(),
+            stacks,
+            ..peers
+        }
     }
 
     pub(crate) fn has_any(&self) -> bool {
@@ -188,7 +288,9 @@ impl Peers {
 
     /// Returns the id of the node with this name. The node does not have to be one of these peers.
     pub(super) fn id(&self, name: &str) -> NodeId {
-        self.listed().find(|peer| peer.name() == name).map_or_else(|| NodeId::named(name), Snapshot::id)
+        self.listed()
+            .find(|peer| peer.name() == name)
+            .map_or_else(|| NodeId::named(name), Snapshot::id)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Snapshot> + Clone {
@@ -198,8 +300,14 @@ impl Peers {
     /// Returns the registered remote functions and the calls in flight, which are needed to interpret the stacks.
     pub(crate) fn functions(&self) -> Functions {
         let all = self.own.iter().chain(&self.of_groups);
-        let in_flight = all.flat_map(|peer| peer.called().map(|call| (peer.name().to_owned(), call.to_owned())));
-        Functions { remote: registry::paths(), in_flight: in_flight.collect() }
+        let in_flight = all.flat_map(|peer| {
+            peer.called()
+                .map(|call| (peer.name().to_owned(), call.to_owned()))
+        });
+        Functions {
+            remote: registry::paths(),
+            in_flight: in_flight.collect(),
+        }
     }
 
     /// The remote functions that the nodes were running, with their current source locations.
@@ -208,24 +316,42 @@ impl Peers {
             return Vec::new();
         }
         let threads = self.stacks.running(&self.functions());
-        let of_thread = |(node, function, trace)| RunningFunction { node, function, place: Place::of(&trace) };
-        threads.into_iter().map(of_thread).chain(self.awaits.iter().cloned()).collect()
+        let of_thread = |(node, function, trace)| RunningFunction {
+            node,
+            function,
+            place: Place::of(&trace),
+        };
+        threads
+            .into_iter()
+            .map(of_thread)
+            .chain(self.awaits.iter().cloned())
+            .collect()
     }
 
     /// Describes the peers as plain data.
     pub(super) fn described(&self) -> Nodes {
         let running = self.running();
         let all = |peers: &[Snapshot]| peers.iter().map(|peer| described(peer, &running)).collect();
-        Nodes { own: all(&self.own), of_groups: all(&self.of_groups), shared: all(&self.shared) }
+        Nodes {
+            own: all(&self.own),
+            of_groups: all(&self.of_groups),
+            shared: all(&self.shared),
+        }
     }
 }
 
 /// Returns the barrier whose time-out the problem reports. The error may have passed through a node, and so be only text.
 pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedBarrier> {
     let text = Some(problem.message()).filter(|text| mentions_timeout(text))?;
-    let named = |barrier: MissedBarrier| Some((text.find(&format!("`{}`", barrier.name))?, barrier));
-    let missed = scope.and_outer().flat_map(|scope| scope.barriers().missed());
-    missed.filter_map(named).min_by_key(|(at, _)| *at).map(|(_, barrier)| barrier)
+    let named =
+        |barrier: MissedBarrier| Some((text.find(&format!("`{}`", barrier.name))?, barrier));
+    let missed = scope
+        .and_outer()
+        .flat_map(|scope| scope.barriers().missed());
+    missed
+        .filter_map(named)
+        .min_by_key(|(at, _)| *at)
+        .map(|(_, barrier)| barrier)
 }
 
 /// Describes a peer. Adds the current source location to each call in flight, and lists the functions that were started
@@ -237,6 +363,10 @@ fn described(peer: &Snapshot, running: &[RunningFunction]) -> Description {
         Some(&running.remove(at).place.innermost)
     });
     running.retain(|it| !peer.called().any(|call| call == it.function));
-    description.calls.extend(running.iter().map(|it| format!("`{}` {}, by a cast", it.function, it.place.innermost)));
+    description.calls.extend(
+        running
+            .iter()
+            .map(|it| format!("`{}` {}, by a cast", it.function, it.place.innermost)),
+    );
     description
 }

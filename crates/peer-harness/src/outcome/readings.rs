@@ -25,12 +25,21 @@ impl Readings {
     /// Call it before anything stops the peers.
     pub(super) fn of(scope: &Scope) -> Self {
         let own: Vec<Snapshot> = scope.and_outer().flat_map(Scope::peers).collect();
-        let hosted = scope.shared_servers().processes.into_iter().map(|(name, (pid, _))| (name, pid));
+        let hosted = scope
+            .shared_servers()
+            .processes
+            .into_iter()
+            .map(|(name, (pid, _))| (name, pid));
         let named = |peer: &Snapshot| Some((peer.name().to_owned(), peer.local_pid()?));
-        let (names, pids): (Vec<_>, Vec<_>) =
-            hosted.chain(scope.shared_peers().iter().chain(&own).filter_map(named)).unzip();
-        let needs_own = TestFilter::own().is_one_test() && !scope.shared_servers().processes.is_empty();
-        let this = os::read_processes(needs_own.then(std::process::id).as_slice()).into_iter().flatten().next();
+        let (names, pids): (Vec<_>, Vec<_>) = hosted
+            .chain(scope.shared_peers().iter().chain(&own).filter_map(named))
+            .unzip();
+        let needs_own =
+            TestFilter::own().is_one_test() && !scope.shared_servers().processes.is_empty();
+        let this = os::read_processes(needs_own.then(std::process::id).as_slice())
+            .into_iter()
+            .flatten()
+            .next();
         Self {
             connections: this.map(|it| it.connections).unwrap_or_default(),
             processes: names.into_iter().zip(os::read_processes(&pids)).collect(),
@@ -40,10 +49,28 @@ impl Readings {
 }
 
 fn limits(peers: &[Snapshot]) -> HashMap<String, Limits> {
-    let (peers, pids): (Vec<_>, Vec<_>) = peers.iter().filter_map(|it| Some((it, it.local_pid()?))).unzip();
+    let (peers, pids): (Vec<_>, Vec<_>) = peers
+        .iter()
+        .filter_map(|it| Some((it, it.local_pid()?)))
+        .unzip();
     let with_ports = |((peer, pid), limits): ((&Snapshot, &u32), Limits)| {
-        let open_ports = if peer.ports().is_empty() { None } else { os::read_open_ports(*pid) };
-        (peer.name().to_owned(), Limits { open_ports, ..limits })
+        let open_ports = if peer.ports().is_empty() {
+            None
+        } else {
+            os::read_open_ports(*pid)
+        };
+        (
+            peer.name().to_owned(),
+            Limits {
+                open_ports,
+                ..limits
+            },
+        )
     };
-    peers.into_iter().zip(&pids).zip(os::read_limits(&pids)).map(with_ports).collect()
+    peers
+        .into_iter()
+        .zip(&pids)
+        .zip(os::read_limits(&pids))
+        .map(with_ports)
+        .collect()
 }

@@ -36,8 +36,25 @@ pub(crate) struct Remote {
 
 impl From<Attempt> for Remote {
     fn from(attempt: Attempt) -> Self {
-        let Attempt { problem, invalid_histories, evidence, nodes, output, comments, directory, took, .. } = attempt;
-        let Evidence { symptom, exits, panics, lost_errors, hang, .. } = evidence.unwrap_or_default();
+        let Attempt {
+            problem,
+            invalid_histories,
+            evidence,
+            nodes,
+            output,
+            comments,
+            directory,
+            took,
+            ..
+        } = attempt;
+        let Evidence {
+            symptom,
+            exits,
+            panics,
+            lost_errors,
+            hang,
+            ..
+        } = evidence.unwrap_or_default();
         let has_waited = symptom.has_waited;
         let nodes = nodes.own;
         Self {
@@ -59,7 +76,11 @@ impl From<Attempt> for Remote {
 
 impl From<Problem> for Remote {
     fn from(problem: Problem) -> Self {
-        Attempt { problem: Some(problem), ..Attempt::default() }.into()
+        Attempt {
+            problem: Some(problem),
+            ..Attempt::default()
+        }
+        .into()
     }
 }
 
@@ -72,13 +93,37 @@ impl Remote {
     /// is that of the fixture's scope.
     pub(crate) fn during(mut self, span: Duration, age: Duration) -> Self {
         let has_exited = |panic: &Panic| self.exits.iter().any(|exit| exit.node == panic.node);
-        self.panics.retain(|panic| panic.before <= span || has_exited(panic));
+        self.panics
+            .retain(|panic| panic.before <= span || has_exited(panic));
         self.lost_errors.retain(|lost| lost.before <= span);
-        let (earlier, later): (Vec<_>, Vec<_>) = self.output.into_iter().partition(|line| line.at + span < age);
-        let is_down = |line: &Line| self.exits.iter().any(|exit| *exit.node.name == line.node && exit.before > span);
-        let last_words: Vec<_> = earlier.into_iter().rev().filter(is_down).take(LAST_WORDS).collect();
-        let rebased = |line: Line| Line { at: (line.at + span).saturating_sub(age), ..line };
-        Self { output: last_words.into_iter().rev().chain(later).map(rebased).collect(), ..self }
+        let (earlier, later): (Vec<_>, Vec<_>) = self
+            .output
+            .into_iter()
+            .partition(|line| line.at + span < age);
+        let is_down = |line: &Line| {
+            self.exits
+                .iter()
+                .any(|exit| *exit.node.name == line.node && exit.before > span)
+        };
+        let last_words: Vec<_> = earlier
+            .into_iter()
+            .rev()
+            .filter(is_down)
+            .take(LAST_WORDS)
+            .collect();
+        let rebased = |line: Line| Line {
+            at: (line.at + span).saturating_sub(age),
+            ..line
+        };
+        Self {
+            output: last_words
+                .into_iter()
+                .rev()
+                .chain(later)
+                .map(rebased)
+                .collect(),
+            ..self
+        }
     }
 
     /// Leaves out the lines that are foreign to a test, with their indented continuations. A crash may have its cause in any
@@ -86,7 +131,8 @@ impl Remote {
     pub(crate) fn without_lines(mut self, is_foreign: impl Fn(&str) -> bool) -> Self {
         let mut is_left_out = false;
         self.output.retain(|line| {
-            is_left_out = is_left_out && line.text.starts_with(char::is_whitespace) || is_foreign(&line.text);
+            is_left_out =
+                is_left_out && line.text.starts_with(char::is_whitespace) || is_foreign(&line.text);
             !(is_left_out && self.exits.is_empty() && self.panics.is_empty())
         });
         self
@@ -108,10 +154,27 @@ impl Remote {
             directory,
             took,
         } = self;
-        let mut evidence = Evidence { exits, panics, lost_errors, hang, ..Evidence::default() };
+        let mut evidence = Evidence {
+            exits,
+            panics,
+            lost_errors,
+            hang,
+            ..Evidence::default()
+        };
         evidence.symptom.has_waited = has_waited;
-        let evidence = problem.as_ref().is_some_and(Problem::may_have_cause).then_some(evidence);
-        let mut attempt = Attempt { problem, evidence, output, comments, directory, took, ..Attempt::default() };
+        let evidence = problem
+            .as_ref()
+            .is_some_and(Problem::may_have_cause)
+            .then_some(evidence);
+        let mut attempt = Attempt {
+            problem,
+            evidence,
+            output,
+            comments,
+            directory,
+            took,
+            ..Attempt::default()
+        };
         (attempt.nodes.own, attempt.invalid_histories) = (nodes, invalid_histories);
         attempt.into()
     }
@@ -122,14 +185,27 @@ impl Remote {
 
     /// Adds this to the outcome of a failed test that uses the fixture.
     pub(crate) fn add_to(self, attempt: &mut Attempt) {
-        if attempt.problem.as_ref().is_some_and(Problem::may_have_cause) {
+        if attempt
+            .problem
+            .as_ref()
+            .is_some_and(Problem::may_have_cause)
+        {
             let evidence = attempt.evidence.get_or_insert_default();
             evidence.exits.extend(self.exits);
             sort::by_key(&mut evidence.exits, |exit| std::cmp::Reverse(exit.before));
             evidence.panics.extend(self.panics);
-            sort::by_key(&mut evidence.panics, |panic| std::cmp::Reverse(panic.before));
-            evidence.lost_errors.extend(self.lost_errors.into_iter().map(|lost| LostError { is_shared: true, ..lost }));
-            sort::by_key(&mut evidence.lost_errors, |lost| std::cmp::Reverse(lost.before));
+            sort::by_key(&mut evidence.panics, |panic| {
+                std::cmp::Reverse(panic.before)
+            });
+            evidence
+                .lost_errors
+                .extend(self.lost_errors.into_iter().map(|lost| LostError {
+                    is_shared: true,
+                    ..lost
+                }));
+            sort::by_key(&mut evidence.lost_errors, |lost| {
+                std::cmp::Reverse(lost.before)
+            });
             evidence.hang.extend(self.hang);
         }
         attempt.nodes.shared.extend(self.nodes);
@@ -138,12 +214,14 @@ impl Remote {
         attempt.invalid_histories.extend(self.invalid_histories);
         attempt.comments.extend(self.comments);
         if matches!(self.problem, Some(Problem::UnnoticedCrash(_))) {
-            attempt
-                .comments
-                .push("a test that is meant to crash a shared server needs its own server instead".to_owned());
+            attempt.comments.push(
+                "a test that is meant to crash a shared server needs its own server instead"
+                    .to_owned(),
+            );
         }
-        attempt
-            .comments
-            .extend(self.directory.map(|it| format!("the directory of its shared servers: {}", it.display())));
+        attempt.comments.extend(
+            self.directory
+                .map(|it| format!("the directory of its shared servers: {}", it.display())),
+        );
     }
 }

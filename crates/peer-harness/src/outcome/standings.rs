@@ -11,10 +11,15 @@ use crate::context::{concurrent, runner};
 /// `hosted` has the peers of shared functions and shared hooks.
 pub(super) fn of(scope: &Scope, peers: &Peers, hosted: &Nodes) -> Vec<Standing> {
     let (since, servers) = (scope.since(), scope.shared_servers().processes);
-    let is_shared =
-        concurrent::has_company(scope.test_began(), !TestFilter::own().is_one_test() && runner::has_libtest());
+    let is_shared = concurrent::has_company(
+        scope.test_began(),
+        !TestFilter::own().is_one_test() && runner::has_libtest(),
+    );
     let own = peers.own.iter().map(|peer| peer.standing(since));
-    let of_groups = peers.of_groups.iter().map(|peer| Standing { is_shared, ..peer.standing(since) });
+    let of_groups = peers.of_groups.iter().map(|peer| Standing {
+        is_shared,
+        ..peer.standing(since)
+    });
     // The test may not use the peers of other tests, so their absence and their stops say nothing.
     let of_others = peers.shared.iter().map(|peer| Standing {
         is_shared,
@@ -25,13 +30,25 @@ pub(super) fn of(scope: &Scope, peers: &Peers, hosted: &Nodes) -> Vec<Standing> 
     let hosted = hosted.all().map(|(node, _)| Standing {
         // Nextest runs the other tests in other processes.
         is_shared: is_shared || runner::is_nextest(),
-        ready_at: servers.get(&*node.id.name).map(|(_, at)| at.saturating_duration_since(since)).unwrap_or_default(),
+        ready_at: servers
+            .get(&*node.id.name)
+            .map(|(_, at)| at.saturating_duration_since(since))
+            .unwrap_or_default(),
         ..Standing::of(node.id.clone())
     });
     let with_readings = |node: Standing| Standing {
         limits: peers.readings.limits.get(&*node.id.name).cloned(),
-        processes: peers.readings.processes.get(&*node.id.name).cloned().unwrap_or_default(),
+        processes: peers
+            .readings
+            .processes
+            .get(&*node.id.name)
+            .cloned()
+            .unwrap_or_default(),
         ..node
     };
-    own.chain(of_groups).chain(of_others).chain(hosted).map(with_readings).collect()
+    own.chain(of_groups)
+        .chain(of_others)
+        .chain(hosted)
+        .map(with_readings)
+        .collect()
 }

@@ -25,7 +25,8 @@ const UNDECIDED_BYTES: u64 = 256 << 20;
 /// How many of the last lines of such a test's peers are kept.
 const UNDECIDED_LINES: usize = 100;
 
-const FULL_REPORT: &str = "a test gets a full report only if it panics, returns `peer::Result`, or is a `#[peer_test]`";
+const FULL_REPORT: &str =
+    "a test gets a full report only if it panics, returns `peer::Result`, or is a `#[peer_test]`";
 
 pub(super) struct EndedTest {
     pub(super) scope: Scope,
@@ -56,8 +57,12 @@ struct Waiting {
     has_shared_output: bool,
 }
 
-static WAITING: Mutex<Waiting> =
-    Mutex::new(Waiting { tests: Vec::new(), bytes: 0, outputs: Vec::new(), has_shared_output: false });
+static WAITING: Mutex<Waiting> = Mutex::new(Waiting {
+    tests: Vec::new(),
+    bytes: 0,
+    outputs: Vec::new(),
+    has_shared_output: false,
+});
 
 /// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at process exit.
 pub(super) fn add(mut test: EndedTest) {
@@ -66,7 +71,8 @@ pub(super) fn add(mut test: EndedTest) {
         test.remarks.clear();
         print_warnings(&scope, std::mem::take(&mut test.warnings));
     }
-    let may_get_report = test.is_alone || test.outcome.attempt.problem.is_some() || test.crash.is_some();
+    let may_get_report =
+        test.is_alone || test.outcome.attempt.problem.is_some() || test.crash.is_some();
     // If the test seems to have failed and used other hosts, do not call `forget_peers` below. Only the scope's records
     // of its peers contain the peers' directories on the other hosts.
     if may_get_report || test.seems_failed() && scope.has_other_hosts() {
@@ -82,7 +88,9 @@ pub(super) fn add(mut test: EndedTest) {
         WAITING.lock().has_shared_output |= uses::has_any(&scope);
         run_cleanups(&scope, true);
     }
-    if test.seems_failed() || !scope.has_other_hosts() && scope.directory().is_some_and(|own| reserve(&own)) {
+    if test.seems_failed()
+        || !scope.has_other_hosts() && scope.directory().is_some_and(|own| reserve(&own))
+    {
         WAITING.lock().tests.push(test);
     } else {
         report::print_cleared(scope.name(), scope.clear(true));
@@ -95,7 +103,9 @@ fn run_cleanups(scope: &Scope, has_passed: bool) {
 }
 
 fn print_warnings(scope: &Scope, lines: Vec<String>) {
-    lines.into_iter().for_each(|line| report::print_note(scope.name(), &Note::Caveat(line)));
+    lines
+        .into_iter()
+        .for_each(|line| report::print_note(scope.name(), &Note::Caveat(line)));
 }
 
 /// Adds the size of `directory` to the total, unless that would exceed [`UNDECIDED_BYTES`]. Returns whether the
@@ -116,7 +126,12 @@ fn size_of_files(directory: &Path) -> u64 {
         Ok(found) => found.len(),
         Err(_) => 0,
     };
-    std::fs::read_dir(directory).into_iter().flatten().flatten().map(size).fold(0, u64::saturating_add)
+    std::fs::read_dir(directory)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(size)
+        .fold(0, u64::saturating_add)
 }
 
 /// Whether any finished plain test has panicked or printed a `Failure`.
@@ -134,24 +149,45 @@ pub(crate) fn any_has_crash() -> bool {
 pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
     report::print_all_postponed();
     let tests = std::mem::take(&mut WAITING.lock().tests);
-    let kept: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(has_failed_test, has_passed)).collect();
+    let kept: Vec<_> = tests
+        .into_iter()
+        .filter_map(|test| test.conclude(has_failed_test, has_passed))
+        .collect();
     let mut outputs = std::mem::take(&mut WAITING.lock().outputs);
     if has_failed_test && WAITING.lock().has_shared_output {
         outputs.extend(uses::outputs());
     }
     if has_failed_test && !outputs.is_empty() {
         let section = |(test, lines): &(String, Vec<Line>)| {
-            lines.iter().fold(format!("\n---- {test} ----\n"), |text, line| text + &format!("{line}\n"))
+            lines
+                .iter()
+                .fold(format!("\n---- {test} ----\n"), |text, line| {
+                    text + &format!("{line}\n")
+                })
         };
         let file = report::save_output(&outputs.iter().map(section).collect::<String>());
-        let file = file.map(|file| format!("; the last output of the other tests' peers is in {}", file.display()));
+        let file = file.map(|file| {
+            format!(
+                "; the last output of the other tests' peers is in {}",
+                file.display()
+            )
+        });
         let text = format!("{FULL_REPORT}{}", file.unwrap_or_default());
         report::print_note("", &Note::Problem(text));
     }
-    let Some(parent) = kept.first().and_then(|first| first.parent()) else { return };
+    let Some(parent) = kept.first().and_then(|first| first.parent()) else {
+        return;
+    };
     // The portable back end does not learn the exit status.
-    let why = if peer_base::os::IS_LINUX_BACKEND { "the run failed" } else { "a test may have failed" };
-    let text = format!("{why}, so the plain tests without a report keep their directories in {}", parent.display());
+    let why = if peer_base::os::IS_LINUX_BACKEND {
+        "the run failed"
+    } else {
+        "a test may have failed"
+    };
+    let text = format!(
+        "{why}, so the plain tests without a report keep their directories in {}",
+        parent.display()
+    );
     report::print_note("", &Note::Problem(text));
 }
 
@@ -165,9 +201,17 @@ impl EndedTest {
     fn conclude(mut self, has_failed_test: bool, has_passed: bool) -> Option<PathBuf> {
         let scope = self.scope.clone();
         // The failure of a test that runs alone needs no sign. But its crash explains more than an unknown error.
-        let has_failed = has_failed_test && (self.seems_failed() || self.is_alone && self.crash.is_none());
+        let has_failed =
+            has_failed_test && (self.seems_failed() || self.is_alone && self.crash.is_none());
         let has_report = has_failed || self.crash.is_some();
-        print_warnings(&scope, std::mem::take(if has_failed { &mut self.remarks } else { &mut self.warnings }));
+        print_warnings(
+            &scope,
+            std::mem::take(if has_failed {
+                &mut self.remarks
+            } else {
+                &mut self.warnings
+            }),
+        );
         if has_report {
             self.report(has_failed);
         } else {
@@ -189,23 +233,37 @@ impl EndedTest {
     }
 
     fn report(self, has_failed: bool) {
-        let is_silent = !self.seems_failed() && evidence::is_worth_a_report(&self.scope, &self.outcome);
-        let Self { scope, mut reports, mut outcome, crash, of_hosts, .. } = self;
+        let is_silent =
+            !self.seems_failed() && evidence::is_worth_a_report(&self.scope, &self.outcome);
+        let Self {
+            scope,
+            mut reports,
+            mut outcome,
+            crash,
+            of_hosts,
+            ..
+        } = self;
         match crash {
             Some(crash) if !has_failed => {
                 outcome = evidence::with_problem(&scope, outcome, crash);
-                of_hosts.into_iter().for_each(|remote| remote.add_to(&mut outcome.attempt));
+                of_hosts
+                    .into_iter()
+                    .for_each(|remote| remote.add_to(&mut outcome.attempt));
             }
             Some(Problem::Warned { .. }) => {}
             Some(_) if outcome.attempt.has_proof() => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
             // crash may also have happened after that report was written.
             Some(Problem::UnnoticedCrash(exits)) => {
-                exits.into_iter().for_each(|exit| report::print_note(scope.name(), &Note::Problem(exit.text)));
+                exits
+                    .into_iter()
+                    .for_each(|exit| report::print_note(scope.name(), &Note::Problem(exit.text)));
             }
             Some(crash) => report::print_note(scope.name(), &Note::Problem(crash.to_string())),
             None if is_silent => {
-                let error = Problem::error(format!("see libtest's output for the reason\n\n{FULL_REPORT}"));
+                let error = Problem::error(format!(
+                    "see libtest's output for the reason\n\n{FULL_REPORT}"
+                ));
                 outcome = evidence::with_problem(&scope, outcome, error);
             }
             _ => {}

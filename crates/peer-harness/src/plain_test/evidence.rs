@@ -54,8 +54,18 @@ pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOu
 
 /// Replaces the problem in `outcome` with one that became known after the test had ended, and diagnoses the new
 /// problem.
-pub(super) fn with_problem(scope: &Scope, outcome: AttemptOutcome, problem: Problem) -> AttemptOutcome {
-    let AttemptOutcome { attempt: Attempt { took, directory, .. }, peers, .. } = outcome;
+pub(super) fn with_problem(
+    scope: &Scope,
+    outcome: AttemptOutcome,
+    problem: Problem,
+) -> AttemptOutcome {
+    let AttemptOutcome {
+        attempt: Attempt {
+            took, directory, ..
+        },
+        peers,
+        ..
+    } = outcome;
     let mut outcome = AttemptOutcome::new(Some(problem), took, peers);
     (outcome.failed_at, outcome.attempt.directory) = (Some(scope.since() + took), directory);
     diagnosed(scope, outcome)

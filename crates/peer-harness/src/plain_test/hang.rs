@@ -30,8 +30,14 @@ impl Alarm {
             // That is how nextest ends a slow test.
             WATCHED.call_once(|| termination::before_death(report_interrupted));
         }
-        let factor = Settings::default().or_environment().ok().and_then(|settings| settings.factor);
-        let (limit, scope) = (run::scaled(run::TIMETRAP, factor.unwrap_or(1.0)), scope.clone());
+        let factor = Settings::default()
+            .or_environment()
+            .ok()
+            .and_then(|settings| settings.factor);
+        let (limit, scope) = (
+            run::scaled(run::TIMETRAP, factor.unwrap_or(1.0)),
+            scope.clone(),
+        );
         let ring = async move {
             let (mut age, mut pause) = (limit, limit);
             loop {
@@ -65,8 +71,14 @@ fn report_defect(scope: &Scope, age: Duration) -> bool {
         matches!(proof.finding, Finding::Panic(Panic { status: None, .. }))
             && scope.incidents().policy().allows(Warning::Panic)
     };
-    let has_defect = outcome.attempt.diagnosis().cause.is_some_and(|cause| !cause.proofs.iter().all(is_expected));
-    has_defect.then(|| PlainReport::new(scope.name(), outcome).print()).is_some()
+    let has_defect = outcome
+        .attempt
+        .diagnosis()
+        .cause
+        .is_some_and(|cause| !cause.proofs.iter().all(is_expected));
+    has_defect
+        .then(|| PlainReport::new(scope.name(), outcome).print())
+        .is_some()
 }
 
 fn report_interrupted() {

@@ -60,7 +60,10 @@ impl Drop for Founding {
     fn drop(&mut self) {
         match self.0.test.get_or_init(|| None) {
             Some(test) => test.end(),
-            None if self.0.presence.lock().is_some() && scope::has_survivors() && runner::has_libtest() => {
+            None if self.0.presence.lock().is_some()
+                && scope::has_survivors()
+                && runner::has_libtest() =>
+            {
                 scope::share_without_scope(self.1);
             }
             None => {}
@@ -116,8 +119,12 @@ fn prologue() -> Option<Prologue> {
     let first = |owner| (owner, Vec::new(), BTreeSet::new());
     let inherited = LINEAGE.try_with(|own| match (scope::entered(), &*own.borrow()) {
         (Some(scope), _) => Ok(first(Owner::Scope(scope))),
-        (None, Some(Lineage::Descendant(own))) => Ok((own.owner.clone(), own.threads.clone(), own.sites.clone())),
-        (None, Some(Lineage::Founder(Founding(own, _)))) if !own.is_annotated.load(Ordering::SeqCst) => {
+        (None, Some(Lineage::Descendant(own))) => {
+            Ok((own.owner.clone(), own.threads.clone(), own.sites.clone()))
+        }
+        (None, Some(Lineage::Founder(Founding(own, _))))
+            if !own.is_annotated.load(Ordering::SeqCst) =>
+        {
             own.record_name();
             Ok(first(Owner::Founder(Arc::clone(own))))
         }
@@ -129,7 +136,13 @@ fn prologue() -> Option<Prologue> {
             threads.retain(|ancestor| ancestor.has_changed().is_ok());
             threads.push(lifetime);
             sites.extend(callers());
-            Lineage::Descendant(Descendant { owner, _thread, threads, sites, is_of_static: OnceCell::new() })
+            Lineage::Descendant(Descendant {
+                owner,
+                _thread,
+                threads,
+                sites,
+                is_of_static: OnceCell::new(),
+            })
         }
         Err(true) => Lineage::Founder(Founding::new()),
         Err(false) => return None,
@@ -154,14 +167,21 @@ impl Founding {
 impl Founder {
     /// Must run on the founder's own thread.
     pub(super) fn record_name(&self) {
-        self.name.get_or_init(|| std::thread::current().name().map(str::to_owned));
+        self.name
+            .get_or_init(|| std::thread::current().name().map(str::to_owned));
     }
 }
 
 pub(super) fn relation() -> Relation {
     let relation = LINEAGE.try_with(|own| match &*own.borrow() {
         Some(Lineage::Founder(Founding(own, _))) => Relation::Founder(Arc::clone(own)),
-        Some(Lineage::Descendant(Descendant { owner, threads, sites, is_of_static, .. })) => {
+        Some(Lineage::Descendant(Descendant {
+            owner,
+            threads,
+            sites,
+            is_of_static,
+            ..
+        })) => {
             let find = || name_contains(&Vec::from_iter(sites.iter().copied()), INITIALIZES_STATIC);
             match !TestFilter::own().is_one_test() && *is_of_static.get_or_init(find) {
                 true => Relation::OfStatic,
@@ -177,5 +197,8 @@ pub(super) fn relation() -> Relation {
 pub(super) fn found() -> Option<Arc<Founder>> {
     let founding = Founding::new();
     let founder = Arc::clone(&founding.0);
-    LINEAGE.try_with(|own| own.replace(Some(Lineage::Founder(founding)))).ok().map(|_| founder)
+    LINEAGE
+        .try_with(|own| own.replace(Some(Lineage::Founder(founding))))
+        .ok()
+        .map(|_| founder)
 }

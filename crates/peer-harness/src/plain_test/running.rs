@@ -67,7 +67,9 @@ struct Link {
 impl PlainTest {
     /// The thread of the test has run `since` that time.
     pub(super) fn begin(name: String, since: Option<Instant>) -> Self {
-        let live = Libtest::default().is_live().then(|| report::live_sink().show(&name));
+        let live = Libtest::default()
+            .is_live()
+            .then(|| report::live_sink().show(&name));
         let forwarded = live.is_none().then(Forwarded::start).flatten();
         let show = live.or_else(|| forwarded.as_ref().map(Forwarded::show));
         let link = Arc::<Mutex<Link>>::default();
@@ -79,9 +81,18 @@ impl PlainTest {
         since.inspect(|since| scope.set_test_began(*since));
         link.lock().scope = Some(scope.clone());
         ending::plain_test_began(&scope);
-        let state =
-            TestState { forwarded, watchers: Some((Peers::watch(&scope), Alarm::set(&scope))), ..TestState::default() };
-        Self { scope, link, state: Mutex::new(state), is_unwinding: AtomicBool::new(false), pid: std::process::id() }
+        let state = TestState {
+            forwarded,
+            watchers: Some((Peers::watch(&scope), Alarm::set(&scope))),
+            ..TestState::default()
+        };
+        Self {
+            scope,
+            link,
+            state: Mutex::new(state),
+            is_unwinding: AtomicBool::new(false),
+            pid: std::process::id(),
+        }
     }
 
     pub(super) fn scope(&self) -> &Scope {
@@ -99,18 +110,26 @@ impl PlainTest {
             return;
         }
         let mut state = self.state.lock();
-        let is_passed_on = |message: &str| PASSES_PANIC_ON.iter().any(|part| message.contains(part));
+        let is_passed_on =
+            |message: &str| PASSES_PANIC_ON.iter().any(|part| message.contains(part));
         if state.of_threads > 0 && problem.panic_message().is_some_and(is_passed_on) {
             return;
         }
-        let earlier = if is_own_thread { state.reports.len() - state.of_threads } else { state.of_threads };
+        let earlier = if is_own_thread {
+            state.reports.len() - state.of_threads
+        } else {
+            state.of_threads
+        };
         if earlier == REPORTS || state.watchers.is_none() {
             state.unreported = Some(problem);
             return;
         }
         state.unreported = None;
         if let Some(report) = self.report(problem) {
-            if is_own_thread && report.has_bundle() && (state.forwarded.is_some() || runner::is_nextest()) {
+            if is_own_thread
+                && report.has_bundle()
+                && (state.forwarded.is_some() || runner::is_nextest())
+            {
                 self.is_unwinding.store(true, Ordering::SeqCst);
                 self.scope.mute(true);
             }
@@ -125,9 +144,12 @@ impl PlainTest {
     fn report(&self, problem: Problem) -> Option<PlainReport> {
         let scope = self.scope.clone();
         threads::run_apart("peer-report", move || {
-            let outcome =
-                Some(evidence::now(&scope, Some(problem))).filter(|it| evidence::is_worth_a_report(&scope, it))?;
-            Some(PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome)))
+            let outcome = Some(evidence::now(&scope, Some(problem)))
+                .filter(|it| evidence::is_worth_a_report(&scope, it))?;
+            Some(PlainReport::new(
+                scope.name(),
+                evidence::diagnosed(&scope, outcome),
+            ))
         })?
     }
 
@@ -171,16 +193,28 @@ impl PlainTest {
         if self.is_forked() {
             // Leak the state. Dropping the `Watch` would acquire a lock that the I/O thread uses, and that thread does
             // not exist in the child.
-            return std::mem::forget(self.state.try_lock().map(|mut state| std::mem::take(&mut *state)));
+            return std::mem::forget(
+                self.state
+                    .try_lock()
+                    .map(|mut state| std::mem::take(&mut *state)),
+            );
         }
         self.scope.end_teardown();
         ending::plain_test_ended(&self.scope);
-        let (scope, link, state) =
-            (self.scope.clone(), Arc::clone(&self.link), std::mem::take(&mut *self.state.lock()));
+        let (scope, link, state) = (
+            self.scope.clone(),
+            Arc::clone(&self.link),
+            std::mem::take(&mut *self.state.lock()),
+        );
         // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may already have been
         // destroyed. Dropping the watch needs them, too, and would otherwise start a second thread.
         threads::run_apart("peer-test-end", move || {
-            let TestState { reports, unreported, watchers: _watchers, .. } = { state };
+            let TestState {
+                reports,
+                unreported,
+                watchers: _watchers,
+                ..
+            } = { state };
             ended::add(end(scope, &link, reports, unreported));
         });
     }
@@ -189,29 +223,49 @@ impl PlainTest {
 /// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be stopped. But once the
 /// scope has ended, the operations that the thread is waiting for fail.
 fn take_down(link: &Mutex<Link>, test: &str, report: String) {
-    report::live_sink().note(test, Note::Problem(format!("a linked peer went down, so the run fails: {report}")));
+    report::live_sink().note(
+        test,
+        Note::Problem(format!(
+            "a linked peer went down, so the run fails: {report}"
+        )),
+    );
     ending::fail_run();
     let mut link = link.lock();
     link.crash.get_or_insert(report);
     if let Some(scope) = link.scope.clone() {
         io_thread::spawn(async move {
-            Scope::end(&[&scope], Occasion::DuringTest { why: "a linked peer went down" }).await;
+            Scope::end(
+                &[&scope],
+                Occasion::DuringTest {
+                    why: "a linked peer went down",
+                },
+            )
+            .await;
         });
     }
 }
 
 /// Ends the scope of a test, and collects what its report may need.
-fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Option<Problem>) -> EndedTest {
+fn end(
+    scope: Scope,
+    link: &Mutex<Link>,
+    reports: Vec<PlainReport>,
+    problem: Option<Problem>,
+) -> EndedTest {
     let note = |note| report::print_note(scope.name(), &note);
     let is_alone = TestFilter::own().is_one_test();
     // The exit status may yet show that the test has returned an error.
-    let before_guards = (is_alone && problem.is_none()).then(|| Peers::before_teardown(&scope)).flatten();
+    let before_guards = (is_alone && problem.is_none())
+        .then(|| Peers::before_teardown(&scope))
+        .flatten();
     if is_alone {
         // The lines that the peers have printed so far must not count as those of the teardown.
         io_thread::handle().block_on(io_thread::run(io_thread::arrived()));
     }
     let mut outcome = evidence::now(&scope, problem);
-    outcome.peers = before_guards.filter(|_| !scope.incidents().has_failure()).unwrap_or(outcome.peers);
+    outcome.peers = before_guards
+        .filter(|_| !scope.incidents().has_failure())
+        .unwrap_or(outcome.peers);
     if !evidence::is_worth_a_report(&scope, &outcome) {
         outcome.attempt.problem = None;
     } else if outcome.attempt.problem.is_some() {
@@ -227,19 +281,37 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
         // Only the exit of the process shows whether this output belongs into a bundle.
         scope.mute(true);
     }
-    let incidents = scope.conclude(Occasion::without_deadline("the test ended"), Context::Test).incidents;
+    let incidents = scope
+        .conclude(Occasion::without_deadline("the test ended"), Context::Test)
+        .incidents;
     if let Some(report) = reports.last() {
         report.save_teardown(&scope.output(&[], false));
     }
     // Only the end of the process shows whether a test that panicked has passed.
-    let Consequences { problem, warnings } = Consequences::of(incidents.clone(), outcome::Ended::Passed);
-    let Checked { failures: of_hosts, warnings: shared } = uses::check(&scope);
+    let Consequences { problem, warnings } =
+        Consequences::of(incidents.clone(), outcome::Ended::Passed);
+    let Checked {
+        failures: of_hosts,
+        warnings: shared,
+    } = uses::check(&scope);
     let problem = problem.or_else(|| of_hosts.first().and_then(Remote::problem));
-    let crash = std::mem::take(&mut *link.lock()).crash.map(Problem::Crashed).or(problem);
+    let crash = std::mem::take(&mut *link.lock())
+        .crash
+        .map(Problem::Crashed)
+        .or(problem);
     if outcome.attempt.problem.is_some() {
         outcome = evidence::diagnosed(&scope, outcome);
     }
     let remarks = Consequences::of(incidents, outcome::Ended::Failed).warnings;
     let [warnings, remarks] = [warnings, remarks].map(|own| [own, shared.clone()].concat());
-    EndedTest { is_alone, scope, reports, outcome, crash, of_hosts, warnings, remarks }
+    EndedTest {
+        is_alone,
+        scope,
+        reports,
+        outcome,
+        crash,
+        of_hosts,
+        warnings,
+        remarks,
+    }
 }

@@ -8,7 +8,9 @@ use crate::context::selection::TestFilter;
 
 /// Whether a thread with this name runs a test, given that the main thread has started it.
 pub(super) fn is_test(name: &str) -> bool {
-    let is_path = name.chars().all(|c| !c.is_ascii() || c.is_ascii_alphanumeric() || "_:#".contains(c));
+    let is_path = name
+        .chars()
+        .all(|c| !c.is_ascii() || c.is_ascii_alphanumeric() || "_:#".contains(c));
     match TestFilter::own().names() {
         [] => is_path && runner::has_libtest(),
         selected => is_path && selected.iter().any(|test| test == name),
@@ -17,7 +19,9 @@ pub(super) fn is_test(name: &str) -> bool {
 
 /// Whether the calling thread runs a test, in a build that does not know who has started a thread.
 pub(super) fn runs_test() -> bool {
-    std::thread::current().name().is_some_and(|name| name != "main" && is_test(name))
+    std::thread::current()
+        .name()
+        .is_some_and(|name| name != "main" && is_test(name))
         && (!TestFilter::own().names().is_empty() || may_be_called_by(libtest::CALLER))
 }
 

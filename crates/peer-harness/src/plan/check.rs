@@ -22,8 +22,15 @@ pub(crate) fn problems(suite: &Branch) -> Vec<String> {
 /// Rejects what the process of a `shared` init hook cannot have: a network, and the fixtures of other processes. `local`
 /// lists those fixtures.
 fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &mut Vec<String>) {
-    let (has_network, own) = (has_network || branch.group.network, branch.init.and_then(Hook::provides));
-    let mut inside: Vec<_> = local.iter().copied().filter(|kind| own.is_none_or(|own| own.id() != kind.id())).collect();
+    let (has_network, own) = (
+        has_network || branch.group.network,
+        branch.init.and_then(Hook::provides),
+    );
+    let mut inside: Vec<_> = local
+        .iter()
+        .copied()
+        .filter(|kind| own.is_none_or(|own| own.id() != kind.id()))
+        .collect();
     if let Some(init) = branch.init.filter(|_| branch.is_shared()) {
         if has_network {
             problems.push(format!(
@@ -32,8 +39,14 @@ fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &m
                 init.place
             ));
         }
-        for (hook, local) in [(init, local)].into_iter().chain(branch.end.map(|end| (end, &inside[..]))) {
-            let required = hook.requires.iter().filter_map(|required| required.fixture());
+        for (hook, local) in [(init, local)]
+            .into_iter()
+            .chain(branch.end.map(|end| (end, &inside[..])))
+        {
+            let required = hook
+                .requires
+                .iter()
+                .filter_map(|required| required.fixture());
             problems.extend(required.filter(|kind| local.iter().any(|it| it.id() == kind.id())).map(|kind| {
                 format!(
                     "`{}` ({}) runs in the process of a `shared` hook, so it cannot take `&{kind}`: add `shared` to the \
@@ -58,18 +71,37 @@ fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
     if branch.group.network {
         return;
     }
-    let missing = |path: String, place: SourceLocation, requires: &[Requirement], attribute: &str| {
-        let takes_one = requires.iter().any(|required| matches!(required, Requirement::Network));
-        takes_one.then(|| format!("`{path}` ({place}) takes a `Net`, but has no network: add `network` to {attribute}"))
-    };
-    for hook in [branch.init, branch.end, branch.init_case, branch.end_case].into_iter().flatten() {
-        let attribute = if branch.name().is_empty() { "`peer::main!`" } else { "its `#[peer_group]`" };
+    let missing =
+        |path: String, place: SourceLocation, requires: &[Requirement], attribute: &str| {
+            let takes_one = requires
+                .iter()
+                .any(|required| matches!(required, Requirement::Network));
+            takes_one.then(|| {
+            format!(
+                "`{path}` ({place}) takes a `Net`, but has no network: add `network` to {attribute}"
+            )
+        })
+        };
+    for hook in [branch.init, branch.end, branch.init_case, branch.end_case]
+        .into_iter()
+        .flatten()
+    {
+        let attribute = if branch.name().is_empty() {
+            "`peer::main!`"
+        } else {
+            "its `#[peer_group]`"
+        };
         problems.extend(missing(hook.path(), hook.place, hook.requires, attribute));
     }
     for item in &branch.items {
         match item {
             Item::Test(test) if test.network => {}
-            Item::Test(test) => problems.extend(missing(test.path(), test.place, test.requires, "its `#[peer_test]`")),
+            Item::Test(test) => problems.extend(missing(
+                test.path(),
+                test.place,
+                test.requires,
+                "its `#[peer_test]`",
+            )),
             Item::Group(inner) => check_networks(inner, problems),
         }
     }
@@ -115,13 +147,23 @@ fn check_branch(branch: &Branch, provided: &[Kind], per_test: &[Kind], problems:
     check_hook(branch.init, provided, problems);
     let provided = [provided, branch.init.and_then(Hook::provides).as_slice()].concat();
     check_hook(branch.end, &provided, problems);
-    check_hook(branch.init_case, &[&provided[..], per_test].concat(), problems);
-    let per_test = [per_test, branch.init_case.and_then(Hook::provides).as_slice()].concat();
+    check_hook(
+        branch.init_case,
+        &[&provided[..], per_test].concat(),
+        problems,
+    );
+    let per_test = [
+        per_test,
+        branch.init_case.and_then(Hook::provides).as_slice(),
+    ]
+    .concat();
     let all = [&provided[..], &per_test].concat();
     check_hook(branch.end_case, &all, problems);
     for item in &branch.items {
         match item {
-            Item::Test(test) => check_required(&test.path(), test.place, test.requires, &all, problems),
+            Item::Test(test) => {
+                check_required(&test.path(), test.place, test.requires, &all, problems)
+            }
             Item::Group(inner) => check_branch(inner, &provided, &per_test, problems),
         }
     }
@@ -140,15 +182,20 @@ fn check_required(
     provided: &[Kind],
     problems: &mut Vec<String>,
 ) {
-    let by_value =
-        [(Kind::of::<Nodes>(), "Nodes"), (Kind::of::<Rank>(), "Rank"), (Kind::of::<TestStatus>(), "TestStatus")];
+    let by_value = [
+        (Kind::of::<Nodes>(), "Nodes"),
+        (Kind::of::<Rank>(), "Rank"),
+        (Kind::of::<TestStatus>(), "TestStatus"),
+    ];
     for kind in required.iter().filter_map(|required| required.fixture()) {
         let is_kind = |other: &Kind| other.id() == kind.id();
         if provided.iter().any(is_kind) {
             continue;
         }
         if let Some((_, name)) = by_value.iter().find(|(kind, _)| is_kind(kind)) {
-            problems.push(format!("`{path}` ({place}) takes `&{name}`: write `{name}`, without `&`"));
+            problems.push(format!(
+                "`{path}` ({place}) takes `&{name}`: write `{name}`, without `&`"
+            ));
             continue;
         }
         let list: Vec<String> = provided.iter().map(|kind| format!("`{kind}`")).collect();
@@ -156,6 +203,8 @@ fn check_required(
             [] => "add one".to_owned(),
             list => format!("they return {}", list.join(", ")),
         };
-        problems.push(format!("`{path}` ({place}) takes `&{kind}`, but no `init` hook above it returns one: {there}"));
+        problems.push(format!(
+            "`{path}` ({place}) takes `&{kind}`, but no `init` hook above it returns one: {there}"
+        ));
     }
 }

@@ -21,8 +21,14 @@ fn split_mix(state: &mut u64) -> u64 {
 
 /// Hashes the arguments with FNV-1a. Unlike the standard library's hash, the result is the same in every Rust release.
 fn fnv1a(seed: u64, name: &str, round: u32) -> u64 {
-    let bytes = seed.to_le_bytes().into_iter().chain(name.bytes()).chain(round.to_le_bytes());
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+    let bytes = seed
+        .to_le_bytes()
+        .into_iter()
+        .chain(name.bytes())
+        .chain(round.to_le_bytes());
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    })
 }
 
 #[cfg(test)]

@@ -39,18 +39,37 @@ impl Branch {
     /// Builds a plan that has only `test`, without any hook.
     pub(crate) fn alone(test: &'static Test) -> Self {
         let items = vec![Item::Test(test)];
-        Self { group: &Group::DEFAULT, init: None, end: None, init_case: None, end_case: None, items }
+        Self {
+            group: &Group::DEFAULT,
+            init: None,
+            end: None,
+            init_case: None,
+            end_case: None,
+            items,
+        }
     }
 
     fn new(group: &'static Group) -> Self {
-        let find = |moment: Moment| HOOKS.iter().find(|hook| hook.moment == moment && hook.group() == group.module);
+        let find = |moment: Moment| {
+            HOOKS
+                .iter()
+                .find(|hook| hook.moment == moment && hook.group() == group.module)
+        };
         let [init, end] = group.moments().map(find);
         let [init_case, end_case] = [Moment::InitPerTestcase, Moment::EndPerTestcase].map(find);
-        Self { group, init, end, init_case, end_case, items: Vec::new() }
+        Self {
+            group,
+            init,
+            end,
+            init_case,
+            end_case,
+            items: Vec::new(),
+        }
     }
 
     fn enter(&mut self, group: &'static Group) -> &mut Self {
-        let is_it = |item: &Item| matches!(item, Item::Group(inner) if inner.group.module == group.module);
+        let is_it =
+            |item: &Item| matches!(item, Item::Group(inner) if inner.group.module == group.module);
         let at = self.items.iter().position(is_it).unwrap_or_else(|| {
             self.items.push(Item::Group(Self::new(group)));
             self.items.len() - 1
@@ -81,7 +100,10 @@ impl Branch {
 
     /// The group's path within the crate. Empty for the suite.
     pub(crate) fn name(&self) -> &'static str {
-        self.group.module.split_once("::").map_or(self.group.module, |(_, module)| module)
+        self.group
+            .module
+            .split_once("::")
+            .map_or(self.group.module, |(_, module)| module)
     }
 
     /// The init hook, or the end hook if there is no init hook. Reports list the group's peers and problems under the
@@ -92,7 +114,11 @@ impl Branch {
 
     /// Whether the predicate `holds` is true for this group or for any group nested in it.
     pub(crate) fn any(&self, holds: &dyn Fn(&Self) -> bool) -> bool {
-        holds(self) || self.items.iter().any(|item| matches!(item, Item::Group(inner) if inner.any(holds)))
+        holds(self)
+            || self
+                .items
+                .iter()
+                .any(|item| matches!(item, Item::Group(inner) if inner.any(holds)))
     }
 
     /// Whether the init hook runs once for the whole run, in a process of its own.
@@ -105,9 +131,19 @@ impl Branch {
         if self.init.is_some_and(|own| std::ptr::eq(own, init)) {
             return vec![self];
         }
-        let inner = self.items.iter().filter_map(|item| if let Item::Group(inner) = item { Some(inner) } else { None });
-        let found = inner.map(|inner| inner.down_to(init)).find(|path| !path.is_empty());
-        found.map(|path| [vec![self], path].concat()).unwrap_or_default()
+        let inner = self.items.iter().filter_map(|item| {
+            if let Item::Group(inner) = item {
+                Some(inner)
+            } else {
+                None
+            }
+        });
+        let found = inner
+            .map(|inner| inner.down_to(init))
+            .find(|path| !path.is_empty());
+        found
+            .map(|path| [vec![self], path].concat())
+            .unwrap_or_default()
     }
 }
 
@@ -122,15 +158,23 @@ impl Item {
 
 /// How many tests run before `test` in the outermost `sequence` group that contains it. Ignored tests do not count.
 pub(crate) fn before_in_sequence(test: &Test) -> usize {
-    let Some(sequence) = around(test).into_iter().find(|group| group.sequence) else { return 0 };
-    let before = declare::tests().into_iter().take_while(|other| !std::ptr::eq(*other, test));
-    before.filter(|other| other.ignore.is_none() && sequence.contains(other.module)).count()
+    let Some(sequence) = around(test).into_iter().find(|group| group.sequence) else {
+        return 0;
+    };
+    let before = declare::tests()
+        .into_iter()
+        .take_while(|other| !std::ptr::eq(*other, test));
+    before
+        .filter(|other| other.ignore.is_none() && sequence.contains(other.module))
+        .count()
 }
 
 /// The groups around a test, outermost first.
 fn around(test: &Test) -> Vec<&'static Group> {
-    let mut around: Vec<_> =
-        GROUPS.iter().filter(|group| !group.module.is_empty() && group.contains(test.module)).collect();
+    let mut around: Vec<_> = GROUPS
+        .iter()
+        .filter(|group| !group.module.is_empty() && group.contains(test.module))
+        .collect();
     sort::by_key(&mut around, |group| group.module.len());
     around
 }

@@ -7,7 +7,11 @@ use crate::declare::Test;
 
 /// How many slots a test occupies.
 pub(crate) fn weight(test: &Test) -> u32 {
-    if test.exclusive { slots::ALONE } else { test.weight.unwrap_or(test.nodes).max(1) }
+    if test.exclusive {
+        slots::ALONE
+    } else {
+        test.weight.unwrap_or(test.nodes).max(1)
+    }
 }
 
 /// How many slots a group reserves for itself and its contents. `capacity` is the number of slots of the run. Nested
@@ -27,5 +31,9 @@ pub(crate) fn reservation(branch: &Branch, runs_ignored: bool, capacity: u32) ->
         };
         heaviest = heaviest.max(one);
     }
-    own.saturating_add(if branch.group.sequence { heaviest } else { heaviest.max(side_by_side.min(capacity)) })
+    own.saturating_add(if branch.group.sequence {
+        heaviest
+    } else {
+        heaviest.max(side_by_side.min(capacity))
+    })
 }

@@ -54,8 +54,16 @@ impl Campaigns {
         if finished.report.rounds != OF_CAMPAIGN {
             return Some(finished);
         }
-        let page = finished.report.attempts.last().and_then(|last| last.bundle.page.clone());
-        self.all.entry(finished.report.name.clone()).or_default().findings.push((page, Some(finished)));
+        let page = finished
+            .report
+            .attempts
+            .last()
+            .and_then(|last| last.bundle.page.clone());
+        self.all
+            .entry(finished.report.name.clone())
+            .or_default()
+            .findings
+            .push((page, Some(finished)));
         None
     }
 
@@ -63,8 +71,14 @@ impl Campaigns {
     pub(super) fn release(&mut self) -> Vec<Finished> {
         let mut results = Vec::new();
         for Shown { last, findings, .. } in self.all.values_mut() {
-            let is_due = |index: usize| self.is_stopped || last.findings.get(index).is_some_and(|it| !it.is_shrinking);
-            results.extend((0..).zip(findings).filter_map(|(index, it)| Some(*it.1.take_if(|_| is_due(index))?)));
+            let is_due = |index: usize| {
+                self.is_stopped || last.findings.get(index).is_some_and(|it| !it.is_shrinking)
+            };
+            results.extend(
+                (0..)
+                    .zip(findings)
+                    .filter_map(|(index, it)| Some(*it.1.take_if(|_| is_due(index))?)),
+            );
         }
         results
     }
@@ -73,28 +87,55 @@ impl Campaigns {
     pub(super) fn update(&mut self, campaign: &mut Campaign) -> Vec<Note> {
         if self.is_stopped {
             campaign.state = State::Stopped;
-            campaign.findings.iter_mut().for_each(|finding| finding.is_shrinking = false);
+            campaign
+                .findings
+                .iter_mut()
+                .for_each(|finding| finding.is_shrinking = false);
         }
-        self.all.entry(campaign.test.clone()).or_default().update(campaign).into_iter().map(Note::Campaign).collect()
+        self.all
+            .entry(campaign.test.clone())
+            .or_default()
+            .update(campaign)
+            .into_iter()
+            .map(Note::Campaign)
+            .collect()
     }
 
     /// Ends the running campaigns as they are, because the process may end before their rounds do. Returns their last
     /// lines, each with the name of its test.
     pub(super) fn stop(&mut self) -> Vec<(String, Note)> {
         self.is_stopped = true;
-        let running = self.all.values().filter(|shown| shown.last.state == State::Running);
-        let now = |it: &Shown| Some(Campaign { took: it.last.took + it.updated?.elapsed(), ..it.last.clone() });
+        let running = self
+            .all
+            .values()
+            .filter(|shown| shown.last.state == State::Running);
+        let now = |it: &Shown| {
+            Some(Campaign {
+                took: it.last.took + it.updated?.elapsed(),
+                ..it.last.clone()
+            })
+        };
         let mut notes = Vec::new();
         for mut campaign in Vec::from_iter(running.filter_map(now)) {
-            notes.extend(self.update(&mut campaign).into_iter().map(|note| (campaign.test.clone(), note)));
+            notes.extend(
+                self.update(&mut campaign)
+                    .into_iter()
+                    .map(|note| (campaign.test.clone(), note)),
+            );
         }
         notes
     }
 }
 
 /// Names the cause of a finding, and its bundle.
-fn described(CampaignFinding { headline, bundle, .. }: &CampaignFinding) -> String {
-    bundle.iter().fold(headline.clone(), |text, page| format!("{text}; its bundle: {}", page.display()))
+fn described(
+    CampaignFinding {
+        headline, bundle, ..
+    }: &CampaignFinding,
+) -> String {
+    bundle.iter().fold(headline.clone(), |text, page| {
+        format!("{text}; its bundle: {}", page.display())
+    })
 }
 
 /// Adds the shrunk schedule to a result and its bundle. Returns the command that reruns it, or else a problem.
@@ -111,10 +152,14 @@ fn add_shrunk(result: &mut Finished, shrunk: &Shrunk) -> Option<String> {
 impl Shown {
     fn update(&mut self, campaign: &mut Campaign) -> Vec<String> {
         let mut lines = self.update_findings(&mut campaign.findings);
-        let page = self.write(campaign).map(|page| format!("; {page}")).unwrap_or_default();
+        let page = self
+            .write(campaign)
+            .map(|page| format!("; {page}"))
+            .unwrap_or_default();
         match campaign.state {
             _ if self.last.state != State::Running => {}
-            State::Running if campaign.took < self.printed + INTERVAL.max(campaign.limit / LINES) => {}
+            State::Running
+                if campaign.took < self.printed + INTERVAL.max(campaign.limit / LINES) => {}
             State::Running => {
                 self.printed = campaign.took;
                 lines.push(campaign.line());
@@ -123,7 +168,10 @@ impl Shown {
                 lines.push(campaign.line() + &page);
                 lines.extend((campaign.faults > 0).then(|| campaign.coverage()));
                 let findings = campaign.findings.iter().filter(|_| state == State::Stopped);
-                lines.extend(findings.map(|it| format!("the finding of round {}: {}", it.round, described(it))));
+                lines.extend(
+                    findings
+                        .map(|it| format!("the finding of round {}: {}", it.round, described(it))),
+                );
             }
         }
         (self.last, self.updated) = (campaign.clone(), Some(Instant::now()));
@@ -133,18 +181,30 @@ impl Shown {
     /// Returns the lines about the findings that are new, or have just been shrunk.
     fn update_findings(&mut self, findings: &mut [CampaignFinding]) -> Vec<String> {
         let mut lines = Vec::new();
-        for (index, (finding, (page, result))) in findings.iter_mut().zip(&mut self.findings).enumerate() {
+        for (index, (finding, (page, result))) in
+            findings.iter_mut().zip(&mut self.findings).enumerate()
+        {
             let (before, round) = (self.last.findings.get(index), finding.round);
             finding.bundle = page.clone();
             if before.is_none() {
-                lines.push(format!("round {round} of the campaign has a new finding: {}", described(finding)));
+                lines.push(format!(
+                    "round {round} of the campaign has a new finding: {}",
+                    described(finding)
+                ));
             }
             if let Some(before) = before.filter(|before| !before.is_shrinking) {
                 // After an interrupt, the bundle already has the best schedule of that moment.
                 finding.shrunk = before.shrunk.clone();
             } else if let Some(shrunk) = finding.settled() {
-                lines.push(format!("the finding of round {round}: {}", shrunk.summary()));
-                lines.extend(result.as_mut().and_then(|result| add_shrunk(result, shrunk)));
+                lines.push(format!(
+                    "the finding of round {round}: {}",
+                    shrunk.summary()
+                ));
+                lines.extend(
+                    result
+                        .as_mut()
+                        .and_then(|result| add_shrunk(result, shrunk)),
+                );
             }
         }
         lines
@@ -156,8 +216,13 @@ impl Shown {
         if !bundle::is_wanted() {
             return None;
         }
-        let written = match self.directory.get_or_insert_with(|| bundle::campaign::directory(&campaign.test)) {
-            Ok(directory) => bundle::campaign::write(campaign, directory).map_err(|error| error.to_string()),
+        let written = match self
+            .directory
+            .get_or_insert_with(|| bundle::campaign::directory(&campaign.test))
+        {
+            Ok(directory) => {
+                bundle::campaign::write(campaign, directory).map_err(|error| error.to_string())
+            }
             Err(error) => Err(error.to_string()),
         };
         campaign.page = written.clone().ok();

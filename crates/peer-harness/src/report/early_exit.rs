@@ -17,7 +17,10 @@ const EXIT_REPORTED: Duration = Duration::from_secs(5);
 
 /// `running` are the tests and hooks that the exit cuts short. `sink` is that of the run, under `peer::main!()`.
 pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
-    let why = format!("{} called std::process::exit and ended the run", caller(&running));
+    let why = format!(
+        "{} called std::process::exit and ended the run",
+        caller(&running)
+    );
     #[cfg(feature = "harness")]
     if !running.is_empty() && crate::bundle::is_wanted() {
         // The exiting thread has already lost its thread-locals, so write the bundles on a new thread. If that thread
@@ -27,7 +30,8 @@ pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
             super::bundle::of_exit(&why);
             drop(written);
         };
-        let _ = peer_base::util::threads::spawn("peer-bundle", write).map(|_| done.recv_timeout(EXIT_REPORTED));
+        let _ = peer_base::util::threads::spawn("peer-bundle", write)
+            .map(|_| done.recv_timeout(EXIT_REPORTED));
     }
     if let Some(sink) = sink {
         let (printed, reported) = mpsc::sync_channel(1);

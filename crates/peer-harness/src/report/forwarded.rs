@@ -34,7 +34,11 @@ impl Forwarded {
                 match message {
                     Queued::Line(line) if printed < LIMIT => {
                         printed += line.len();
-                        print_captured(if printed < LIMIT { &line } else { "[peer] the later output is left out" });
+                        print_captured(if printed < LIMIT {
+                            &line
+                        } else {
+                            "[peer] the later output is left out"
+                        });
                     }
                     Queued::Line(_) => {}
                     Queued::Flush(done) => drop(done),
@@ -42,18 +46,25 @@ impl Forwarded {
                 }
             }
         };
-        threads::spawn("peer-output", forward).ok().map(|()| Self(sender))
+        threads::spawn("peer-output", forward)
+            .ok()
+            .map(|()| Self(sender))
     }
 
     pub(crate) fn show(&self) -> Show {
         let sender = self.0.clone();
         // A send fails only after the test has ended.
-        Arc::new(move |label, line| drop(sender.send(Queued::Line(notes::live(label.as_deref(), &line)))))
+        Arc::new(move |label, line| {
+            drop(sender.send(Queued::Line(notes::live(label.as_deref(), &line))))
+        })
     }
 
     pub(crate) fn flush(&self) {
         let (done, printed) = mpsc::channel();
-        let _ = self.0.send(Queued::Flush(done)).map(|()| printed.recv_timeout(FLUSHED));
+        let _ = self
+            .0
+            .send(Queued::Flush(done))
+            .map(|()| printed.recv_timeout(FLUSHED));
     }
 }
 

@@ -22,13 +22,17 @@ use crate::outcome::Finished;
 use crate::report::notes;
 
 fn has_argument(names: &[&str]) -> bool {
-    std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))
+    std::env::args_os()
+        .skip(1)
+        .any(|argument| names.iter().any(|name| argument == *name))
 }
 
 /// Whether libtest's arguments contain `--color=never` or `--color never`.
 fn refuses_colors(arguments: &[OsString]) -> bool {
     arguments.iter().any(|argument| argument == "--color=never")
-        || arguments.windows(2).any(|pair| pair == ["--color", "never"])
+        || arguments
+            .windows(2)
+            .any(|pair| pair == ["--color", "never"])
 }
 
 /// Chooses whether reports are colored. Libtest prints the captured reports on standard output, so this applies the
@@ -37,7 +41,9 @@ fn palette_of_reports() -> Palette {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     let is_refused = setting::text("NO_COLOR").is_some() || refuses_colors(&arguments);
     let has_colors = setting::text("TERM").is_some_and(|terminal| terminal != "dumb");
-    Palette::colored_if(io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused)
+    Palette::colored_if(
+        io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused,
+    )
 }
 
 /// Where the reports go.
@@ -66,7 +72,11 @@ pub(crate) struct Libtest {
 
 impl Libtest {
     pub(crate) fn new(under_nextest: bool, destination: Destination) -> Self {
-        Self { under_nextest, destination, ..Self::default() }
+        Self {
+            under_nextest,
+            destination,
+            ..Self::default()
+        }
     }
 
     /// Whether output is shown live. This follows libtest, which shows output live with `--nocapture` or
@@ -89,30 +99,46 @@ impl Libtest {
             {
                 plain::print(&notes::live(label.as_deref(), &line))
             }
-            Event::Output { label, line, .. } => {
-                self.print(Palette::colored_if(io::stderr().is_terminal()), &notes::live(label.as_deref(), &line))
+            Event::Output { label, line, .. } => self.print(
+                Palette::colored_if(io::stderr().is_terminal()),
+                &notes::live(label.as_deref(), &line),
+            ),
+            Event::OutputDropped { lines } => {
+                plain::print(&format!("[peer] {}", notes::dropped(lines)))
             }
-            Event::OutputDropped { lines } => plain::print(&format!("[peer] {}", notes::dropped(lines))),
             Event::Noted { name, note } => uncaptured::print_note(&name, &note),
             Event::UnitWaiting { name, kind, wait } => {
                 plain::print(&format!("[peer] {} {name} {wait}", notes::kind(kind)))
             }
             Event::Interrupted => {
                 self.destination = Destination::Uncaptured;
-                self.campaigns.stop().iter().for_each(|(name, note)| uncaptured::print_note(name, note));
-                self.campaigns.release().iter().for_each(|finished| self.finished(finished));
+                self.campaigns
+                    .stop()
+                    .iter()
+                    .for_each(|(name, note)| uncaptured::print_note(name, note));
+                self.campaigns
+                    .release()
+                    .iter()
+                    .for_each(|finished| self.finished(finished));
             }
             #[cfg(feature = "harness")]
             Event::Retried(finished) => self.bundles.retried(*finished),
             #[cfg(feature = "harness")]
-            Event::FailedAside(finished) => {
-                uncaptured::print_note(&finished.report.name.clone(), &super::bundle::aside(*finished))
-            }
+            Event::FailedAside(finished) => uncaptured::print_note(
+                &finished.report.name.clone(),
+                &super::bundle::aside(*finished),
+            ),
             Event::Campaign(mut campaign) => {
-                self.campaigns.update(&mut campaign).iter().for_each(|it| uncaptured::print_note(&campaign.test, it));
+                self.campaigns
+                    .update(&mut campaign)
+                    .iter()
+                    .for_each(|it| uncaptured::print_note(&campaign.test, it));
                 // Libtest shows a captured report only at the end, and an interrupt would lose it.
                 if campaign.state != State::Running {
-                    self.campaigns.release().iter().for_each(|finished| self.finished(finished));
+                    self.campaigns
+                        .release()
+                        .iter()
+                        .for_each(|finished| self.finished(finished));
                 }
             }
             Event::UnitFinished { mut finished, .. } => {
@@ -120,7 +146,10 @@ impl Libtest {
                 self.campaigns.link(&mut finished.report);
                 #[cfg(feature = "harness")]
                 self.bundles.record(&mut finished);
-                self.campaigns.hold(finished).iter().for_each(|finished| self.finished(finished));
+                self.campaigns
+                    .hold(finished)
+                    .iter()
+                    .for_each(|finished| self.finished(finished));
             }
             Event::RunFinished(_) if self.under_nextest => {
                 // Print the `Error:` line last, because nextest treats everything after it as part of the failure
@@ -147,13 +176,22 @@ impl Libtest {
         for (at, earlier) in result.earlier.iter().enumerate() {
             self.print(
                 Palette::Plain,
-                &format!("{}\ntried again, attempt {} of {}", earlier.text(), at + 2, result.report.attempt),
+                &format!(
+                    "{}\ntried again, attempt {} of {}",
+                    earlier.text(),
+                    at + 2,
+                    result.report.attempt
+                ),
             );
         }
         uncaptured::announce(&result);
-        let problem = report.decisive().and_then(|attempt| attempt.problem.as_ref());
+        let problem = report
+            .decisive()
+            .and_then(|attempt| attempt.problem.as_ref());
         let is_panic = problem.is_some_and(|problem| problem.panic_message().is_some());
-        let expects_panic = report.test().is_some_and(|test| test.should_panic != ShouldPanic::No);
+        let expects_panic = report
+            .test()
+            .is_some_and(|test| test.should_panic != ShouldPanic::No);
         if !fails {
             return;
         }
@@ -162,18 +200,36 @@ impl Libtest {
         }
         // Libtest itself reports a missing panic, and a panic with an unexpected message.
         if expects_panic && (is_panic || problem.is_none()) {
-            let page = result.last.bundle.page.iter().map(|page| format!("its bundle: {}", page.display()));
+            let page = result
+                .last
+                .bundle
+                .page
+                .iter()
+                .map(|page| format!("its bundle: {}", page.display()));
             return page.for_each(|page| self.print(Palette::Plain, &page));
         }
-        let palette =
-            if matches!(self.destination, Destination::Captured) { palette_of_reports() } else { Palette::Plain };
+        let palette = if matches!(self.destination, Destination::Captured) {
+            palette_of_reports()
+        } else {
+            Palette::Plain
+        };
         let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
-        let separator = if result.last.output.iter().any(|line| line.is_shown) { notes::SEPARATOR } else { "" };
-        self.print(palette, &format!("{separator}{cause}{}", result.details.text(palette)));
+        let separator = if result.last.output.iter().any(|line| line.is_shown) {
+            notes::SEPARATOR
+        } else {
+            ""
+        };
+        self.print(
+            palette,
+            &format!("{separator}{cause}{}", result.details.text(palette)),
+        );
         self.headline = result.reason_for_nextest().or(self.headline.take());
     }
 
-    #[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
+    #[expect(
+        clippy::print_stderr,
+        reason = "libtest captures this macro, but not direct writes to standard error"
+    )]
     fn print(&mut self, palette: Palette, text: &str) {
         let text = palette.sanitize(text.trim_end());
         match &mut self.destination {
@@ -190,7 +246,8 @@ mod tests {
 
     #[test]
     fn a_filter_named_never_does_not_turn_colors_off() {
-        let refuses = |line: &str| refuses_colors(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
+        let refuses =
+            |line: &str| refuses_colors(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
         assert!(refuses("--color=never") && refuses("raft --color never"));
         assert!(!refuses("never") && !refuses("--color always never"));
     }

@@ -33,7 +33,9 @@ pub(crate) fn sink() -> &'static EventSink {
 fn print(event: Event) {
     match event {
         Event::Output { label, line, .. } => plain::print(&notes::live(label.as_deref(), &line)),
-        Event::OutputDropped { lines } => plain::print(&format!("[peer] {}", notes::dropped(lines))),
+        Event::OutputDropped { lines } => {
+            plain::print(&format!("[peer] {}", notes::dropped(lines)))
+        }
         Event::Noted { name, note } => uncaptured::print_note(&name, &note),
         // Dropping the event drops its `printed` sender, which wakes up `flush`.
         _ => {}
@@ -44,7 +46,10 @@ fn print(event: Event) {
 pub(crate) fn flush() {
     let Some(sink) = SINK.get() else { return };
     let (printed, answer) = mpsc::sync_channel(1);
-    sink.send(Event::ProcessExits { running: Vec::new(), printed });
+    sink.send(Event::ProcessExits {
+        running: Vec::new(),
+        printed,
+    });
     // If the wait times out, the lines are printed later.
     let _ = answer.recv_timeout(FLUSHED);
 }

@@ -22,10 +22,16 @@ pub(crate) fn note(name: &str, note: &Note) -> String {
         Note::SignalsNotWatched(error) => {
             format!("cannot watch signals: {error}; Ctrl-C will kill this run at once")
         }
-        Note::Caveat(text) | Note::Campaign(text) | Note::Progress(text) | Note::Problem(text) => text.clone(),
+        Note::Caveat(text) | Note::Campaign(text) | Note::Progress(text) | Note::Problem(text) => {
+            text.clone()
+        }
     };
     let text = text.replace('\n', " ");
-    if name.is_empty() { text } else { format!("`{name}`: {text}") }
+    if name.is_empty() {
+        text
+    } else {
+        format!("`{name}`: {text}")
+    }
 }
 
 /// Prefixes a line of live output with its node's label. The line keeps the node name, because concurrent tests use the
@@ -50,7 +56,13 @@ pub(crate) fn caller(running: &[String]) -> String {
         [] => "code outside of tests".to_owned(),
         [one] if Hook::find(one).is_some() => format!("hook `{one}`"),
         [one] => format!("test `{one}`"),
-        all => format!("one of {}", all.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")),
+        all => format!(
+            "one of {}",
+            all.iter()
+                .map(|name| format!("`{name}`"))
+                .collect::<Vec<_>>()
+                .join(", ")
+        ),
     }
 }
 

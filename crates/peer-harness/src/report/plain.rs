@@ -12,5 +12,7 @@ pub(super) fn print(line: &str) {
 
 /// Prints error messages about the arguments, the environment or the plan.
 pub(crate) fn problems(problems: &[String]) {
-    problems.iter().for_each(|problem| print(&format!("[peer] {problem}")));
+    problems
+        .iter()
+        .for_each(|problem| print(&format!("[peer] {problem}")));
 }

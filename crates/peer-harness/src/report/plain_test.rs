@@ -30,14 +30,27 @@ impl PlainReport {
     /// Renders the failure of the test `name`, and writes its bundle.
     pub(crate) fn new(name: &str, mut outcome: AttemptOutcome) -> Self {
         // Only the report of a panic stands next to the output that libtest has captured.
-        if !Libtest::default().is_live() && !matches!(outcome.attempt.problem, Some(Problem::Panicked(_))) {
-            outcome.attempt.output.iter_mut().for_each(|line| line.is_shown = false);
+        if !Libtest::default().is_live()
+            && !matches!(outcome.attempt.problem, Some(Problem::Panicked(_)))
+        {
+            outcome
+                .attempt
+                .output
+                .iter_mut()
+                .for_each(|line| line.is_shown = false);
         }
-        let mut finished = Finished::new(name, Subject::PlainTest, outcome.attempt.verdict(), vec![outcome]);
+        let mut finished = Finished::new(
+            name,
+            Subject::PlainTest,
+            outcome.attempt.verdict(),
+            vec![outcome],
+        );
         finished.add_rerun();
         #[cfg(feature = "harness")]
         if crate::bundle::is_wanted() {
-            let problem = super::bundle::write(&mut finished, false).err().map(|error| error.to_string());
+            let problem = super::bundle::write(&mut finished, false)
+                .err()
+                .map(|error| error.to_string());
             super::bundle::add_comments(&mut finished.report, problem);
         }
         let mut report = finished.report;
@@ -45,8 +58,21 @@ impl PlainReport {
         let text = result.cause_text() + &result.details.text(Palette::Plain);
         // The report may be kept until the process exits. To save memory, keep only the data that its headline needs.
         for attempt in &mut report.attempts {
-            let Attempt { problem, evidence, took, labels, bundle, .. } = std::mem::take(attempt);
-            *attempt = Attempt { problem, evidence, took, labels, ..Attempt::default() };
+            let Attempt {
+                problem,
+                evidence,
+                took,
+                labels,
+                bundle,
+                ..
+            } = std::mem::take(attempt);
+            *attempt = Attempt {
+                problem,
+                evidence,
+                took,
+                labels,
+                ..Attempt::default()
+            };
             attempt.bundle.page = bundle.page;
         }
         Self { report, text }
@@ -54,25 +80,50 @@ impl PlainReport {
 
     /// The report below a line that sets it apart from the output before it.
     pub(crate) fn set_apart(&self) -> String {
-        sanitize::for_job(&sanitize::text(&format!("{}{}", notes::SEPARATOR, self.text.trim_end()))).into_owned()
+        sanitize::for_job(&sanitize::text(&format!(
+            "{}{}",
+            notes::SEPARATOR,
+            self.text.trim_end()
+        )))
+        .into_owned()
     }
 
     /// Has the report printed after the panic of the calling thread.
     pub(crate) fn postpone(&self) {
-        POSTPONED.lock().push((thread::current().id(), self.set_apart()));
+        POSTPONED
+            .lock()
+            .push((thread::current().id(), self.set_apart()));
     }
 
     pub(crate) fn has_bundle(&self) -> bool {
-        self.report.attempts.iter().any(|attempt| attempt.bundle.page.is_some())
+        self.report
+            .attempts
+            .iter()
+            .any(|attempt| attempt.bundle.page.is_some())
     }
 
     /// Adds the lines of `output` that came after the failure to the bundle.
     pub(crate) fn save_teardown(&self, output: &[Line]) {
-        let Some(Attempt { bundle, took, labels, .. }) = self.report.attempts.last() else { return };
-        let later = output.iter().filter(|line| line.at > *took && line.kind == LineKind::Output);
-        let text: String = later.map(|line| notes::live(labels.of(&line.node), &format!("{line}\n"))).collect();
-        if let Some(file) =
-            bundle.page.as_ref().filter(|_| !text.is_empty()).map(|page| page.with_file_name("teardown.txt"))
+        let Some(Attempt {
+            bundle,
+            took,
+            labels,
+            ..
+        }) = self.report.attempts.last()
+        else {
+            return;
+        };
+        let later = output
+            .iter()
+            .filter(|line| line.at > *took && line.kind == LineKind::Output);
+        let text: String = later
+            .map(|line| notes::live(labels.of(&line.node), &format!("{line}\n")))
+            .collect();
+        if let Some(file) = bundle
+            .page
+            .as_ref()
+            .filter(|_| !text.is_empty())
+            .map(|page| page.with_file_name("teardown.txt"))
             && let Err(error) = std::fs::write(&file, &*sanitize::text(&text))
         {
             plain::problems(&[format!("cannot write {}: {error}", file.display())]);
@@ -84,7 +135,11 @@ impl PlainReport {
         if runner::is_nextest() {
             return plain::print(&self.set_apart());
         }
-        plain::print(&format!("\n---- {} ----\n{}", self.report.name, self.text.trim_end()));
+        plain::print(&format!(
+            "\n---- {} ----\n{}",
+            self.report.name,
+            self.text.trim_end()
+        ));
     }
 
     /// Confirms the failure: adds the report to the run's index, and prints the failure reason for nextest.
@@ -102,13 +157,21 @@ impl PlainReport {
     /// Removes the report's bundle, because the test has passed after all.
     pub(crate) fn withdraw(&self) {
         #[cfg(feature = "harness")]
-        self.report.attempts.iter().filter_map(|it| it.bundle.page.as_deref()).for_each(crate::bundle::Bundle::remove);
+        self.report
+            .attempts
+            .iter()
+            .filter_map(|it| it.bundle.page.as_deref())
+            .for_each(crate::bundle::Bundle::remove);
     }
 }
 
 /// Prints the report of the calling thread's panic.
 pub(crate) fn print_postponed() {
-    let own = Vec::from_iter(POSTPONED.lock().extract_if(.., |(id, _)| *id == thread::current().id()));
+    let own = Vec::from_iter(
+        POSTPONED
+            .lock()
+            .extract_if(.., |(id, _)| *id == thread::current().id()),
+    );
     own.iter().for_each(|(_, text)| print_captured(text));
 }
 
@@ -127,7 +190,10 @@ pub(crate) fn print_muted(output: &[Line]) {
 }
 
 /// Prints `text` so that libtest captures it. Must be called on a test's thread.
-#[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
+#[expect(
+    clippy::print_stderr,
+    reason = "libtest captures this macro, but not direct writes to standard error"
+)]
 pub(crate) fn print_captured(text: &str) {
     eprintln!("{}", sanitize::for_job(&sanitize::text(text)));
 }
@@ -135,7 +201,8 @@ pub(crate) fn print_captured(text: &str) {
 /// Saves the output of plain tests beside the bundles of this run, if there may be any. Returns the file.
 #[cfg(feature = "harness")]
 pub(crate) fn save_output(text: &str) -> Option<PathBuf> {
-    crate::bundle::is_wanted().then(|| crate::bundle::save("plain-tests.txt", &sanitize::text(text)).ok())?
+    crate::bundle::is_wanted()
+        .then(|| crate::bundle::save("plain-tests.txt", &sanitize::text(text)).ok())?
 }
 
 #[cfg(not(feature = "harness"))]

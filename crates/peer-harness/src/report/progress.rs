@@ -33,7 +33,9 @@ struct ProgressEntry {
 
 impl ProgressEntry {
     fn due(&self) -> Option<Instant> {
-        self.running.since.checked_add(timeouts::long(self.reported))
+        self.running
+            .since
+            .checked_add(timeouts::long(self.reported))
     }
 }
 
@@ -45,7 +47,10 @@ impl Progress {
             Event::UnitStarted { running, .. } => {
                 // A retry replaces the entry of the previous attempt.
                 self.remove(&running.name);
-                self.entries.push(ProgressEntry { running: Arc::clone(running), reported: 0 });
+                self.entries.push(ProgressEntry {
+                    running: Arc::clone(running),
+                    reported: 0,
+                });
             }
             Event::UnitFinished { finished, done } => {
                 self.remove(&finished.report.name);
@@ -56,7 +61,9 @@ impl Progress {
                 // The entry is that of the first round.
                 self.remove(&campaign.test);
                 match campaign.state {
-                    State::Running => self.campaigns.insert(campaign.test.clone(), campaign.brief()),
+                    State::Running => self
+                        .campaigns
+                        .insert(campaign.test.clone(), campaign.brief()),
                     _ => self.campaigns.remove(&campaign.test),
                 };
             }
@@ -72,8 +79,14 @@ impl Progress {
     /// The time until the next "still running" report or the next redraw is due.
     pub(super) fn wait(&self, bar: &ProgressBar) -> Duration {
         let due = self.entries.iter().filter_map(ProgressEntry::due).min();
-        let due = due.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
-        if bar.is_hidden() { due } else { due.min(REDRAW) }
+        let due = due.map_or(Duration::MAX, |at| {
+            at.saturating_duration_since(Instant::now())
+        });
+        if bar.is_hidden() {
+            due
+        } else {
+            due.min(REDRAW)
+        }
     }
 
     /// Returns the tests and hooks for which a "still running" report is due, each with its running time, and marks
@@ -88,7 +101,10 @@ impl Progress {
                 entry.reported += 1;
             }
             if entry.reported > before {
-                due.push((Arc::clone(&entry.running), timeouts::long(entry.reported - 1)));
+                due.push((
+                    Arc::clone(&entry.running),
+                    timeouts::long(entry.reported - 1),
+                ));
             }
         }
         due
@@ -110,10 +126,24 @@ impl Progress {
             text.push_str(&format!(", {} failed", self.failed));
         }
         for ProgressEntry { running, .. } in &self.entries {
-            text.push_str(&format!("  {} ({}s)", running.name, running.since.elapsed().as_secs()));
-            text.extend(running.scope.progress().text().map(|progress| format!(": {progress}")));
+            text.push_str(&format!(
+                "  {} ({}s)",
+                running.name,
+                running.since.elapsed().as_secs()
+            ));
+            text.extend(
+                running
+                    .scope
+                    .progress()
+                    .text()
+                    .map(|progress| format!(": {progress}")),
+            );
         }
-        text.extend(self.campaigns.iter().map(|(test, progress)| format!("  {test}: {progress}")));
+        text.extend(
+            self.campaigns
+                .iter()
+                .map(|(test, progress)| format!("  {test}: {progress}")),
+        );
         Palette::Plain.sanitize(&text).into_owned()
     }
 }

@@ -40,11 +40,15 @@ impl Reporting {
 /// Opens the outputs, and starts the thread that reports `events`.
 pub(crate) fn start(settings: ReportSettings, events: Events) -> Result<Reporting, OpenError> {
     let mut reporter = Reporter::open(&settings)?;
-    let thread = thread::Builder::new().name("report".to_owned()).spawn(move || {
-        reporter.run(&events);
-        !reporter.terminal.has_failed()
-    });
-    Ok(Reporting { thread: thread.map_err(OpenError::Thread)? })
+    let thread = thread::Builder::new()
+        .name("report".to_owned())
+        .spawn(move || {
+            reporter.run(&events);
+            !reporter.terminal.has_failed()
+        });
+    Ok(Reporting {
+        thread: thread.map_err(OpenError::Thread)?,
+    })
 }
 
 /// Prints the list of tests, without starting a run. Returns false if the list cannot be written.
@@ -104,7 +108,10 @@ impl Reporter {
     /// Reports until the run has finished, or its process exits.
     fn run(&mut self, events: &Events) {
         while let Ok(event) = events.next(self.progress.wait(&self.terminal.bar)) {
-            let is_last = matches!(event, Some(Event::RunFinished(_) | Event::ProcessExits { .. }));
+            let is_last = matches!(
+                event,
+                Some(Event::RunFinished(_) | Event::ProcessExits { .. })
+            );
             let idle = event.is_none();
             if is_last || matches!(event, Some(Event::Interrupted)) {
                 // Hide the progress line, because after an interrupt the shell may take the terminal back at any time.
@@ -119,10 +126,18 @@ impl Reporter {
             }
             // Report long-running tests only when the queue is empty, because a queued event may say that the test has
             // already ended.
-            let due = if idle { self.progress.take_due() } else { Vec::new() };
+            let due = if idle {
+                self.progress.take_due()
+            } else {
+                Vec::new()
+            };
             for (running, time) in due {
                 let activity = Activity::of(&running);
-                self.send(&Message::Running { running: &running, time, activity });
+                self.send(&Message::Running {
+                    running: &running,
+                    time,
+                    activity,
+                });
             }
             self.progress.draw(&self.terminal.bar);
         }
@@ -130,10 +145,14 @@ impl Reporter {
 
     fn event(&mut self, event: Event) {
         match event {
-            Event::Output { ref label, ref line, .. } => match self.lines {
-                Lines::Human(_) | Lines::LibtestJson(_) => {
-                    self.terminal.print_error(&notes::live(label.as_deref(), line))
-                }
+            Event::Output {
+                ref label,
+                ref line,
+                ..
+            } => match self.lines {
+                Lines::Human(_) | Lines::LibtestJson(_) => self
+                    .terminal
+                    .print_error(&notes::live(label.as_deref(), line)),
                 Lines::Json => self.send(&Message::Event(&event)),
             },
             Event::OutputDropped { lines } => self.terminal.note(&notes::dropped(lines)),
@@ -142,13 +161,17 @@ impl Reporter {
                 super::uncaptured::repeat_caveat(&name, &note);
             }
             Event::Retried(finished) => self.bundles.retried(*finished),
-            Event::FailedAside(finished) => {
-                self.event(Event::Noted { name: finished.report.name.clone(), note: bundle::aside(*finished) })
-            }
+            Event::FailedAside(finished) => self.event(Event::Noted {
+                name: finished.report.name.clone(),
+                note: bundle::aside(*finished),
+            }),
             Event::Campaign(mut campaign) => {
                 let has_ended = campaign.state != State::Running;
                 for note in self.campaigns.update(&mut campaign) {
-                    self.event(Event::Noted { name: campaign.test.clone(), note });
+                    self.event(Event::Noted {
+                        name: campaign.test.clone(),
+                        note,
+                    });
                 }
                 self.send_findings();
                 if has_ended {
@@ -164,7 +187,10 @@ impl Reporter {
                 self.campaigns.link(&mut finished.report);
                 self.bundles.record(&mut finished);
                 if let Some(finished) = self.campaigns.hold(finished) {
-                    self.send(&Message::Result { result: &Rendered::of(&finished.report), done });
+                    self.send(&Message::Result {
+                        result: &Rendered::of(&finished.report),
+                        done,
+                    });
                 }
             }
             Event::ProcessExits { running, printed } => {
@@ -183,13 +209,19 @@ impl Reporter {
     }
 
     fn stop_campaigns(&mut self) {
-        self.campaigns.stop().into_iter().for_each(|(name, note)| self.event(Event::Noted { name, note }));
+        self.campaigns
+            .stop()
+            .into_iter()
+            .for_each(|(name, note)| self.event(Event::Noted { name, note }));
         self.send_findings();
     }
 
     fn send_findings(&mut self) {
         for finished in self.campaigns.release() {
-            self.send(&Message::Result { result: &Rendered::of(&finished.report), done: self.progress.done });
+            self.send(&Message::Result {
+                result: &Rendered::of(&finished.report),
+                done: self.progress.done,
+            });
         }
     }
 

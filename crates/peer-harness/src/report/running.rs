@@ -23,5 +23,10 @@ fn text(running: &Running) -> String {
     let peers = Peers::looked_at(&running.scope, true, Deadline::after(QUESTIONS));
     let stacks = peer_report::render::stacks::listing(&peers.stacks.nodes(), &peers.awaits);
     let since = seconds(running.since.elapsed());
-    format!("[peer] {} has been running for {since}\n{}{}", running.name, Activity::of(running).text(), stacks)
+    format!(
+        "[peer] {} has been running for {since}\n{}{}",
+        running.name,
+        Activity::of(running).text(),
+        stacks
+    )
 }

@@ -16,7 +16,11 @@ use super::settings::{Format, ReportSettings};
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
     #[error("cannot write {flag} {path}: {error}")]
-    File { flag: &'static str, path: PathBuf, error: io::Error },
+    File {
+        flag: &'static str,
+        path: PathBuf,
+        error: io::Error,
+    },
     #[error("cannot duplicate a standard stream: {0}")]
     Stream(io::Error),
     #[error("cannot start the reporter thread: {0}")]
@@ -41,24 +45,50 @@ impl Terminal {
             Some(path) => {
                 let name = format!("--logfile {}", path.display());
                 // The file is created before the run, so that an error stops the run before any test starts.
-                let file = path.parent().map_or(Ok(()), std::fs::create_dir_all).and_then(|()| File::create(path));
-                (file.map_err(|error| OpenError::File { flag: "--logfile", path: path.clone(), error })?, name)
+                let file = path
+                    .parent()
+                    .map_or(Ok(()), std::fs::create_dir_all)
+                    .and_then(|()| File::create(path));
+                (
+                    file.map_err(|error| OpenError::File {
+                        flag: "--logfile",
+                        path: path.clone(),
+                        error,
+                    })?,
+                    name,
+                )
             }
             None => (unlocked(io::stdout())?, "standard output".to_owned()),
         };
         let err = unlocked(io::stderr())?;
         let palette = |file: &File| {
-            Palette::colored_if(settings.color.unwrap_or_else(|| AutoStream::choice(file) != ColorChoice::Never))
+            Palette::colored_if(
+                settings
+                    .color
+                    .unwrap_or_else(|| AutoStream::choice(file) != ColorChoice::Never),
+            )
         };
         let (out_palette, err_palette) = (palette(&out), palette(&err));
         let draws = settings.format == Format::Pretty && !settings.live && !setting::is_on("CI");
         // The spinner hides itself if standard error is not a terminal.
-        let bar = if draws { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
+        let bar = if draws {
+            ProgressBar::new_spinner()
+        } else {
+            ProgressBar::hidden()
+        };
         if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {
             bar.set_style(style);
         }
         let (out, err) = (Box::new(out), Box::new(err));
-        Ok(Self { out, out_name, out_palette, err, err_palette, bar, has_failed: false })
+        Ok(Self {
+            out,
+            out_name,
+            out_palette,
+            err,
+            err_palette,
+            bar,
+            has_failed: false,
+        })
     }
 
     /// Removes the progress line for the rest of the run.
@@ -80,7 +110,10 @@ impl Terminal {
     /// Prints text that is already safe for a terminal.
     pub(super) fn print_raw(&mut self, text: &str) {
         let (out, text) = (&mut self.out, sanitize::for_job(text));
-        if let Err(error) = self.bar.suspend(|| out.write_all(text.as_bytes()).and_then(|()| out.flush())) {
+        if let Err(error) = self
+            .bar
+            .suspend(|| out.write_all(text.as_bytes()).and_then(|()| out.flush()))
+        {
             let name = self.out_name.clone();
             self.write_failed(&name, &error);
         }
@@ -114,5 +147,9 @@ impl Terminal {
 
 /// Duplicates the stream's descriptor, to bypass the standard library's lock. A test may hold that lock indefinitely.
 fn unlocked(stream: impl AsFd + IsTerminal) -> Result<File, OpenError> {
-    stream.as_fd().try_clone_to_owned().map(File::from).map_err(OpenError::Stream)
+    stream
+        .as_fd()
+        .try_clone_to_owned()
+        .map(File::from)
+        .map_err(OpenError::Stream)
 }

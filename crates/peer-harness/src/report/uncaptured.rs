@@ -24,14 +24,27 @@ use crate::report::notes;
 const PROGRESS_LINES: usize = 10;
 
 /// Prints the reason if the test was skipped, or passed only on a retry.
-pub(super) fn announce(Rendered { report, earlier, .. }: &Rendered<'_>) {
+pub(super) fn announce(
+    Rendered {
+        report, earlier, ..
+    }: &Rendered<'_>,
+) {
     let what = match &report.verdict {
         TestVerdict::Ignored(_) if report.test().is_some() => {
-            format!("skipped: {}", skip_reason(&report.verdict).as_deref().unwrap_or("no reason given"))
+            format!(
+                "skipped: {}",
+                skip_reason(&report.verdict)
+                    .as_deref()
+                    .unwrap_or("no reason given")
+            )
         }
         TestVerdict::Flaky { attempt } => {
-            let pages = earlier.iter().flat_map(|earlier| &earlier.attempt.bundle.page);
-            let pages: String = pages.map(|page| format!("\n  failed attempt: {}", page.display())).collect();
+            let pages = earlier
+                .iter()
+                .flat_map(|earlier| &earlier.attempt.bundle.page);
+            let pages: String = pages
+                .map(|page| format!("\n  failed attempt: {}", page.display()))
+                .collect();
             format!("is flaky: it passed on attempt {attempt}{pages}")
         }
         _ => return,
@@ -47,9 +60,13 @@ pub(crate) fn after_run(events: &Events) {
         match event {
             Event::UnitFinished { finished, .. } if finished.report.verdict.fails() => {
                 let report = Rendered::of(&finished.report).failure(Palette::Plain);
-                plain::print(&format!("[peer] this happened after the run had ended:\n{report}"));
+                plain::print(&format!(
+                    "[peer] this happened after the run had ended:\n{report}"
+                ));
             }
-            Event::Noted { name, note } => plain::print(&format!("[peer] {}", notes::note(&name, &note))),
+            Event::Noted { name, note } => {
+                plain::print(&format!("[peer] {}", notes::note(&name, &note)))
+            }
             _ => {}
         }
     }
@@ -80,10 +97,19 @@ pub(super) fn repeat_caveat(name: &str, note: &Note) {
 
 fn show_in_nextest(line: &str) {
     if let Some(mut stderr) = stderr_of_nextest() {
-        let (before, after) = if stderr.is_terminal() { ("\n", PROGRESS_LINES) } else { ("", 1) };
+        let (before, after) = if stderr.is_terminal() {
+            ("\n", PROGRESS_LINES)
+        } else {
+            ("", 1)
+        };
         // Ignore write errors, because the line is also in the captured output.
         let _ = stderr.write_all(
-            format!("{before}{}{}", sanitize::for_job(&sanitize::text(line)), "\n".repeat(after)).as_bytes(),
+            format!(
+                "{before}{}{}",
+                sanitize::for_job(&sanitize::text(line)),
+                "\n".repeat(after)
+            )
+            .as_bytes(),
         );
     }
 }

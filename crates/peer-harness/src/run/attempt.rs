@@ -51,12 +51,17 @@ pub(crate) const TIMETRAP: Duration = Duration::from_secs(60);
 impl Surroundings {
     /// The surroundings of the suite. `factor` multiplies all time limits.
     pub(crate) fn of_run(factor: f64) -> Self {
-        Self { limit: scaled(TIMETRAP, factor), ..Self::default() }
+        Self {
+            limit: scaled(TIMETRAP, factor),
+            ..Self::default()
+        }
     }
 
     /// Applies the arguments of `group`.
     pub(crate) fn enter(&mut self, group: &Group, factor: f64) {
-        self.limit = group.timetrap.map_or(self.limit, |limit| scaled(limit, factor));
+        self.limit = group
+            .timetrap
+            .map_or(self.limit, |limit| scaled(limit, factor));
         self.needs_network |= group.network;
         self.policy = self.policy.and(group.policy());
     }
@@ -65,7 +70,10 @@ impl Surroundings {
 /// Multiplies a time limit.
 pub(crate) fn scaled(limit: Duration, factor: f64) -> Duration {
     let scaled = Duration::try_from_secs_f64(limit.as_secs_f64() * factor);
-    scaled.ok().filter(|_| limit != Duration::MAX).unwrap_or(Duration::MAX)
+    scaled
+        .ok()
+        .filter(|_| limit != Duration::MAX)
+        .unwrap_or(Duration::MAX)
 }
 
 /// The hooks that a group runs around each test.
@@ -94,7 +102,11 @@ pub(super) fn run(
     around: &Surroundings,
     show: Option<Show>,
     cancel: &Cancel,
-    Run { seed, on_start, notes }: Run<'_>,
+    Run {
+        seed,
+        on_start,
+        notes,
+    }: Run<'_>,
 ) -> AttemptOutcome {
     let note = |note| notes.borrow_mut().push(note);
     let network = (test.network || around.needs_network).then_some(OwnNetwork { seed });
@@ -103,8 +115,13 @@ pub(super) fn run(
     worker.should_panic = test.should_panic != ShouldPanic::No;
     let scope = worker.scope().clone();
     let _present = Presence::of_scope(&scope);
-    scope.incidents().add_policy(around.policy.and(test.policy()));
-    around.hosts.iter().for_each(|host| uses::add(&scope, Arc::clone(host)));
+    scope
+        .incidents()
+        .add_policy(around.policy.and(test.policy()));
+    around
+        .hosts
+        .iter()
+        .for_each(|host| uses::add(&scope, Arc::clone(host)));
     scope.set_test_options(test.devices());
     on_start(&scope);
     let since = Instant::now();
@@ -112,48 +129,87 @@ pub(super) fn run(
     let job = body_job(test, around, &passing, &scope);
     // An init hook that returns after its time limit has not passed.
     let close_inits = || passed = passing.lock().take().unwrap_or_default();
-    let mut problem = worker.run_then(around.limit, Purpose::OnlyWork, job, close_inits).err();
-    let failed_at =
-        problem.as_ref().filter(|_| !test.should_panic.accepts(problem.as_ref())).map(|problem| problem.at());
+    let mut problem = worker
+        .run_then(around.limit, Purpose::OnlyWork, job, close_inits)
+        .err();
+    let failed_at = problem
+        .as_ref()
+        .filter(|_| !test.should_panic.accepts(problem.as_ref()))
+        .map(|problem| problem.at());
     // Take the recorded skip now, because the end hooks may also call `skip`.
-    let lost_skip = scope.panics().take_skip().filter(|_| !problem.as_ref().is_some_and(Problem::is_skip));
+    let lost_skip = scope
+        .panics()
+        .take_skip()
+        .filter(|_| !problem.as_ref().is_some_and(Problem::is_skip));
     let took = since.elapsed();
-    if let Some(Level { init: Some(init), .. }) = around.levels.get(passed.len()) {
+    if let Some(Level {
+        init: Some(init), ..
+    }) = around.levels.get(passed.len())
+    {
         problem = problem.map(|problem| problem.in_init(init.path()));
     }
     let mut outcome = AttemptOutcome::new(problem, took, worker.take_peers());
     outcome.attempt.labels = scope.labels();
     // Nextest prints the live output of a failed test. Only the bundle needs that of the teardown.
     scope.mute(failed_at.is_some() && runner::is_nextest());
-    let mut teardown = Teardown { test, around, worker, outcome, failed_at, abandoned: Vec::new() };
+    let mut teardown = Teardown {
+        test,
+        around,
+        worker,
+        outcome,
+        failed_at,
+        abandoned: Vec::new(),
+    };
     teardown.keep_files_of_failure();
     teardown.run_ends(&passed);
     teardown.drop_fixtures(passed);
     teardown.keep_files_of_failure();
-    let why = if teardown.outcome.attempt.problem.is_some() { "the test failed" } else { "the test ended" };
-    let conclusion = teardown.worker.conclude(why, ended(test, &teardown.outcome));
-    let Checked { failures: mut of_hosts, warnings } = uses::check(&scope);
+    let why = if teardown.outcome.attempt.problem.is_some() {
+        "the test failed"
+    } else {
+        "the test ended"
+    };
+    let conclusion = teardown
+        .worker
+        .conclude(why, ended(test, &teardown.outcome));
+    let Checked {
+        failures: mut of_hosts,
+        warnings,
+    } = uses::check(&scope);
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
     apply(test, &mut outcome, conclusion, warnings, note);
     of_hosts.retain(|_| ended(test, &outcome) != Ended::Failed);
-    outcome.attempt.problem = of_hosts.first().and_then(Remote::problem).or(outcome.attempt.problem);
+    outcome.attempt.problem = of_hosts
+        .first()
+        .and_then(Remote::problem)
+        .or(outcome.attempt.problem);
     let passes = test.should_panic.accepts(outcome.attempt.problem.as_ref());
     let has_report = !passes && !outcome.attempt.is_skip();
-    outcome.attempt.problem.iter_mut().for_each(|problem| claim_panic(problem, &scope, has_report));
+    outcome
+        .attempt
+        .problem
+        .iter_mut()
+        .for_each(|problem| claim_panic(problem, &scope, has_report));
     if has_report {
         outcome.keep_files(&scope);
         outcome.note_tracing();
-        if let (Some(Problem::TimedOut(_)), Some(progress)) = (&outcome.attempt.problem, scope.progress().finish()) {
+        if let (Some(Problem::TimedOut(_)), Some(progress)) =
+            (&outcome.attempt.problem, scope.progress().finish())
+        {
             let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking; a check that \
                 blocks its thread cannot time out, and needs `spawn_blocking`";
-            outcome.attempt.comments.push(format!("an exploration was still running ({progress}); {hint}"));
+            outcome.attempt.comments.push(format!(
+                "an exploration was still running ({progress}); {hint}"
+            ));
         }
     }
     // Include the output of the groups' peers only if the test failed.
     outcome.attempt.output = scope.output(if passes { &[] } else { scope.outer() }, true);
     outcome.attempt.drop_repeated_output();
-    of_hosts.into_iter().for_each(|crash| crash.add_to(&mut outcome.attempt));
+    of_hosts
+        .into_iter()
+        .for_each(|crash| crash.add_to(&mut outcome.attempt));
     if let Some(at) = failed_at {
         peer_runtime::scope::settle_fully(&scope);
         outcome.diagnose(&scope, at);
@@ -164,7 +220,11 @@ pub(super) fn run(
     outcome.attempt.comments.splice(0..0, scope.comments());
     // Do not report an ineffective `skip` call if the test was abandoned. The call might still have taken effect if the
     // test had continued.
-    let may_have_skipped = outcome.attempt.problem.as_ref().is_some_and(Problem::is_abandoned);
+    let may_have_skipped = outcome
+        .attempt
+        .problem
+        .as_ref()
+        .is_some_and(Problem::is_abandoned);
     outcome.attempt.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
     outcome.attempt.directory = match scope.clear(!has_report) {
         Ok(Some(directory)) if !has_report => {
@@ -191,30 +251,42 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
     let (passed, scope) = (Arc::clone(passed), scope.clone());
     let (levels, fixtures) = (around.levels.clone(), around.fixtures.clone());
     // If there are no init hooks, start booting the nodes now, while the test's thread is still starting.
-    let early = levels.iter().all(|level| level.init.is_none()).then(|| Booting::begin(test, &scope));
+    let early = levels
+        .iter()
+        .all(|level| level.init.is_none())
+        .then(|| Booting::begin(test, &scope));
     Box::new(move || {
         Box::pin(async move {
             let visible = |fixtures| with(fixtures, passed.lock().as_deref().unwrap_or_default());
             for Level { init, fixtures, .. } in &levels {
                 let value = match init {
-                    Some(init) => (init.run)(&Inputs { fixtures: visible(fixtures), ..Inputs::default() })
-                        .await
-                        .map_err(Raised::Error)?,
+                    Some(init) => (init.run)(&Inputs {
+                        fixtures: visible(fixtures),
+                        ..Inputs::default()
+                    })
+                    .await
+                    .map_err(Raised::Error)?,
                     None => None,
                 };
                 // If the harness has abandoned the attempt, `passed` holds `None`. The early return then drops the
                 // fixture here, on the thread that created it.
                 let mut passed = passed.lock();
-                let Some(passed) = passed.as_mut() else { return Ok(None) };
+                let Some(passed) = passed.as_mut() else {
+                    return Ok(None);
+                };
                 passed.push(value);
             }
             let fixtures = visible(&fixtures);
             let booting = early.unwrap_or_else(|| Booting::begin(test, &scope));
             let nodes = booting.nodes().await?;
             match test.body {
-                Body::Here(body) => {
-                    body(&Inputs { nodes: Some(nodes), fixtures, ..Inputs::default() }).await.map_err(Raised::Error)
-                }
+                Body::Here(body) => body(&Inputs {
+                    nodes: Some(nodes),
+                    fixtures,
+                    ..Inputs::default()
+                })
+                .await
+                .map_err(Raised::Error),
                 Body::Given(body) => synchronous(|| body.run()).await.map_err(Raised::Error),
                 Body::Everywhere(_) => everywhere::run(test, &nodes).await.map_err(Raised::Problem),
             }
@@ -242,11 +314,23 @@ impl Teardown<'_> {
     fn run_ends(&mut self, passed: &[Option<Value>]) {
         let around = self.around;
         for last in (0..passed.len()).rev() {
-            let Level { end: Some(end), fixtures, limit, .. } = &around.levels[last] else { continue };
+            let Level {
+                end: Some(end),
+                fixtures,
+                limit,
+                ..
+            } = &around.levels[last]
+            else {
+                continue;
+            };
             // First give an abandoned body time to drop the values that it owns.
             self.worker.settle();
             let status = Some(status(self.test, self.outcome.attempt.problem.as_ref()));
-            let inputs = Inputs { status, fixtures: with(fixtures, &passed[..=last]), ..Inputs::default() };
+            let inputs = Inputs {
+                status,
+                fixtures: with(fixtures, &passed[..=last]),
+                ..Inputs::default()
+            };
             if let Err(problem) = self.run_beside(end.path(), *limit, hook_job(end, inputs))
                 && !problem.is_skip()
             {
@@ -259,12 +343,24 @@ impl Teardown<'_> {
     /// passed.
     fn drop_fixtures(&mut self, passed: Vec<Option<Value>>) {
         let around = self.around;
-        let last = passed.iter().rposition(Option::is_some).map(|last| &around.levels[last]);
-        let Some(Level { init: Some(init), limit, .. }) = last else { return };
+        let last = passed
+            .iter()
+            .rposition(Option::is_some)
+            .map(|last| &around.levels[last]);
+        let Some(Level {
+            init: Some(init),
+            limit,
+            ..
+        }) = last
+        else {
+            return;
+        };
         self.worker.settle();
-        if let Err(problem) =
-            self.run_beside(init.path(), *limit, drop_job(Fixtures::default().and(passed.into_iter().flatten())))
-            && (!matches!(problem, Problem::NotRun(_)) || self.passes())
+        if let Err(problem) = self.run_beside(
+            init.path(),
+            *limit,
+            drop_job(Fixtures::default().and(passed.into_iter().flatten())),
+        ) && (!matches!(problem, Problem::NotRun(_)) || self.passes())
         {
             self.fail(init.path(), Problem::Drop(Box::new(problem)));
         }
@@ -294,7 +390,9 @@ impl Teardown<'_> {
     }
 
     fn passes(&self) -> bool {
-        self.test.should_panic.accepts(self.outcome.attempt.problem.as_ref())
+        self.test
+            .should_panic
+            .accepts(self.outcome.attempt.problem.as_ref())
     }
 
     /// Records that `hook` failed. A test that passed or was skipped now fails. A test that had already failed keeps
@@ -303,7 +401,11 @@ impl Teardown<'_> {
         let after_skip = self.outcome.attempt.is_skip();
         if after_skip || self.passes() {
             self.failed_at = Some(problem.at());
-            self.outcome.attempt.problem = Some(Problem::End { hook, after_skip, problem: Box::new(problem) });
+            self.outcome.attempt.problem = Some(Problem::End {
+                hook,
+                after_skip,
+                problem: Box::new(problem),
+            });
         } else {
             claim_panic(&mut problem, self.worker.scope(), true);
             self.outcome.attempt.later.push((hook, problem));
@@ -313,16 +415,39 @@ impl Teardown<'_> {
     /// Waits for the threads of the test and of any abandoned hooks to exit. `since` is the time at which the scope
     /// ended.
     fn join(self, since: Instant) -> AttemptOutcome {
-        let Self { test, mut worker, mut outcome, abandoned, .. } = self;
-        outcome.attempt.blocked.extend(worker.join(since).map(|after| Blocked { hook: None, after }));
+        let Self {
+            test,
+            mut worker,
+            mut outcome,
+            abandoned,
+            ..
+        } = self;
+        outcome.attempt.blocked.extend(
+            worker
+                .join(since)
+                .map(|after| Blocked { hook: None, after }),
+        );
         // A crash that happened just before the scope ended also fails the test.
-        if outcome.attempt.problem.as_ref().is_none_or(Problem::is_skip)
+        if outcome
+            .attempt
+            .problem
+            .as_ref()
+            .is_none_or(Problem::is_skip)
             || test.should_panic.accepts(outcome.attempt.problem.as_ref())
         {
-            outcome.attempt.problem = worker.take_crash().map(Problem::Crashed).or(outcome.attempt.problem);
+            outcome.attempt.problem = worker
+                .take_crash()
+                .map(Problem::Crashed)
+                .or(outcome.attempt.problem);
         }
         for (hook, mut worker) in abandoned {
-            outcome.attempt.blocked.extend(worker.join(since).map(|after| Blocked { hook: Some(hook), after }));
+            outcome
+                .attempt
+                .blocked
+                .extend(worker.join(since).map(|after| Blocked {
+                    hook: Some(hook),
+                    after,
+                }));
         }
         outcome
     }
@@ -345,19 +470,30 @@ fn apply(
     note: impl Fn(Note),
 ) {
     if let Some(error) = conclusion.lost_network {
-        let consequence = outcome.attempt.problem.replace(Problem::NotRun(error.to_string()));
-        outcome.attempt.comments.extend(consequence.map(|problem| problem.to_string()));
+        let consequence = outcome
+            .attempt
+            .problem
+            .replace(Problem::NotRun(error.to_string()));
+        outcome
+            .attempt
+            .comments
+            .extend(consequence.map(|problem| problem.to_string()));
     }
     let ended = ended(test, outcome);
     let Consequences { problem, warnings } = Consequences::of(conclusion.incidents, ended);
     let warnings = [warnings, of_hosts].concat();
     if ended != Ended::Failed {
-        warnings.iter().for_each(|line| note(Note::Caveat(line.clone())));
+        warnings
+            .iter()
+            .for_each(|line| note(Note::Caveat(line.clone())));
     }
     outcome.attempt.problem = problem.or(outcome.attempt.problem.take());
     // Also add the lines as comments, because JSON and JUnit reports contain comments but not notes.
     outcome.attempt.comments.extend(warnings);
-    outcome.attempt.comments.extend(Consequences::of_group(conclusion.of_groups, ended));
+    outcome
+        .attempt
+        .comments
+        .extend(Consequences::of_group(conclusion.of_groups, ended));
 }
 
 /// The `TestStatus` that is passed to the `end_per_testcase` hooks.
@@ -366,10 +502,13 @@ fn status(test: &Test, problem: Option<&Problem>) -> TestStatus {
         problem if test.should_panic.accepts(problem) => TestStatus::Passed,
         Some(Problem::TimedOut(limit)) => TestStatus::TimedOut(*limit),
         Some(problem) if problem.is_skip() => TestStatus::Skipped(problem.to_string()),
-        Some(Problem::Init { hook, problem }) => TestStatus::Skipped(format!("`{hook}` failed: {problem}")),
-        Some(problem) => {
-            TestStatus::Failed { reason: problem.to_string(), place: problem.location().map(ToString::to_string) }
+        Some(Problem::Init { hook, problem }) => {
+            TestStatus::Skipped(format!("`{hook}` failed: {problem}"))
         }
+        Some(problem) => TestStatus::Failed {
+            reason: problem.to_string(),
+            place: problem.location().map(ToString::to_string),
+        },
         None => TestStatus::Failed {
             reason: "it did not panic as expected".to_owned(),
             place: Some(test.place.to_string()),

@@ -29,7 +29,11 @@ struct CancelState {
 
 impl Default for CancelState {
     fn default() -> Self {
-        Self { at: watch::channel(None).0, callbacks: Mutex::default(), next: AtomicU64::new(0) }
+        Self {
+            at: watch::channel(None).0,
+            callbacks: Mutex::default(),
+            next: AtomicU64::new(0),
+        }
     }
 }
 
@@ -69,7 +73,9 @@ impl Cancel {
     pub(super) async fn grace_expired(&self) {
         let mut at = self.0.at.subscribe();
         if at.wait_for(Option::is_some).await.is_ok() {
-            Deadline::after(self.cleanup_limit().unwrap_or_default()).passed().await;
+            Deadline::after(self.cleanup_limit().unwrap_or_default())
+                .passed()
+                .await;
         }
     }
 
@@ -82,6 +88,9 @@ impl Cancel {
         }
         callbacks.push((id, Box::new(callback)));
         drop(callbacks);
-        Subscription { state: Arc::clone(&self.0), id }
+        Subscription {
+            state: Arc::clone(&self.0),
+            id,
+        }
     }
 }

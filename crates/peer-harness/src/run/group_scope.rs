@@ -16,7 +16,8 @@ use super::nemesis;
 use super::shared::uses;
 use super::worker::{Job, OwnNetwork, Purpose, Worker};
 use crate::declare::{
-    Arguments, Encoded, Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, SharedFunction, synchronous,
+    Arguments, Encoded, Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, SharedFunction,
+    synchronous,
 };
 use crate::event::{EventSink, Note};
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, Raised, claim_panic};
@@ -33,12 +34,31 @@ pub(crate) struct GroupScope {
 }
 
 impl GroupScope {
-    pub(crate) fn new(name: &str, show: Option<Show>, cancel: &Cancel, outer: &[Scope], needs_network: bool) -> Self {
-        let spec = RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: None };
-        let worker = Worker::new(name, spec, show, cancel, outer, needs_network.then_some(OwnNetwork { seed: None }));
+    pub(crate) fn new(
+        name: &str,
+        show: Option<Show>,
+        cancel: &Cancel,
+        outer: &[Scope],
+        needs_network: bool,
+    ) -> Self {
+        let spec = RuntimeSpec {
+            flavor: Flavor::MultiThread,
+            worker_threads: None,
+        };
+        let worker = Worker::new(
+            name,
+            spec,
+            show,
+            cancel,
+            outer,
+            needs_network.then_some(OwnNetwork { seed: None }),
+        );
         // Several tests may share the group's nodes, so only nodes take part in the group's barriers.
         worker.scope().barriers().restrict_to_nodes();
-        Self { worker, has_reported_directory: false }
+        Self {
+            worker,
+            has_reported_directory: false,
+        }
     }
 
     pub(crate) fn scope(&self) -> &Scope {
@@ -59,11 +79,20 @@ impl GroupScope {
         limit: Duration,
     ) -> Result<Fixtures, Box<AttemptOutcome>> {
         let since = Instant::now();
-        let inputs = Inputs { fixtures: fixtures.clone(), ..Inputs::default() };
+        let inputs = Inputs {
+            fixtures: fixtures.clone(),
+            ..Inputs::default()
+        };
         let is_end = matches!(hook.moment, Moment::EndPerSuite | Moment::EndPerGroup);
-        let purpose = if is_end { Purpose::Cleanup } else { Purpose::Work };
+        let purpose = if is_end {
+            Purpose::Cleanup
+        } else {
+            Purpose::Work
+        };
         let result = self.worker.run(limit, purpose, hook_job(hook, inputs));
-        result.map(|value| fixtures.and(value)).map_err(|problem| self.failed(problem, since.elapsed()))
+        result
+            .map(|value| fixtures.and(value))
+            .map_err(|problem| self.failed(problem, since.elapsed()))
     }
 
     /// Runs a shared function in place of an init hook. Returns its encoded result, or a skip, or an error as text.
@@ -73,11 +102,15 @@ impl GroupScope {
         arguments: Arguments,
         limit: Duration,
     ) -> Result<Vec<u8>, Problem> {
-        let job: Job = Box::new(|| Box::pin(async { Ok(Some(Arc::new((function.run)(arguments).await) as _)) }));
+        let job: Job = Box::new(|| {
+            Box::pin(async { Ok(Some(Arc::new((function.run)(arguments).await) as _)) })
+        });
         let mut problem = match self.worker.run(limit, Purpose::Work, job) {
             Ok(value) => {
                 let result = value.and_then(|it| it.downcast_ref::<Encoded>().cloned());
-                return result.expect("the job returns this type").map_err(Problem::error);
+                return result
+                    .expect("the job returns this type")
+                    .map_err(Problem::error);
             }
             Err(problem) => problem,
         };
@@ -96,14 +129,20 @@ impl GroupScope {
     }
 
     /// Drops the fixtures on the thread that ran the hooks. Leaks the fixtures if a hook is still blocking that thread.
-    pub(super) fn drop_fixtures(&mut self, fixtures: Fixtures, limit: Duration) -> Result<(), Box<AttemptOutcome>> {
+    pub(super) fn drop_fixtures(
+        &mut self,
+        fixtures: Fixtures,
+        limit: Duration,
+    ) -> Result<(), Box<AttemptOutcome>> {
         if !self.worker.settle() {
             std::mem::forget(fixtures);
             return Ok(());
         }
         let since = Instant::now();
         let result = self.worker.run(limit, Purpose::Cleanup, drop_job(fixtures));
-        result.map(drop).map_err(|problem| self.failed(Problem::Drop(Box::new(problem)), since.elapsed()))
+        result
+            .map(drop)
+            .map_err(|problem| self.failed(Problem::Drop(Box::new(problem)), since.elapsed()))
     }
 
     /// Returns a failure if a linked peer went down while the group's init hook was not running.
@@ -114,15 +153,23 @@ impl GroupScope {
 
     /// Returns a failure for the incidents so far, while the group goes on. Sends the warnings to `sink`. Each incident is
     /// reported once.
-    pub(super) fn incidents(&mut self, (sink, owner): (&EventSink, &str)) -> Option<Box<AttemptOutcome>> {
+    pub(super) fn incidents(
+        &mut self,
+        (sink, owner): (&EventSink, &str),
+    ) -> Option<Box<AttemptOutcome>> {
         let scope = self.scope().clone();
         io_thread::handle().block_on(scope.finish_crashes());
         // The end hook may still withdraw a warning about a check.
-        let incidents = scope.incidents().settle(Context::Test, |it| it.kind().is_some_and(Warning::is_about_pass));
+        let incidents = scope.incidents().settle(Context::Test, |it| {
+            it.kind().is_some_and(Warning::is_about_pass)
+        });
         let Consequences { problem, warnings } = Consequences::of(incidents, Ended::Passed);
-        warnings.into_iter().for_each(|line| sink.note(owner, Note::Caveat(line)));
+        warnings
+            .into_iter()
+            .for_each(|line| sink.note(owner, Note::Caveat(line)));
         let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
-        self.crash().or_else(|| Some(self.complete(outcome(), problem?)))
+        self.crash()
+            .or_else(|| Some(self.complete(outcome(), problem?)))
     }
 
     fn failed(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
@@ -130,12 +177,21 @@ impl GroupScope {
         self.complete(AttemptOutcome::new(None, took, peers), problem)
     }
 
-    fn complete(&mut self, mut outcome: AttemptOutcome, mut problem: Problem) -> Box<AttemptOutcome> {
+    fn complete(
+        &mut self,
+        mut outcome: AttemptOutcome,
+        mut problem: Problem,
+    ) -> Box<AttemptOutcome> {
         let (scope, failed_at) = (self.scope().clone(), problem.at());
         claim_panic(&mut problem, &scope, true);
-        outcome.attempt.directory = if problem.is_skip() { None } else { scope.directory() };
+        outcome.attempt.directory = if problem.is_skip() {
+            None
+        } else {
+            scope.directory()
+        };
         self.has_reported_directory |= outcome.attempt.directory.is_some();
-        (outcome.attempt.output, outcome.attempt.problem) = (scope.output(scope.outer(), false), Some(problem));
+        (outcome.attempt.output, outcome.attempt.problem) =
+            (scope.output(scope.outer(), false), Some(problem));
         outcome.attempt.comments.splice(0..0, scope.comments());
         outcome.keep_files(&scope);
         outcome.note_tracing();
@@ -149,7 +205,11 @@ impl GroupScope {
 
     /// Stops the group's peers, and sends the warnings to `sink` under the name `owner`. Returns a failure if an incident
     /// fails the group. `ended` says how its init hook has ended.
-    pub(super) fn conclude(&mut self, ended: Ended, (sink, owner): (&EventSink, &str)) -> Option<Box<AttemptOutcome>> {
+    pub(super) fn conclude(
+        &mut self,
+        ended: Ended,
+        (sink, owner): (&EventSink, &str),
+    ) -> Option<Box<AttemptOutcome>> {
         let scope = self.scope().clone();
         io_thread::handle().block_on(scope.finish_crashes());
         // Keep the evidence of a failure that is known already, before the stop changes it.
@@ -161,7 +221,9 @@ impl GroupScope {
         // The tests themselves report the loss of the network switch.
         let Consequences { problem, warnings } =
             Consequences::of(self.worker.conclude(FINISHED, ended).incidents, ended);
-        warnings.into_iter().for_each(|line| sink.note(owner, Note::Caveat(line)));
+        warnings
+            .into_iter()
+            .for_each(|line| sink.note(owner, Note::Caveat(line)));
         let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
         problem.map(|problem| self.complete(early.unwrap_or_else(outcome), problem))
     }
@@ -170,20 +232,32 @@ impl GroupScope {
     ///
     /// `failed` is the outcome of a failed hook, if there is one. If the hooks' thread is still blocked, this is
     /// recorded in `failed`, or in a note if `failed` is `None`. Notes are sent to `sink` under the name `owner`.
-    pub(super) fn end(mut self, passed: bool, failed: Option<&mut AttemptOutcome>, (sink, owner): (&EventSink, &str)) {
+    pub(super) fn end(
+        mut self,
+        passed: bool,
+        failed: Option<&mut AttemptOutcome>,
+        (sink, owner): (&EventSink, &str),
+    ) {
         let scope = self.scope().clone();
-        let blocked = self.worker.join(timeouts::now()).map(|after| Blocked { hook: None, after });
+        let blocked = self
+            .worker
+            .join(timeouts::now())
+            .map(|after| Blocked { hook: None, after });
         match (failed, blocked) {
             (Some(failed), blocked) => failed.attempt.blocked.extend(blocked),
             (None, Some(blocked)) => sink.note(owner, Note::Blocked(blocked)),
             (None, None) => {}
         }
         // If the group did not pass, report the panics in its background tasks here, because no test reports them.
-        let panics =
-            scope.output(&[], true).into_iter().filter(|line| line.node.is_empty() && !line.is_shown && !passed);
+        let panics = scope
+            .output(&[], true)
+            .into_iter()
+            .filter(|line| line.node.is_empty() && !line.is_shown && !passed);
         panics.for_each(|line| sink.note(owner, Note::Problem(line.text)));
         match scope.clear(passed) {
-            Ok(Some(directory)) if !self.has_reported_directory => sink.note(owner, Note::DirectoryKept(directory)),
+            Ok(Some(directory)) if !self.has_reported_directory => {
+                sink.note(owner, Note::DirectoryKept(directory))
+            }
             Ok(_) => {}
             Err(error) => sink.note(owner, Note::Problem(error.to_string())),
         }

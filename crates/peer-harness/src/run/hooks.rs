@@ -78,12 +78,20 @@ impl Open {
     }
 
     pub(crate) fn scope(&self) -> Option<&Scope> {
-        if let Home::Here(scope) = &self.home { Some(scope.scope()) } else { None }
+        if let Home::Here(scope) = &self.home {
+            Some(scope.scope())
+        } else {
+            None
+        }
     }
 
     /// Returns a flag that becomes true when a peer with `PeerDown::Crash` goes down in this process.
     pub(super) fn has_crashed(&self) -> Arc<AtomicBool> {
-        if let Home::Here(scope) = &self.home { scope.has_crashed() } else { Arc::default() }
+        if let Home::Here(scope) = &self.home {
+            scope.has_crashed()
+        } else {
+            Arc::default()
+        }
     }
 }
 
@@ -107,10 +115,17 @@ impl Hooks<'_> {
                 if let Some(refusal) = self.earlier_attempt(init, test.as_deref()) {
                     return Err(refusal);
                 }
-                let address = Address { name: init.path(), socket: files::socket(&init.path()), is_hook: true };
-                let request = Request::Open { test: test.clone(), arguments: Vec::new() };
-                let (client, opened) =
-                    Client::open(address, &init.path(), &request, self.cancel).map_err(|why| self.refuse(init, why))?;
+                let address = Address {
+                    name: init.path(),
+                    socket: files::socket(&init.path()),
+                    is_hook: true,
+                };
+                let request = Request::Open {
+                    test: test.clone(),
+                    arguments: Vec::new(),
+                };
+                let (client, opened) = Client::open(address, &init.path(), &request, self.cancel)
+                    .map_err(|why| self.refuse(init, why))?;
                 // The earlier attempt may have been killed while its host was closing.
                 if let Some(refusal) = self.earlier_attempt(init, test.as_deref()) {
                     self.leave_host(&client, &init.path(), Vec::from_iter(test), true);
@@ -120,15 +135,32 @@ impl Hooks<'_> {
                     Opened::Ready(bytes, policy) => match (codec.decode)(&bytes) {
                         Ok(value) => {
                             COPIES.lock().extend(value.clone());
-                            let (fixtures, home) = (around.fixtures.and(value), Home::Host(Arc::new(client), policy));
-                            return Ok(Open { owner: init.path(), end: None, limit: around.limit, fixtures, home });
+                            let (fixtures, home) = (
+                                around.fixtures.and(value),
+                                Home::Host(Arc::new(client), policy),
+                            );
+                            return Ok(Open {
+                                owner: init.path(),
+                                end: None,
+                                limit: around.limit,
+                                fixtures,
+                                home,
+                            });
                         }
-                        Err(why) => self.refuse(init, Problem::error(format!("its fixture cannot be decoded: {why}"))),
+                        Err(why) => self.refuse(
+                            init,
+                            Problem::error(format!("its fixture cannot be decoded: {why}")),
+                        ),
                     },
                     Opened::Refused(remote) => self.refusal(&init.path(), remote.into_outcome()),
                     Opened::FailedBefore { test, .. } => self.failed_before(init, &test),
                 };
-                self.leave_host(&client, &init.path(), Vec::from_iter(test), failed.has_failed);
+                self.leave_host(
+                    &client,
+                    &init.path(),
+                    Vec::from_iter(test),
+                    failed.has_failed,
+                );
                 Err(failed)
             }
             None => self.open_here(branch, around, show),
@@ -138,9 +170,13 @@ impl Hooks<'_> {
     /// Repeats the failures of a shared fixture that have failed an earlier attempt of `test` under nextest.
     fn earlier_attempt(&self, init: &Hook, test: Option<&str>) -> Option<Refusal> {
         let failures = files::kept_failures(&init.path(), test?)?;
-        let text = "this shared fixture has failed in an earlier attempt, and a retry does not undo that";
+        let text =
+            "this shared fixture has failed in an earlier attempt, and a retry does not undo that";
         self.sink.note(&init.path(), Note::Problem(text.to_owned()));
-        Some(Refusal { verdict: self.report_all(failures), has_failed: true })
+        Some(Refusal {
+            verdict: self.report_all(failures),
+            has_failed: true,
+        })
     }
 
     /// Runs the init hook in this process.
@@ -151,44 +187,82 @@ impl Hooks<'_> {
         show: Option<Show>,
     ) -> Result<Open, Refusal> {
         let owner = branch.owner().map(Hook::path).unwrap_or_default();
-        let name = if branch.name().is_empty() { "suite" } else { branch.name() };
-        let mut scope = GroupScope::new(name, show, self.cancel, &around.outer, around.needs_network);
+        let name = if branch.name().is_empty() {
+            "suite"
+        } else {
+            branch.name()
+        };
+        let mut scope =
+            GroupScope::new(name, show, self.cancel, &around.outer, around.needs_network);
         scope.scope().incidents().add_policy(around.policy);
-        let initialized = branch.init.map(|init| self.run(init, &mut scope, &around.fixtures, around.limit));
+        let initialized = branch
+            .init
+            .map(|init| self.run(init, &mut scope, &around.fixtures, around.limit));
         let failed = match initialized.unwrap_or_else(|| Ok(around.fixtures.clone())) {
             Ok(fixtures) => {
                 let home = Home::Here(Box::new(scope));
-                return Ok(Open { owner, end: branch.end, limit: around.limit, fixtures, home });
+                return Ok(Open {
+                    owner,
+                    end: branch.end,
+                    limit: around.limit,
+                    fixtures,
+                    home,
+                });
             }
             Err(failed) => failed,
         };
-        let ended = if failed.attempt.is_skip() { Ended::CutShort } else { Ended::Failed };
+        let ended = if failed.attempt.is_skip() {
+            Ended::CutShort
+        } else {
+            Ended::Failed
+        };
         let incident = scope.conclude(ended, (self.sink, &owner));
-        let crash = if ended == Ended::CutShort { scope.crash() } else { None };
+        let crash = if ended == Ended::CutShort {
+            scope.crash()
+        } else {
+            None
+        };
         let mut failed = crash.or(incident).unwrap_or(failed);
         // End the scope first, so that the hook's report can mention a thread that is still blocked.
-        scope.end(failed.attempt.is_skip(), Some(&mut failed), (self.sink, &owner));
+        scope.end(
+            failed.attempt.is_skip(),
+            Some(&mut failed),
+            (self.sink, &owner),
+        );
         Err(self.refusal(&owner, *failed))
     }
 
     /// Reports in one line that `init` has failed for an earlier test.
     pub(super) fn failed_before(&self, init: &Hook, test: &str) -> Refusal {
-        self.refuse(init, Problem::error(format!("it has failed earlier in this run; see the report of `{test}`")))
+        self.refuse(
+            init,
+            Problem::error(format!(
+                "it has failed earlier in this run; see the report of `{test}`"
+            )),
+        )
     }
 
     pub(crate) fn refuse(&self, init: &Hook, problem: Problem) -> Refusal {
-        self.refusal(&init.path(), AttemptOutcome::new(Some(problem), Duration::ZERO, Default::default()))
+        self.refusal(
+            &init.path(),
+            AttemptOutcome::new(Some(problem), Duration::ZERO, Default::default()),
+        )
     }
 
     fn refusal(&self, owner: &str, failed: AttemptOutcome) -> Refusal {
         let has_failed = !failed.attempt.is_skip();
         let is_interrupted = matches!(failed.attempt.problem, Some(Problem::Interrupted));
-        Refusal { verdict: Some(self.results.hook_failed(owner, failed)).filter(|_| !is_interrupted), has_failed }
+        Refusal {
+            verdict: Some(self.results.hook_failed(owner, failed)).filter(|_| !is_interrupted),
+            has_failed,
+        }
     }
 
     /// Reports that a peer with `PeerDown::Crash` went down. Returns the verdict on the remaining tests.
     pub(super) fn crash(&self, open: &mut Open) -> Option<TestVerdict> {
-        let Home::Here(scope) = &mut open.home else { return None };
+        let Home::Here(scope) = &mut open.home else {
+            return None;
+        };
         Some(self.results.hook_failed(&open.owner, *scope.crash()?))
     }
 
@@ -209,51 +283,100 @@ impl Hooks<'_> {
         slot: &dyn Fn(&str) -> Option<Permit>,
     ) -> Tally {
         let crashes = usize::from(self.crash(&mut open).is_some());
-        let Open { owner, end, limit, fixtures, home } = open;
+        let Open {
+            owner,
+            end,
+            limit,
+            fixtures,
+            home,
+        } = open;
         let mut scope = match home {
             Home::Here(scope) => scope,
             Home::Host(client, _) => {
-                return Tally { failed: self.leave_host(&client, &owner, tests, has_failed), ..Tally::default() };
+                return Tally {
+                    failed: self.leave_host(&client, &owner, tests, has_failed),
+                    ..Tally::default()
+                };
             }
         };
         let mut failures = Vec::new();
         if let Some(end) = end {
             // An end hook runs even after an interrupt. In that case it runs without a slot.
             let _permit = slot(&end.path());
-            failures.extend(self.run(end, &mut scope, &fixtures, limit).err().map(|failed| (end.path(), failed)));
+            failures.extend(
+                self.run(end, &mut scope, &fixtures, limit)
+                    .err()
+                    .map(|failed| (end.path(), failed)),
+            );
         }
         let registered = running::register(&owner);
         let dropped = scope.drop_fixtures(fixtures, limit);
         drop(registered);
         failures.extend(dropped.err().map(|failed| (owner.clone(), failed)));
-        failures.extend(scope.conclude(Ended::Passed, (self.sink, &owner)).map(|failed| (owner.clone(), failed)));
+        failures.extend(
+            scope
+                .conclude(Ended::Passed, (self.sink, &owner))
+                .map(|failed| (owner.clone(), failed)),
+        );
         // Put the crash at the front of the list. If the hooks' thread is still blocked, `scope.end` records that in
         // the last failure of the list, and the blocked thread should not be attributed to the crash.
         failures.splice(0..0, scope.crash().map(|crash| (owner.clone(), crash)));
-        let failed = crashes + failures.iter().filter(|(_, failed)| !failed.attempt.is_skip()).count();
+        let failed = crashes
+            + failures
+                .iter()
+                .filter(|(_, failed)| !failed.attempt.is_skip())
+                .count();
         let stop = scope.has_crashed().load(Ordering::Relaxed);
         let last = failures.last_mut().map(|(_, failed)| &mut **failed);
         scope.end(!has_failed && failed == 0, last, (self.sink, &owner));
         for (name, failed) in failures {
             self.results.hook_failed(&name, *failed);
         }
-        Tally { failed, stop, passed: 0 }
+        Tally {
+            failed,
+            stop,
+            passed: 0,
+        }
     }
 
     /// Leaves a shared fixture, and reports what its host has found. Returns the number of failures.
-    fn leave_host(&self, client: &Client, owner: &str, tests: Vec<String>, has_failed: bool) -> usize {
+    fn leave_host(
+        &self,
+        client: &Client,
+        owner: &str,
+        tests: Vec<String>,
+        has_failed: bool,
+    ) -> usize {
         let (is_last, may_retry) = (!Run::own().outlives_this_process(), runner::may_retry());
-        let Closed { failures, warnings, notes } = match client.close(Closing { tests, has_failed, may_retry, is_last })
-        {
+        let Closed {
+            failures,
+            warnings,
+            notes,
+        } = match client.close(Closing {
+            tests,
+            has_failed,
+            may_retry,
+            is_last,
+        }) {
             Ok(closed) => closed,
             Err(lost) => {
-                self.results.hook_failed(owner, AttemptOutcome::new(Some(lost), Duration::ZERO, Default::default()));
+                self.results.hook_failed(
+                    owner,
+                    AttemptOutcome::new(Some(lost), Duration::ZERO, Default::default()),
+                );
                 return 1;
             }
         };
-        warnings.into_iter().for_each(|(name, text)| self.sink.note(&name, Note::Caveat(text)));
-        notes.into_iter().for_each(|text| self.sink.note("", Note::Problem(text)));
-        let count = failures.iter().filter(|(_, failed)| !failed.is_skip()).count();
+        warnings
+            .into_iter()
+            .for_each(|(name, text)| self.sink.note(&name, Note::Caveat(text)));
+        notes
+            .into_iter()
+            .for_each(|text| self.sink.note("", Note::Problem(text)));
+        let count = failures
+            .iter()
+            .filter(|(_, failed)| !failed.is_skip())
+            .count();
         if count > 0 && !has_failed && runner::is_process_per_test() {
             let text = "this test has passed; it fails because of the shared hook, for which nextest has no result";
             self.sink.note("", Note::Problem(text.to_owned()));
@@ -264,9 +387,9 @@ impl Hooks<'_> {
 
     /// Reports the failures of a host. Returns the verdict on the tests that they keep from running.
     fn report_all(&self, failures: Failures) -> Option<TestVerdict> {
-        failures
-            .into_iter()
-            .fold(None, |_, (name, failed)| Some(self.results.hook_failed(&name, failed.into_outcome())))
+        failures.into_iter().fold(None, |_, (name, failed)| {
+            Some(self.results.hook_failed(&name, failed.into_outcome()))
+        })
     }
 
     /// Runs a hook. On success, returns the inherited fixtures plus the hook's own fixture.
@@ -279,7 +402,10 @@ impl Hooks<'_> {
     ) -> Result<Fixtures, Box<AttemptOutcome>> {
         let path = hook.path();
         let _registered = running::register(&path);
-        self.results.started(&path, UnitKind::Hook, scope.scope(), 1);
-        scope.run_hook(hook, fixtures, limit).inspect(|_| self.results.hook_passed(&path))
+        self.results
+            .started(&path, UnitKind::Hook, scope.scope(), 1);
+        scope
+            .run_hook(hook, fixtures, limit)
+            .inspect(|_| self.results.hook_passed(&path))
     }
 }

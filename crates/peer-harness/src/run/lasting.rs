@@ -42,7 +42,11 @@ impl Lasting {
         if let Some(known) = all.iter().find(|it| it.group.module == group.module) {
             return Arc::clone(known);
         }
-        let new = Arc::new(Self { group, opening: Mutex::new(()), state: Mutex::default() });
+        let new = Arc::new(Self {
+            group,
+            opening: Mutex::new(()),
+            state: Mutex::default(),
+        });
         all.push(Arc::clone(&new));
         new
     }
@@ -72,8 +76,9 @@ impl Lasting {
                 let opened = open();
                 state = self.state.lock();
                 state.remaining = TestFilter::own().members(self.group);
-                state.open =
-                    Some(opened.inspect_err(|refusal| state.refusal = Some((refusal.clone(), test.to_owned())))?);
+                state.open = Some(opened.inspect_err(|refusal| {
+                    state.refusal = Some((refusal.clone(), test.to_owned()))
+                })?);
             }
         }
         state.users += 1;
@@ -105,14 +110,23 @@ pub(crate) fn take_due(due: Due) -> Vec<(Open, bool)> {
         let mut state = lasting.state.lock();
         let is_due = || match due {
             Due::Finished => {
-                taken.iter().any(|(outer, ..)| outer.contains(lasting.group.module)) || state.remaining.is_empty()
+                taken
+                    .iter()
+                    .any(|(outer, ..)| outer.contains(lasting.group.module))
+                    || state.remaining.is_empty()
             }
             Due::All => true,
         };
         if state.open.is_some() && state.users == 0 && is_due() {
-            let GroupState { open, has_failed, .. } = std::mem::take(&mut *state);
+            let GroupState {
+                open, has_failed, ..
+            } = std::mem::take(&mut *state);
             taken.extend(open.map(|open| (lasting.group, open, has_failed)));
         }
     }
-    taken.into_iter().rev().map(|(_, open, has_failed)| (open, has_failed)).collect()
+    taken
+        .into_iter()
+        .rev()
+        .map(|(_, open, has_failed)| (open, has_failed))
+        .collect()
 }

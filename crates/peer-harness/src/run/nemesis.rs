@@ -79,7 +79,12 @@ impl Attempting<'_> {
 
     /// Writes the bundle of a failed run that is no attempt, and prints its cause.
     pub fn keep_aside(&self, outcome: AttemptOutcome, verdict: TestVerdict) {
-        let finished = Finished::new(&self.test.path(), Subject::Test(self.test), verdict, vec![outcome]);
+        let finished = Finished::new(
+            &self.test.path(),
+            Subject::Test(self.test),
+            verdict,
+            vec![outcome],
+        );
         self.sink.send(Event::FailedAside(Box::new(finished)));
     }
 }
@@ -87,12 +92,16 @@ impl Attempting<'_> {
 impl Campaigning<'_> {
     /// Replaces the summary of the campaign.
     pub fn publish(&self, summary: Campaign) {
-        self.attempting.sink.send(Event::Campaign(Box::new(summary)));
+        self.attempting
+            .sink
+            .send(Event::Campaign(Box::new(summary)));
     }
 }
 
 pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
-    PEER_TRIALS.iter().for_each(|trials| (trials.add_evidence)(outcome, scope));
+    PEER_TRIALS
+        .iter()
+        .for_each(|trials| (trials.add_evidence)(outcome, scope));
 }
 
 pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome {
@@ -100,8 +109,15 @@ pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome
         return (trials.attempt)(attempting, round);
     }
     let notes = RefCell::default();
-    let outcome = (attempting.run)(Run { seed: None, on_start: attempting.announce, notes: &notes });
-    notes.take().into_iter().for_each(|note| attempting.note(note));
+    let outcome = (attempting.run)(Run {
+        seed: None,
+        on_start: attempting.announce,
+        notes: &notes,
+    });
+    notes
+        .take()
+        .into_iter()
+        .for_each(|note| attempting.note(note));
     outcome
 }
 

@@ -62,18 +62,35 @@ impl Limiter {
 
     fn new(capacity: u32, cancel: &Cancel, reservation: Option<Permit>) -> Self {
         let (queue, changed, cancel) = (Mutex::default(), Condvar::new(), cancel.clone());
-        Self(Arc::new(LimiterState { capacity, queue, changed, cancel, reservation }))
+        Self(Arc::new(LimiterState {
+            capacity,
+            queue,
+            changed,
+            cancel,
+            reservation,
+        }))
     }
 
     /// Waits for the slots that a test or a hook needs. Returns `None` once the run is interrupted. Calls `on_wait` if
     /// other runs hold the shared slots for a long time.
-    pub(super) fn acquire(&self, weight: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<Permit> {
-        let LimiterState { capacity, queue, changed, cancel, reservation } = &*self.0;
+    pub(super) fn acquire(
+        &self,
+        weight: u32,
+        on_wait: &mut dyn FnMut(&SlotWait),
+    ) -> Option<Permit> {
+        let LimiterState {
+            capacity,
+            queue,
+            changed,
+            cancel,
+            reservation,
+        } = &*self.0;
         let slots = weight.clamp(1, *capacity);
         let mut queue = queue.lock();
         let ticket = queue.requested;
         queue.requested += 1;
-        while !cancel.is_interrupted() && (queue.granted < ticket || queue.used + slots > *capacity) {
+        while !cancel.is_interrupted() && (queue.granted < ticket || queue.used + slots > *capacity)
+        {
             queue = changed.wait(queue);
         }
         if cancel.is_interrupted() {
@@ -83,7 +100,11 @@ impl Limiter {
         queue.granted += 1;
         drop(queue);
         changed.notify_all();
-        let mut permit = Permit { limiter: self.clone(), slots, _user_slots: None };
+        let mut permit = Permit {
+            limiter: self.clone(),
+            slots,
+            _user_slots: None,
+        };
         if reservation.is_none() {
             permit._user_slots = Some(slots::take_for(weight, on_wait)?);
         }
@@ -97,7 +118,12 @@ impl Limiter {
 
     /// Reserves slots for a group and its contents. `all` is the total number, and the group itself uses `weight` of
     /// them. Returns a limiter that grants the remaining slots to the nested tests and groups.
-    pub(super) fn reserve(&self, weight: u32, all: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<Self> {
+    pub(super) fn reserve(
+        &self,
+        weight: u32,
+        all: u32,
+        on_wait: &mut dyn FnMut(&SlotWait),
+    ) -> Option<Self> {
         let permit = self.acquire(all, on_wait)?;
         // Leave at least one slot. Even if slots are scarce, the nested tests can then run one after the other.
         let capacity = permit.slots.saturating_sub(weight).max(1);
@@ -108,7 +134,11 @@ impl Limiter {
 impl Permit {
     /// Whether this permit holds all slots, so that nothing else can run.
     pub(super) fn is_everything(&self) -> bool {
-        let LimiterState { capacity, reservation, .. } = &*self.limiter.0;
+        let LimiterState {
+            capacity,
+            reservation,
+            ..
+        } = &*self.limiter.0;
         self.slots >= *capacity && reservation.as_ref().is_none_or(Self::is_everything)
     }
 }

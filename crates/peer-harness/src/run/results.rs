@@ -21,8 +21,15 @@ pub(crate) struct Results<'a> {
 
 impl<'a> Results<'a> {
     pub(crate) fn new(sink: &'a EventSink, filtered: usize, keeps_output: bool) -> Self {
-        let summary = Summary { filtered, ..Summary::default() };
-        Self { sink, keeps_output, counted: Mutex::new((summary, HashSet::new())) }
+        let summary = Summary {
+            filtered,
+            ..Summary::default()
+        };
+        Self {
+            sink,
+            keeps_output,
+            counted: Mutex::new((summary, HashSet::new())),
+        }
     }
 
     /// Whether a test has a result.
@@ -37,16 +44,30 @@ impl<'a> Results<'a> {
     /// Returns the summary of the run. `tests` is the number of tests in the run.
     pub(super) fn end(self, tests: usize, interrupted: bool, took: Duration) -> Summary {
         let (summary, with_result) = self.counted.into_inner();
-        let not_started = if interrupted { tests.saturating_sub(with_result.len()) } else { 0 };
-        Summary { interrupted, took, not_started, ..summary }
+        let not_started = if interrupted {
+            tests.saturating_sub(with_result.len())
+        } else {
+            0
+        };
+        Summary {
+            interrupted,
+            took,
+            not_started,
+            ..summary
+        }
     }
 
     pub(super) fn started(&self, name: &str, kind: UnitKind, scope: &Scope, attempt: u32) {
-        self.sink.send(Event::UnitStarted { running: running::set_attempt(name, kind, scope), attempt });
+        self.sink.send(Event::UnitStarted {
+            running: running::set_attempt(name, kind, scope),
+            attempt,
+        });
     }
 
     pub(super) fn hook_passed(&self, path: &str) {
-        self.sink.send(Event::HookPassed { name: path.to_owned() });
+        self.sink.send(Event::HookPassed {
+            name: path.to_owned(),
+        });
     }
 
     /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook and therefore cannot
@@ -67,9 +88,16 @@ impl<'a> Results<'a> {
     /// `failed` says whether the test failed on an earlier attempt. If so, the earlier failure determines the verdict,
     /// and this attempt counts as skipped.
     pub(super) fn report_init(&self, mut outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
-        let is_of_init = |problem: &mut Problem| matches!(problem, Problem::Init { .. }) && !problem.is_skip();
-        let Some(Problem::Init { hook, problem }) = outcome.attempt.problem.take_if(is_of_init) else { return outcome };
-        let (took, skipped) = (outcome.attempt.took, failed.then(|| Problem::Skipped(format!("`{hook}` failed"))));
+        let is_of_init =
+            |problem: &mut Problem| matches!(problem, Problem::Init { .. }) && !problem.is_skip();
+        let Some(Problem::Init { hook, problem }) = outcome.attempt.problem.take_if(is_of_init)
+        else {
+            return outcome;
+        };
+        let (took, skipped) = (
+            outcome.attempt.took,
+            failed.then(|| Problem::Skipped(format!("`{hook}` failed"))),
+        );
         outcome.attempt.problem = Some(*problem);
         self.hook_failed(&hook, outcome);
         AttemptOutcome::new(skipped, took, Peers::default())
@@ -77,7 +105,12 @@ impl<'a> Results<'a> {
 
     /// Reports that a test was skipped.
     pub(super) fn skip(&self, test: &'static Test, why: &TestVerdict) -> TestVerdict {
-        self.finished(Finished::new(&test.path(), Subject::Test(test), why.clone(), Vec::new()));
+        self.finished(Finished::new(
+            &test.path(),
+            Subject::Test(test),
+            why.clone(),
+            Vec::new(),
+        ));
         why.clone()
     }
 
@@ -86,13 +119,20 @@ impl<'a> Results<'a> {
         let report = &mut finished.report;
         if !report.verdict.fails() && !self.keeps_output {
             // Discard only the last attempt's output. Earlier attempts failed, so they keep theirs.
-            report.attempts.last_mut().into_iter().for_each(|last| last.output.clear());
+            report
+                .attempts
+                .last_mut()
+                .into_iter()
+                .for_each(|last| last.output.clear());
         }
         let (summary, with_result) = &mut *self.counted.lock();
         summary.count(UnitKind::of(report), &report.verdict);
         if report.test().is_some() {
             with_result.insert(report.name.clone());
         }
-        self.sink.send(Event::UnitFinished { finished: Box::new(finished), done: with_result.len() });
+        self.sink.send(Event::UnitFinished {
+            finished: Box::new(finished),
+            done: with_result.len(),
+        });
     }
 }

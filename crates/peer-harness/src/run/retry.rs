@@ -29,8 +29,18 @@ pub(super) fn run(
     let mut attempts: Vec<AttemptOutcome> = Vec::new();
     for number in 1.. {
         let last = attempt(number);
-        if number <= test.retries && !is_pointless() && may_pass_on_retry(test, last.attempt.problem.as_ref()) {
-            let Attempt { problem, evidence, output, directory, blocked, .. } = &last.attempt;
+        if number <= test.retries
+            && !is_pointless()
+            && may_pass_on_retry(test, last.attempt.problem.as_ref())
+        {
+            let Attempt {
+                problem,
+                evidence,
+                output,
+                directory,
+                blocked,
+                ..
+            } = &last.attempt;
             attempts.push(AttemptOutcome::from(Attempt {
                 problem: problem.clone(),
                 evidence: evidence.clone(),
@@ -44,14 +54,21 @@ pub(super) fn run(
             continue;
         }
         let failed_before = attempts.last().map(|outcome| outcome.attempt.verdict());
-        let verdict = match (TestVerdict::of_attempt(test.should_panic, last.attempt.problem.as_ref()), failed_before) {
+        let verdict = match (
+            TestVerdict::of_attempt(test.should_panic, last.attempt.problem.as_ref()),
+            failed_before,
+        ) {
             (TestVerdict::Passed, Some(_)) => TestVerdict::Flaky { attempt: number },
             // If an earlier attempt failed, keep that failure even if the last attempt was skipped or its init hook
             // failed.
             (verdict, Some(failed)) if verdict.is_skip() => failed,
             (verdict, _) => verdict,
         };
-        return Tried { verdict, attempts, last };
+        return Tried {
+            verdict,
+            attempts,
+            last,
+        };
     }
     unreachable!("the loop returns after the last retry")
 }
@@ -71,22 +88,43 @@ mod tests {
     use super::*;
 
     fn verdict(faults: [Option<Problem>; 2]) -> TestVerdict {
-        let test = Test { retries: 1, ..Test::PASSES };
+        let test = Test {
+            retries: 1,
+            ..Test::PASSES
+        };
         let mut faults = faults.into_iter();
-        let attempt = |_| Attempt { problem: faults.next().flatten(), ..Attempt::default() }.into();
+        let attempt = |_| {
+            Attempt {
+                problem: faults.next().flatten(),
+                ..Attempt::default()
+            }
+            .into()
+        };
         run(&test, || false, drop, attempt).verdict
     }
 
     #[test]
     fn a_skip_does_not_hide_a_failure() {
         let failed = || Problem::error("no quorum");
-        let init = |problem| Problem::Init { hook: "init_per_testcase".to_owned(), problem: Box::new(problem) };
+        let init = |problem| Problem::Init {
+            hook: "init_per_testcase".to_owned(),
+            problem: Box::new(problem),
+        };
         let skip = || Some(Problem::Skipped("not here".to_owned()));
-        assert_eq!(verdict([Some(failed()), None]), TestVerdict::Flaky { attempt: 2 });
+        assert_eq!(
+            verdict([Some(failed()), None]),
+            TestVerdict::Flaky { attempt: 2 }
+        );
         assert_eq!(verdict([Some(failed()), skip()]), TestVerdict::Failed);
-        assert_eq!(verdict([Some(init(Problem::NotRun("no thread".to_owned()))), skip()]), TestVerdict::Infrastructure);
+        assert_eq!(
+            verdict([Some(init(Problem::NotRun("no thread".to_owned()))), skip()]),
+            TestVerdict::Infrastructure
+        );
         let not_run = Some(init(failed()));
         assert_eq!(verdict([Some(failed()), not_run]), TestVerdict::Failed);
-        assert_eq!(verdict([skip(), None]), TestVerdict::Ignored("not here".to_owned()));
+        assert_eq!(
+            verdict([skip(), None]),
+            TestVerdict::Ignored("not here".to_owned())
+        );
     }
 }

@@ -38,13 +38,18 @@ use crate::plan::{Branch, Item, reservation, shuffled, weight};
 pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &EventSink) -> Summary {
     let started = Instant::now();
     let tests = plan.tests();
-    let is_shuffled =
-        options.shuffle || plan.any(&|Branch { group, .. }| group.shuffle && (options.seeded || group.seed.is_none()));
+    let is_shuffled = options.shuffle
+        || plan
+            .any(&|Branch { group, .. }| group.shuffle && (options.seeded || group.seed.is_none()));
     if is_shuffled {
         peer_base::util::variables::mark_used("PEER_SEED");
     }
     let seed = is_shuffled.then_some(options.seed);
-    sink.send(Event::RunStarted { tests: tests.len(), seed, slots: options.slots });
+    sink.send(Event::RunStarted {
+        tests: tests.len(),
+        seed,
+        slots: options.slots,
+    });
     // Subscribe before the limiter does, so that the interrupt is reported before any of its consequences.
     let reported = {
         let sink = sink.clone();
@@ -53,10 +58,23 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
     let (limiter, limited) = Limiter::of_run(options.slots, cancel);
     let results = Results::new(sink, options.filtered, options.keeps_output);
     let surroundings = Surroundings::of_run(options.factor);
-    let scheduler = Scheduler { options, cancel, sink, results };
+    let scheduler = Scheduler {
+        options,
+        cancel,
+        sink,
+        results,
+    };
     // The settings of `peer::main!` also apply to the peers that belong to no running test.
     scope::root().incidents().add_policy(plan.group.policy());
-    scheduler.group(plan, &Context { surroundings, limiter, round: None, owners: Vec::new() });
+    scheduler.group(
+        plan,
+        &Context {
+            surroundings,
+            limiter,
+            round: None,
+            owners: Vec::new(),
+        },
+    );
     // Unsubscribe. If an interrupt is being reported right now, this waits until that is done.
     drop((limited, reported));
     let interrupted = cancel.is_interrupted();
@@ -68,7 +86,9 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
             }
         }
     }
-    let summary = scheduler.results.end(tests.len(), interrupted, started.elapsed());
+    let summary = scheduler
+        .results
+        .end(tests.len(), interrupted, started.elapsed());
     if let Some(problem) = slots::take_problem() {
         sink.note("", Note::Problem(problem));
     }
@@ -104,7 +124,10 @@ impl Context {
     /// If a linked peer of an enclosing group went down, returns the verdict with which the remaining tests are
     /// skipped.
     fn crashed(&self) -> Option<TestVerdict> {
-        let crashed = self.owners.iter().find(|(_, crashed)| crashed.load(Ordering::Relaxed));
+        let crashed = self
+            .owners
+            .iter()
+            .find(|(_, crashed)| crashed.load(Ordering::Relaxed));
         crashed.map(|(init, _)| TestVerdict::Skipped(SkippedBy::Init(init.clone())))
     }
 }
@@ -115,7 +138,11 @@ impl Scheduler<'_> {
     }
 
     fn hooks(&self) -> Hooks<'_> {
-        Hooks { cancel: self.cancel, sink: self.sink, results: &self.results }
+        Hooks {
+            cancel: self.cancel,
+            sink: self.sink,
+            results: &self.results,
+        }
     }
 
     /// Whether a failure keeps further tests from starting.
@@ -125,7 +152,10 @@ impl Scheduler<'_> {
 
     /// Whether any test of a group would run. If none would, the group's hooks do not run either.
     fn has_work(&self, branch: &Branch) -> bool {
-        branch.tests().into_iter().any(|test| !self.is_ignored(test))
+        branch
+            .tests()
+            .into_iter()
+            .any(|test| !self.is_ignored(test))
     }
 
     fn show(&self, name: &str) -> Option<Show> {
@@ -134,7 +164,13 @@ impl Scheduler<'_> {
 
     /// Returns a callback that reports a long wait for slots that other runs hold.
     fn on_wait<'a>(&'a self, name: &'a str, kind: UnitKind) -> impl FnMut(&SlotWait) + 'a {
-        move |wait| self.sink.send(Event::UnitWaiting { name: name.to_owned(), kind, wait: wait.clone() })
+        move |wait| {
+            self.sink.send(Event::UnitWaiting {
+                name: name.to_owned(),
+                kind,
+                wait: wait.clone(),
+            })
+        }
     }
 
     /// Runs all rounds of a group, or of the suite.
@@ -149,8 +185,17 @@ impl Scheduler<'_> {
                 context.round = Some((round, group.repeat.rounds));
             }
             // `None` means that the run was interrupted or `--fail-fast` has stopped it, so no further round starts.
-            let Some(limiter) = self.reserve(branch, &context.limiter) else { break };
-            let tally = self.between(branch, &Context { limiter, ..context.clone() }, round);
+            let Some(limiter) = self.reserve(branch, &context.limiter) else {
+                break;
+            };
+            let tally = self.between(
+                branch,
+                &Context {
+                    limiter,
+                    ..context.clone()
+                },
+                round,
+            );
             total.add(tally);
             let met = group.repeat.until.is_some_and(|until| tally.meets(until));
             if tally.stop || met || context.crashed().is_some() {
@@ -166,20 +211,26 @@ impl Scheduler<'_> {
         if self.cancel.is_interrupted() || self.has_failed_fast() {
             return None;
         }
-        let (Some(weight), Some(init)) = (branch.group.weight, branch.init) else { return Some(limiter.clone()) };
+        let (Some(weight), Some(init)) = (branch.group.weight, branch.init) else {
+            return Some(limiter.clone());
+        };
         let all = reservation(branch, self.options.ignored, self.options.slots);
         limiter.reserve(weight, all, &mut self.on_wait(&init.path(), UnitKind::Hook))
     }
 
     /// Runs one round of a group, including its init hook and its end hook. Both hooks use the same scope.
     fn between(&self, branch: &Branch, context: &Context, round: u32) -> Tally {
-        let Some(owner) = branch.owner() else { return self.round(branch, context, None, round) };
+        let Some(owner) = branch.owner() else {
+            return self.round(branch, context, None, round);
+        };
         let tests: Vec<_> = branch.tests().into_iter().map(Test::path).collect();
         let (first, mut inside) = (tests.first().cloned().unwrap_or_default(), context.clone());
         let open = || self.open(branch, context, (&owner.path(), &first));
         if self.options.lasting.is_some() {
             let lasting = Lasting::of(branch.group);
-            if let Err(refusal) = lasting.enter((branch, &first), self.hooks(), open, |open| inside.enter(open)) {
+            if let Err(refusal) = lasting.enter((branch, &first), self.hooks(), open, |open| {
+                inside.enter(open)
+            }) {
                 return self.refuse(branch, refusal);
             }
             let tally = self.round(branch, &inside, None, round);
@@ -195,37 +246,93 @@ impl Scheduler<'_> {
         inside.enter(&open);
         let tally = self.round(branch, &inside, Some(&mut open), round);
         drop(inside);
-        let slot = |path: &str| context.limiter.acquire(1, &mut self.on_wait(path, UnitKind::Hook));
+        let slot = |path: &str| {
+            context
+                .limiter
+                .acquire(1, &mut self.on_wait(path, UnitKind::Hook))
+        };
         let closed = self.hooks().close(open, (tests, tally.failed > 0), &slot);
-        Tally { failed: tally.failed + closed.failed, stop: closed.stop, ..tally }
+        Tally {
+            failed: tally.failed + closed.failed,
+            stop: closed.stop,
+            ..tally
+        }
     }
 
     /// Waits for a slot, and opens the group of the hook `owner` for `test`.
-    fn open(&self, branch: &Branch, context: &Context, (owner, test): (&str, &str)) -> Result<Open, Refusal> {
-        let permit = branch.init.and_then(|_| context.limiter.acquire(1, &mut self.on_wait(owner, UnitKind::Hook)));
+    fn open(
+        &self,
+        branch: &Branch,
+        context: &Context,
+        (owner, test): (&str, &str),
+    ) -> Result<Open, Refusal> {
+        let permit = branch.init.and_then(|_| {
+            context
+                .limiter
+                .acquire(1, &mut self.on_wait(owner, UnitKind::Hook))
+        });
         // A peer may have crashed during the wait for slots.
         let verdict = context.crashed();
         if verdict.is_some() || branch.init.is_some() && permit.is_none() {
-            return Err(Refusal { verdict, has_failed: false });
+            return Err(Refusal {
+                verdict,
+                has_failed: false,
+            });
         }
-        let show = self.options.live.then(|| self.options.lasting.as_ref().unwrap_or(self.sink).show(owner));
-        self.hooks().open(branch, &context.surroundings, show, Some(test.to_owned()))
+        let show = self.options.live.then(|| {
+            self.options
+                .lasting
+                .as_ref()
+                .unwrap_or(self.sink)
+                .show(owner)
+        });
+        self.hooks()
+            .open(branch, &context.surroundings, show, Some(test.to_owned()))
     }
 
     /// Reports the tests of a group that did not open.
-    fn refuse(&self, branch: &Branch, Refusal { verdict, has_failed }: Refusal) -> Tally {
-        let tally = verdict.map(|why| self.skip_all(branch, &why)).unwrap_or_default();
-        Tally { stop: true, failed: usize::from(has_failed), ..tally }
+    fn refuse(
+        &self,
+        branch: &Branch,
+        Refusal {
+            verdict,
+            has_failed,
+        }: Refusal,
+    ) -> Tally {
+        let tally = verdict
+            .map(|why| self.skip_all(branch, &why))
+            .unwrap_or_default();
+        Tally {
+            stop: true,
+            failed: usize::from(has_failed),
+            ..tally
+        }
     }
 
     /// Runs one round of a group. Tests start in order when their slots are free. A nested group runs when its turn
     /// comes.
-    fn round(&self, branch: &Branch, context: &Context, mut open: Option<&mut Open>, round: u32) -> Tally {
+    fn round(
+        &self,
+        branch: &Branch,
+        context: &Context,
+        mut open: Option<&mut Open>,
+        round: u32,
+    ) -> Tally {
         let mut context = context.clone();
         if branch.init_case.is_some() || branch.end_case.is_some() {
-            let Surroundings { levels, fixtures, limit, .. } = &mut context.surroundings;
+            let Surroundings {
+                levels,
+                fixtures,
+                limit,
+                ..
+            } = &mut context.surroundings;
             let (init, end, fixtures) = (branch.init_case, branch.end_case, fixtures.clone());
-            levels.push(Level { init, end, fixtures, limit: *limit });
+            levels.push(Level {
+                init,
+                end,
+                fixtures,
+                limit: *limit,
+            });
         }
         let (context, is_sequence) = (&context, branch.group.sequence);
         let tally = &Mutex::new(Tally::default());
@@ -236,7 +343,10 @@ impl Scheduler<'_> {
             for item in self.order(branch, round) {
                 let permit = match item {
                     Item::Test(test) if broken.is_none() && !self.is_ignored(test) => {
-                        context.limiter.acquire(weight(test), &mut self.on_wait(&test.path(), UnitKind::Test))
+                        context.limiter.acquire(
+                            weight(test),
+                            &mut self.on_wait(&test.path(), UnitKind::Test),
+                        )
                     }
                     _ => None,
                 };
@@ -253,7 +363,8 @@ impl Scheduler<'_> {
                     }
                     (Item::Test(test), None, Some(permit)) => {
                         // Run the test on this thread if the following items would have to wait for it anyway.
-                        let is_inline = is_sequence || permit.is_everything() && self.options.campaign.is_none();
+                        let is_inline = is_sequence
+                            || permit.is_everything() && self.options.campaign.is_none();
                         // The closure is cloned so that it can still run on this thread if spawning fails. The `Arc`
                         // lets both copies own the permit.
                         let permit = Arc::new(permit);
@@ -265,7 +376,10 @@ impl Scheduler<'_> {
                             tally.failed += usize::from(matches!(verdict, TestVerdict::Skipped(_)));
                             verdict
                         };
-                        let spawned = !is_inline && thread::Builder::new().spawn_scoped(threads, run.clone()).is_ok();
+                        let spawned = !is_inline
+                            && thread::Builder::new()
+                                .spawn_scoped(threads, run.clone())
+                                .is_ok();
                         (!spawned && run().fails()).then(|| test.path())
                     }
                     // Start no test, because the run was interrupted or `--fail-fast` has stopped it.
@@ -280,7 +394,8 @@ impl Scheduler<'_> {
                     }
                 };
                 let failed = failed.filter(|_| is_sequence && !self.cancel.is_interrupted());
-                broken = broken.or_else(|| failed.map(|name| TestVerdict::Skipped(SkippedBy::Sequence(name))));
+                broken = broken
+                    .or_else(|| failed.map(|name| TestVerdict::Skipped(SkippedBy::Sequence(name))));
             }
         });
         *tally.lock()
@@ -288,16 +403,26 @@ impl Scheduler<'_> {
 
     /// If a linked peer of this group or of an enclosing group went down, returns the verdict with which the rest of
     /// the round is skipped. Also reports the crash if it happened in this group.
-    fn crash(&self, context: &Context, open: Option<&mut Open>, tally: &Mutex<Tally>) -> Option<TestVerdict> {
+    fn crash(
+        &self,
+        context: &Context,
+        open: Option<&mut Open>,
+        tally: &Mutex<Tally>,
+    ) -> Option<TestVerdict> {
         let own = open.and_then(|open| self.hooks().crash(open));
-        own.inspect(|_| tally.lock().failed += 1).or_else(|| context.crashed())
+        own.inspect(|_| tally.lock().failed += 1)
+            .or_else(|| context.crashed())
     }
 
     /// Reports that everything in a group was skipped.
     fn skip_all(&self, branch: &Branch, why: &TestVerdict) -> Tally {
         let mut tally = Tally::default();
         for test in branch.tests() {
-            let verdict = if self.is_ignored(test) { ignored(test) } else { why.clone() };
+            let verdict = if self.is_ignored(test) {
+                ignored(test)
+            } else {
+                why.clone()
+            };
             tally.count(&self.results.skip(test, &verdict));
         }
         tally
@@ -309,31 +434,54 @@ impl Scheduler<'_> {
         // `--shuffle` does not reorder a sequence, because its tests depend on their order.
         if self.options.shuffle && !group.sequence || group.shuffle {
             let own = group.seed.filter(|_| !self.options.seeded);
-            shuffled(&mut items, own.unwrap_or(self.options.seed), branch.name(), round);
+            shuffled(
+                &mut items,
+                own.unwrap_or(self.options.seed),
+                branch.name(),
+                round,
+            );
         }
         items
     }
 
     /// Runs all rounds of a test, with the slots of `permit`. Returns the verdict of the first round that failed, or of
     /// the last round if none failed.
-    fn test(&self, test: &'static Test, context: &Context, (permit, is_sequence): (Arc<Permit>, bool)) -> TestVerdict {
+    fn test(
+        &self,
+        test: &'static Test,
+        context: &Context,
+        (permit, is_sequence): (Arc<Permit>, bool),
+    ) -> TestVerdict {
         let (name, permit) = (test.path(), Mutex::new(Some(permit)));
         let _registered = running::register(&name);
         let mut around = context.surroundings.clone();
-        around.limit = test.timetrap.map_or(around.limit, |limit| attempt::scaled(limit, self.options.factor));
-        let is_pointless = || context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast();
+        around.limit = test.timetrap.map_or(around.limit, |limit| {
+            attempt::scaled(limit, self.options.factor)
+        });
+        let is_pointless = || {
+            context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast()
+        };
         let run = |run: Run<'_>| {
             // A run that is not announced, such as a round of a campaign, still shows its nodes on SIGQUIT.
-            let on_start =
-                |scope: &Scope| (running::set_attempt(&name, UnitKind::Test, scope), (run.on_start)(scope)).1;
+            let on_start = |scope: &Scope| {
+                (
+                    running::set_attempt(&name, UnitKind::Test, scope),
+                    (run.on_start)(scope),
+                )
+                    .1
+            };
             // Nextest keeps all output until the test ends, and a campaign may have thousands of further runs.
-            let is_hidden = self.options.campaign.is_some() && run.seed.is_some() && runner::is_nextest();
+            let is_hidden =
+                self.options.campaign.is_some() && run.seed.is_some() && runner::is_nextest();
             attempt::run(
                 test,
                 &around,
                 self.show(&name).filter(|_| !is_hidden),
                 self.cancel,
-                Run { on_start: &on_start, ..run },
+                Run {
+                    on_start: &on_start,
+                    ..run
+                },
             )
         };
         let mut total = TestVerdict::Passed;
@@ -345,14 +493,29 @@ impl Scheduler<'_> {
             let retried = |outcome: AttemptOutcome| {
                 let verdict = outcome.attempt.verdict();
                 let finished = Finished::new(&name, Subject::Test(test), verdict, vec![outcome]);
-                self.sink.send(Event::Retried(Box::new(finished.in_round(round, rounds))));
+                self.sink
+                    .send(Event::Retried(Box::new(finished.in_round(round, rounds))));
             };
-            let before = context.round.map_or(0, |(round, _)| (round - 1).saturating_mul(test.repeat.rounds));
+            let before = context.round.map_or(0, |(round, _)| {
+                (round - 1).saturating_mul(test.repeat.rounds)
+            });
             let (overall_round, mut of_campaign) = (before.saturating_add(own_round), None);
-            let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, retried, |number| {
-                let announce = &|scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
+            let Tried {
+                verdict,
+                mut attempts,
+                last,
+            } = retry::run(test, is_pointless, retried, |number| {
+                let announce =
+                    &|scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
                 let (sink, timetrap) = (self.sink, around.limit);
-                let attempting = Attempting { test, sink, timetrap, is_pointless: &is_pointless, announce, run: &run };
+                let attempting = Attempting {
+                    test,
+                    sink,
+                    timetrap,
+                    is_pointless: &is_pointless,
+                    announce,
+                    run: &run,
+                };
                 // A retry gets the campaign if the attempts before it have failed without reaching their nemesis.
                 match (overall_round == 1)
                     .then(|| self.campaign(attempting, &context.limiter, (&permit, is_sequence)))
@@ -378,7 +541,10 @@ impl Scheduler<'_> {
             if !total.fails() {
                 total = verdict;
             }
-            if init_failed || test.repeat.until.is_some_and(|until| tally.meets(until)) || is_pointless() {
+            if init_failed
+                || test.repeat.until.is_some_and(|until| tally.meets(until))
+                || is_pointless()
+            {
                 break;
             }
         }
@@ -396,12 +562,21 @@ impl Scheduler<'_> {
         nemesis::campaign(&Campaigning {
             attempting,
             limit: self.options.campaign?,
-            parallel: if is_sequence { 1 } else { limiter.room_for(weight(test)) },
+            parallel: if is_sequence {
+                1
+            } else {
+                limiter.room_for(weight(test))
+            },
             release: &|| drop(permit.lock().take()),
             acquire: &|| Some(Box::new(limiter.acquire(weight(test), &mut |_| {})?)),
             report: &|outcome, verdict, round| {
-                let finished = Finished::new(&test.path(), Subject::Test(test), verdict, vec![outcome]);
-                let finished = if let Some(round) = round { finished.in_round(round, OF_CAMPAIGN) } else { finished };
+                let finished =
+                    Finished::new(&test.path(), Subject::Test(test), verdict, vec![outcome]);
+                let finished = if let Some(round) = round {
+                    finished.in_round(round, OF_CAMPAIGN)
+                } else {
+                    finished
+                };
                 let headline = Rendered::of(&finished.report).headline;
                 self.results.finished(finished);
                 headline

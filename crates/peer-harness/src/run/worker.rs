@@ -44,7 +44,8 @@ const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 /// The result of a job.
 pub(super) type JobResult = Result<Option<Value>, Problem>;
 /// A job for a worker: a closure that is called on the worker's thread to create the future to run.
-pub(super) type Job = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = Result<Option<Value>, Raised>>>> + Send>;
+pub(super) type Job =
+    Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = Result<Option<Value>, Raised>>>> + Send>;
 
 /// Asks for a network that belongs to the worker's scope.
 pub(super) struct OwnNetwork {
@@ -142,13 +143,25 @@ impl Worker {
         if let Some(OwnNetwork { seed }) = network {
             threads::block_on(scope.network().require(scope.on_network_lost(), seed));
         }
-        Self { has_crashed, ..Self::within(name, spec, scope, (events, inbox), cancel) }
+        Self {
+            has_crashed,
+            ..Self::within(name, spec, scope, (events, inbox), cancel)
+        }
     }
 
     /// Creates another worker in the same scope. Only the original worker is notified of crashes in that scope.
     pub(super) fn beside(&self, name: &str) -> Self {
-        let spec = RuntimeSpec { flavor: Flavor::CurrentThread, worker_threads: None };
-        Self::within(name, spec, self.scope.clone(), mpsc::channel(), &self.cancel)
+        let spec = RuntimeSpec {
+            flavor: Flavor::CurrentThread,
+            worker_threads: None,
+        };
+        Self::within(
+            name,
+            spec,
+            self.scope.clone(),
+            mpsc::channel(),
+            &self.cancel,
+        )
     }
 
     fn within(
@@ -171,7 +184,9 @@ impl Worker {
                 run_tasks(spec, &scope, queue, &events);
             }
         };
-        let missing = threads::spawn(name, body).err().map(|error| error.to_string());
+        let missing = threads::spawn(name, body)
+            .err()
+            .map(|error| error.to_string());
         Self {
             scope,
             tasks: Some(tasks),
@@ -209,7 +224,13 @@ impl Worker {
 
     /// Like [`run`](Self::run), and calls `on_end` as soon as the job has ended or is abandoned. An abandoned job keeps
     /// running while its peers are inspected, which can take seconds. `on_end` is not called for a refused job.
-    pub(super) fn run_then(&mut self, limit: Duration, purpose: Purpose, job: Job, on_end: impl FnOnce()) -> JobResult {
+    pub(super) fn run_then(
+        &mut self,
+        limit: Duration,
+        purpose: Purpose,
+        job: Job,
+        on_end: impl FnOnce(),
+    ) -> JobResult {
         if purpose != Purpose::Cleanup {
             if let Some(report) = self.take_crash() {
                 return Err(Problem::Crashed(report));
@@ -224,11 +245,27 @@ impl Worker {
         // A peer's error that a cleanup job receives does not count as an observation by the test, so it cannot excuse
         // a crash.
         let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
-        let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
-        let poller = if purpose == Purpose::Cleanup { Poller::Unknown } else { Poller::Body };
+        let (stop, look, is_last) = (
+            Arc::clone(&self.stop),
+            Arc::clone(&self.look),
+            purpose == Purpose::OnlyWork,
+        );
+        let poller = if purpose == Purpose::Cleanup {
+            Poller::Unknown
+        } else {
+            Poller::Body
+        };
         let is_init = purpose == Purpose::Work;
-        let task =
-            Task { number: self.number, job, stop, look, is_init, is_last, poller, should_panic: self.should_panic };
+        let task = Task {
+            number: self.number,
+            job,
+            stop,
+            look,
+            is_init,
+            is_last,
+            poller,
+            should_panic: self.should_panic,
+        };
         let ended = match self.tasks.as_ref().map(|tasks| tasks.send(task)) {
             Some(Ok(())) => self.wait(limit, purpose),
             unsent => {
@@ -256,9 +293,13 @@ impl Worker {
         }
         match result {
             // A skip in a cleanup job is allowed, because it does not prevent any test from running.
-            Err(Problem::Skipped(why)) if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) => {
+            Err(Problem::Skipped(why))
+                if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) =>
+            {
                 self.scope.panics().take_skip();
-                Err(Problem::error(format!("{FAIL_ON_SKIP} forbids this skip: {why}")))
+                Err(Problem::error(format!(
+                    "{FAIL_ON_SKIP} forbids this skip: {why}"
+                )))
             }
             result => result,
         }
@@ -290,7 +331,10 @@ impl Worker {
                 // The job has already failed, and the worker thread is inspecting the nodes. Remove the deadline: the
                 // inspection has its own time limits, and its duration must not count against the job.
                 deadline = Deadline::at(None);
-            } else if let Some(grace) = self.cancel.cleanup_limit().filter(|grace| *grace < deadline.left())
+            } else if let Some(grace) = self
+                .cancel
+                .cleanup_limit()
+                .filter(|grace| *grace < deadline.left())
                 && matches!(expired, Problem::TimedOut(_))
             {
                 (deadline, expired) = (Deadline::after(grace), Problem::GraceExpired(grace));
@@ -300,7 +344,9 @@ impl Worker {
                 Ok(WorkerEvent::Crashed(report)) if purpose != Purpose::Cleanup && !is_ending => {
                     return Err(Problem::Crashed(report));
                 }
-                Ok(WorkerEvent::Done(number, result, peers)) if number == self.number => return Ok((result, *peers)),
+                Ok(WorkerEvent::Done(number, result, peers)) if number == self.number => {
+                    return Ok((result, *peers));
+                }
                 Ok(WorkerEvent::Interrupted) if purpose != Purpose::Cleanup && !is_ending => {
                     return Err(Problem::Interrupted);
                 }
@@ -333,7 +379,11 @@ impl Worker {
     }
 
     fn thread_ended(&self) -> Problem {
-        Problem::NotRun(self.missing.clone().unwrap_or_else(|| "the worker thread has already exited".to_owned()))
+        Problem::NotRun(
+            self.missing
+                .clone()
+                .unwrap_or_else(|| "the worker thread has already exited".to_owned()),
+        )
     }
 
     fn note(&mut self, event: WorkerEvent) {
@@ -352,7 +402,9 @@ impl Worker {
 
     /// Waits briefly for an abandoned job to drop the values that it owns. Returns whether the worker thread is free.
     pub(super) fn settle(&mut self) -> bool {
-        let deadline = *self.settle_by.get_or_insert_with(|| Deadline::after(STOPPED_TEST));
+        let deadline = *self
+            .settle_by
+            .get_or_insert_with(|| Deadline::after(STOPPED_TEST));
         while self.is_busy
             && let Ok(event) = self.next_event(deadline)
         {
@@ -381,8 +433,13 @@ impl Worker {
     /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers that are still
     /// running at the end of the grace period are killed.
     pub(super) fn conclude(&self, why: &str, ended: Ended) -> Conclusion {
-        self.scope
-            .conclude(Occasion::OwnerEnded { why, too_late: Box::pin(self.cancel.grace_expired()) }, ended.context())
+        self.scope.conclude(
+            Occasion::OwnerEnded {
+                why,
+                too_late: Box::pin(self.cancel.grace_expired()),
+            },
+            ended.context(),
+        )
     }
 
     /// Waits a limited time for the worker thread to exit. The limit is counted from `since`, the time at which the
@@ -399,7 +456,8 @@ impl Worker {
             && let Ok(event) = self.next_event(Deadline::at(since.checked_add(limit)))
         {
             if matches!(event, WorkerEvent::Interrupted) {
-                limit = limit.min(timeouts::whole_tenths(timeouts::now() - since) + BLOCKED_INTERRUPTED);
+                limit = limit
+                    .min(timeouts::whole_tenths(timeouts::now() - since) + BLOCKED_INTERRUPTED);
             }
             self.note(event);
         }
@@ -408,7 +466,12 @@ impl Worker {
 }
 
 /// Runs on the worker's thread: builds the runtime, and runs one task after the other.
-fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, events: &mpsc::Sender<WorkerEvent>) {
+fn run_tasks(
+    spec: RuntimeSpec,
+    scope: &Scope,
+    tasks: mpsc::Receiver<Task>,
+    events: &mpsc::Sender<WorkerEvent>,
+) {
     scope.enter_for_good();
     let _release = Release(events);
     // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's exit. This
@@ -417,10 +480,23 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
     let own = scope.clone();
     // Redirect this thread to the test's network before building the runtime, so that the runtime's threads inherit the
     // redirection.
-    let redirected = scope.network().redirect_thread().map_err(std::io::Error::other);
+    let redirected = scope
+        .network()
+        .redirect_thread()
+        .map_err(std::io::Error::other);
     match redirected.and_then(|()| spec.build(move || own.enter_for_good())) {
         Ok(runtime) => {
-            while let Ok(Task { number, job, stop, look, is_init, is_last, poller, should_panic }) = queue.recv() {
+            while let Ok(Task {
+                number,
+                job,
+                stop,
+                look,
+                is_init,
+                is_last,
+                poller,
+                should_panic,
+            }) = queue.recv()
+            {
                 let mut stopped = false;
                 let result = catch_unwind(AssertUnwindSafe(|| {
                     drive(&runtime, async {
@@ -446,13 +522,19 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                     // itself created.
                     scope::settle(scope);
                 }
-                let problem = outline.as_ref().filter(|problem| !(should_panic && problem.panic_message().is_some()));
+                let problem = outline
+                    .as_ref()
+                    .filter(|problem| !(should_panic && problem.panic_message().is_some()));
                 // Sending fails, here and below, only if the `Worker` has been dropped.
                 if problem.is_some() {
                     let _ = events.send(WorkerEvent::Ending(number));
                 }
                 let peers = Box::new(Peers::after(scope, problem));
-                let _ = events.send(WorkerEvent::Done(number, result.map_err(Raised::into_problem), peers));
+                let _ = events.send(WorkerEvent::Done(
+                    number,
+                    result.map_err(Raised::into_problem),
+                    peers,
+                ));
                 // A current-thread runtime runs tasks only during a job. After the last job, it can therefore be
                 // dropped without waiting for the scope to end. If the job was stopped, keep the runtime until the
                 // scope has ended.
@@ -467,7 +549,11 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                 // Drop the job, because its fixtures may hold resources that the next attempt needs. For example,
                 // building the runtime may have failed for lack of file descriptors.
                 drop(job);
-                let _ = events.send(WorkerEvent::Done(number, Err(Problem::NotRun(error.to_string())), Box::default()));
+                let _ = events.send(WorkerEvent::Done(
+                    number,
+                    Err(Problem::NotRun(error.to_string())),
+                    Box::default(),
+                ));
             }
         }
     }
@@ -496,7 +582,13 @@ pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
     let number = scope::existing().and_then(|scope| scope.panics().find(&message));
     let (at, location) = panic::when_and_where(&message).unzip();
     let location = location.as_deref().and_then(Location::parse);
-    Problem::Panicked(PanicProblem { message, at, location, number, backtrace: None })
+    Problem::Panicked(PanicProblem {
+        message,
+        at,
+        location,
+        number,
+        backtrace: None,
+    })
 }
 
 #[cfg(test)]
@@ -513,9 +605,20 @@ mod tests {
 
     #[test]
     fn a_job_that_cannot_run_is_leaked() {
-        let spec = RuntimeSpec { flavor: Flavor::CurrentThread, worker_threads: None };
+        let spec = RuntimeSpec {
+            flavor: Flavor::CurrentThread,
+            worker_threads: None,
+        };
         let mut worker = Worker::new("ended", spec, None, &Cancel::default(), &[], None);
-        assert!(worker.run(Duration::MAX, Purpose::OnlyWork, Box::new(|| Box::pin(async { Ok(None) }))).is_ok());
+        assert!(
+            worker
+                .run(
+                    Duration::MAX,
+                    Purpose::OnlyWork,
+                    Box::new(|| Box::pin(async { Ok(None) }))
+                )
+                .is_ok()
+        );
         while !worker.released {
             let event = worker.inbox.recv().expect("its thread ends");
             worker.note(event);
@@ -527,7 +630,10 @@ mod tests {
                 Ok(None)
             })
         });
-        assert!(matches!(worker.run(Duration::MAX, Purpose::Cleanup, job), Err(Problem::NotRun(_))));
+        assert!(matches!(
+            worker.run(Duration::MAX, Purpose::Cleanup, job),
+            Err(Problem::NotRun(_))
+        ));
         worker.conclude("the test ended", Ended::Passed);
     }
 }

@@ -45,9 +45,15 @@ pub fn main() -> ExitCode {
 /// Does what the command line asks for. If no test could be started, the error holds the messages to print and the exit
 /// status.
 fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
-    let read = CommandLine::read(std::env::args_os().skip(1)).map_err(|problem| (vec![problem], INVALID_USAGE))?;
-    let Some(arguments) = read else { return Ok(conclude(&Summary::default(), report::print(&args::help()))) };
-    let settings = arguments.settings().or_environment().map_err(|problems| (problems, INVALID_USAGE))?;
+    let read = CommandLine::read(std::env::args_os().skip(1))
+        .map_err(|problem| (vec![problem], INVALID_USAGE))?;
+    let Some(arguments) = read else {
+        return Ok(conclude(&Summary::default(), report::print(&args::help())));
+    };
+    let settings = arguments
+        .settings()
+        .or_environment()
+        .map_err(|problems| (problems, INVALID_USAGE))?;
     let mut tests = declare::tests();
     let all = tests.len();
     let problems = plan::problems(&Branch::suite(&tests));
@@ -57,16 +63,28 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     tests.retain(|test| arguments.chooses(test));
     let plan = Branch::suite(&tests);
     if arguments.libtest.list {
-        return Ok(conclude(&Summary::default(), report::list(&plan.tests(), arguments.reports.format)));
+        return Ok(conclude(
+            &Summary::default(),
+            report::list(&plan.tests(), arguments.reports.format),
+        ));
     }
     let live = arguments.libtest.nocapture || settings::shows_output_at_once();
     let under_nextest = runner::is_nextest();
-    let reports = ReportSettings { live, under_nextest, ..arguments.reports.clone() };
+    let reports = ReportSettings {
+        live,
+        under_nextest,
+        ..arguments.reports.clone()
+    };
     let (sink, events) = events();
-    let reporting = report::start(reports, events).map_err(|problem| (vec![problem.to_string()], FAILED))?;
+    let reporting =
+        report::start(reports, events).map_err(|problem| (vec![problem.to_string()], FAILED))?;
     // Under nextest, do not print panics as they happen. Nextest passes `--nocapture`, so each panic would appear
     // twice: once immediately, and once in the report of the failed test.
-    let take = if under_nextest { scope::take_panic::<false> } else { scope::take_panic::<true> };
+    let take = if under_nextest {
+        scope::take_panic::<false>
+    } else {
+        scope::take_panic::<true>
+    };
     panic::record_panics(PanicOutput::Capture(take));
     failure::observe(crate::run::shared::uses::settle_test);
     quit::watch();
@@ -75,9 +93,17 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     if let Err(error) = signals::watch(&cancel) {
         sink.note("", Note::SignalsNotWatched(error.to_string()));
     }
-    let Settings { jobs, threads, seed, factor, campaign } = settings;
+    let Settings {
+        jobs,
+        threads,
+        seed,
+        factor,
+        campaign,
+    } = settings;
     let options = Options {
-        slots: threads.unwrap_or(u32::MAX).min(slots::keep_to(jobs, placement::machines())),
+        slots: threads
+            .unwrap_or(u32::MAX)
+            .min(slots::keep_to(jobs, placement::machines())),
         live,
         keeps_output: false,
         ignored: arguments.runs_ignored(),

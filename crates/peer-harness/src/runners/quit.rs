@@ -12,7 +12,9 @@ pub(crate) fn watch() {
     static WATCHED: Once = Once::new();
     WATCHED.call_once(|| {
         let _entered = io_thread::handle().enter();
-        let Ok(mut quit) = signal(SignalKind::quit()) else { return };
+        let Ok(mut quit) = signal(SignalKind::quit()) else {
+            return;
+        };
         io_thread::spawn(async move {
             while quit.recv().await.is_some() {
                 // Capturing stacks is slow, so do it off the I/O thread. If no thread can be started, nothing is

@@ -31,7 +31,11 @@ impl ScenarioResult {
     /// # Errors
     /// If the scenario has failed.
     pub fn into_result(self) -> Result<(), String> {
-        if let Self::Failed(report) = self { Err(report) } else { Ok(()) }
+        if let Self::Failed(report) = self {
+            Err(report)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -66,16 +70,26 @@ pub fn scenario<E: Debug + 'static>(
     // The harness takes declarations that last as long as the process.
     let test: &'static Test = Box::leak(Box::new(Test {
         name: name.to_owned().leak(),
-        place: SourceLocation { file: caller.file(), line, column, written: (line, column) },
+        place: SourceLocation {
+            file: caller.file(),
+            line,
+            column,
+            written: (line, column),
+        },
         timetrap: Some(timetrap),
         is_synchronous: true,
-        body: Body::Given(Box::leak(Box::new(Given::new(move || declare::outcome(body()))))),
+        body: Body::Given(Box::leak(Box::new(Given::new(move || {
+            declare::outcome(body())
+        })))),
         ..Test::DEFAULT
     }));
     single::watch();
     let _not_plain = plain_test::NotPlain::new();
     let mut reporter = Libtest::new(false, Destination::Text(String::new()));
-    let verdict = match (single::run(&Branch::alone(test), None, &mut reporter), reporter.destination) {
+    let verdict = match (
+        single::run(&Branch::alone(test), None, &mut reporter),
+        reporter.destination,
+    ) {
         (Ok(Some(deciding)), _) if deciding.verdict.is_ok() => return ScenarioResult::Passed,
         (Ok(Some(deciding)), _) if deciding.verdict.is_skip() => {
             return ScenarioResult::Skipped(skip_reason(&deciding.verdict).unwrap_or_default());

@@ -30,7 +30,9 @@ pub(crate) enum NotRun {
     NeedsMain { what: &'static str, target: String },
     #[error("cannot start a thread for the test: {0}")]
     Thread(std::io::Error),
-    #[error("the test did not run, because a node of `{hook}` went down; its report follows at the exit")]
+    #[error(
+        "the test did not run, because a node of `{hook}` went down; its report follows at the exit"
+    )]
     NodeDown { hook: String },
 }
 
@@ -42,7 +44,11 @@ pub(crate) fn run(
 ) -> Result<Option<Deciding>, NotRun> {
     // The runner controls the number of threads and the order, so preset these settings instead of reading them from the
     // environment.
-    let settings = Settings { threads: Some(1), seed: Some(0), ..Settings::default() };
+    let settings = Settings {
+        threads: Some(1),
+        seed: Some(0),
+        ..Settings::default()
+    };
     let settings = settings.or_environment().map_err(NotRun::Invalid)?;
     slots::keep_to(settings.jobs, placement::machines());
     let options = Options {
@@ -56,7 +62,9 @@ pub(crate) fn run(
         lasting,
         ..Options::default()
     };
-    termination::guarded(|cancel| reported(|sink| _ = run::run(plan, options, cancel, sink), reporter))
+    termination::guarded(|cancel| {
+        reported(|sink| _ = run::run(plan, options, cancel, sink), reporter)
+    })
 }
 
 /// Installs the handlers of panics, signals and the exit.
@@ -76,7 +84,9 @@ pub(crate) fn reported(
     thread::scope(|threads| {
         let mut deciding: Option<Deciding> = None;
         let run = move || run(&sink);
-        let scheduler = thread::Builder::new().name("scheduler".to_owned()).spawn_scoped(threads, run);
+        let scheduler = thread::Builder::new()
+            .name("scheduler".to_owned())
+            .spawn_scoped(threads, run);
         let scheduler = scheduler.map_err(NotRun::Thread)?;
         // Print the reports on this thread, because libtest captures this thread's output.
         while let Ok(event) = events.next(Duration::MAX) {
@@ -109,13 +119,18 @@ pub(crate) struct Deciding {
 impl Deciding {
     fn of(report: &Report) -> Self {
         let is_test = report.test().is_some();
-        let problem = report.decisive().and_then(|attempt| attempt.problem.as_ref());
+        let problem = report
+            .decisive()
+            .and_then(|attempt| attempt.problem.as_ref());
         Self {
             verdict: report.verdict.clone(),
             is_test,
             // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check, not a panic of a
             // hook.
-            panic: problem.filter(|_| is_test).and_then(|problem| problem.panic_message()).map(str::to_owned),
+            panic: problem
+                .filter(|_| is_test)
+                .and_then(|problem| problem.panic_message())
+                .map(str::to_owned),
         }
     }
 
@@ -124,7 +139,9 @@ impl Deciding {
     fn choose(before: Option<Self>, new: Self) -> Option<Self> {
         match before {
             Some(before) if before.verdict.fails() && !new.verdict.fails() => Some(before),
-            Some(before) if !new.is_test && !new.verdict.fails() || new.verdict.is_skip() => Some(before),
+            Some(before) if !new.is_test && !new.verdict.fails() || new.verdict.is_skip() => {
+                Some(before)
+            }
             _ => Some(new),
         }
     }

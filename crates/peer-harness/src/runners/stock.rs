@@ -18,7 +18,8 @@ use crate::run::{self, Due, Hooks, Results};
 use crate::{ending, plain_test, termination};
 
 /// One error message for each mistake in this executable's declarations.
-static PROBLEMS: LazyLock<Vec<String>> = LazyLock::new(|| plan::problems(&Branch::suite(&declare::tests())));
+static PROBLEMS: LazyLock<Vec<String>> =
+    LazyLock::new(|| plan::problems(&Branch::suite(&declare::tests())));
 
 /// Runs a `#[peer_test]` under libtest. The `#[test]` function that the macro generates calls it.
 ///
@@ -27,9 +28,13 @@ static PROBLEMS: LazyLock<Vec<String>> = LazyLock::new(|| plan::problems(&Branch
 /// can compare it with the expected message.
 #[track_caller]
 pub fn run_test(module: &str, name: &str) {
-    let found = TESTS.iter().find(|test| test.module == module && test.name == name);
+    let found = TESTS
+        .iter()
+        .find(|test| test.module == module && test.name == name);
     let Some(test) = found else {
-        panic!("peer: test `{module}::{name}` is missing from the table of tests of this executable")
+        panic!(
+            "peer: test `{module}::{name}` is missing from the table of tests of this executable"
+        )
     };
     single::watch();
     let _not_plain = plain_test::NotPlain::new();
@@ -43,8 +48,8 @@ pub fn run_test(module: &str, name: &str) {
         });
     }
     let mut reporter = Libtest::new(runner::is_nextest(), Destination::Captured);
-    let deciding =
-        check(&plan).and_then(|()| single::run(&plan, lasts.then(report::live_sink).cloned(), &mut reporter));
+    let deciding = check(&plan)
+        .and_then(|()| single::run(&plan, lasts.then(report::live_sink).cloned(), &mut reporter));
     if lasts {
         close_groups(Due::Finished);
     }
@@ -61,7 +66,11 @@ fn close_groups(due: Due) {
         return;
     }
     let close = |sink: &EventSink| {
-        let hooks = Hooks { cancel: &termination::CANCEL, sink, results: &Results::new(sink, 0, false) };
+        let hooks = Hooks {
+            cancel: &termination::CANCEL,
+            sink,
+            results: &Results::new(sink, 0, false),
+        };
         for (open, has_failed) in groups {
             hooks.close(open, (Vec::new(), has_failed), &|_| None);
         }
@@ -81,7 +90,10 @@ fn check(plan: &Branch) -> Result<(), NotRun> {
     if !PROBLEMS.is_empty() {
         return Err(NotRun::Invalid(PROBLEMS.clone()));
     }
-    let needs_main = |what| NotRun::NeedsMain { what, target: name::of_program(&name::own_path()) };
+    let needs_main = |what| NotRun::NeedsMain {
+        what,
+        target: name::of_program(&name::own_path()),
+    };
     if plan.any(&|branch| branch.group.repeat != Repeat::ONCE) {
         // A repeated group runs all its tests together in each round, but libtest runs the tests one by one.
         return Err(needs_main("is repeated"));
@@ -101,7 +113,9 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, NotRun>) {
         ShouldPanic::With(expected) => Some(expected),
     };
     let deciding = deciding.and_then(|deciding| match deciding.as_ref().map(|it| &it.verdict) {
-        Some(TestVerdict::Skipped(SkippedBy::Init(hook))) => Err(NotRun::NodeDown { hook: hook.clone() }),
+        Some(TestVerdict::Skipped(SkippedBy::Init(hook))) => {
+            Err(NotRun::NodeDown { hook: hook.clone() })
+        }
         _ => Ok(deciding),
     });
     match (deciding, expected) {
@@ -110,11 +124,21 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, NotRun>) {
         (Err(why), Some(_)) => report::problems(&[why.to_string()]),
         // The test was skipped, or was repeated zero times. Libtest cannot report a skip, so make this
         // `#[should_panic]` test pass by raising the expected panic.
-        (Ok(deciding), Some(expected)) if deciding.as_ref().is_none_or(|deciding| deciding.verdict.is_skip()) => {
+        (Ok(deciding), Some(expected))
+            if deciding
+                .as_ref()
+                .is_none_or(|deciding| deciding.verdict.is_skip()) =>
+        {
             resume_unwind(Box::new(expected))
         }
         // Libtest compares the message with the expected one. It fails a test that does not panic.
-        (Ok(Some(Deciding { panic: Some(message), .. })), Some(_)) => resume_unwind(Box::new(message)),
+        (
+            Ok(Some(Deciding {
+                panic: Some(message),
+                ..
+            })),
+            Some(_),
+        ) => resume_unwind(Box::new(message)),
         (Ok(_), Some(_)) => {}
         (Ok(Some(deciding)), None) if deciding.verdict.fails() => {
             ending::test_failed();

@@ -6,12 +6,23 @@ use peer_base::util::variables::KNOWN;
 const PREFIX: &str = "PEER_";
 
 /// Likely variables of a server that resemble ours by chance.
-const FOREIGN: [&str; 6] = ["PEER_GRACE", "PEER_GUID", "PEER_HOST", "PEER_NET", "PEER_SEEDS", "PEER_SPEED"];
+const FOREIGN: [&str; 6] = [
+    "PEER_GRACE",
+    "PEER_GUID",
+    "PEER_HOST",
+    "PEER_NET",
+    "PEER_SEEDS",
+    "PEER_SPEED",
+];
 
 /// Returns the variable that the unknown `name` probably stands for.
 pub(super) fn meant(name: &str) -> Option<&'static str> {
-    let (typed, known) = (name.to_ascii_uppercase(), || KNOWN.iter().map(|known| known.name));
-    let is_foreign = !typed.starts_with(PREFIX) || FOREIGN.contains(&&*typed) || name.ends_with(char::is_numeric);
+    let (typed, known) = (name.to_ascii_uppercase(), || {
+        KNOWN.iter().map(|known| known.name)
+    });
+    let is_foreign = !typed.starts_with(PREFIX)
+        || FOREIGN.contains(&&*typed)
+        || name.ends_with(char::is_numeric);
     if is_foreign || known().any(|known| known == name) {
         return None;
     }
@@ -19,7 +30,9 @@ pub(super) fn meant(name: &str) -> Option<&'static str> {
     let distance = |known: &&str| strsim::osa_distance(&typed, known);
     let is_near = |known: &&str| distance(known) <= ((known.len() - PREFIX.len()) / 4).min(2);
     let continues = |known: &&str| known.starts_with(&format!("{typed}_"));
-    known().filter(|known| is_near(known) || continues(known)).min_by_key(distance)
+    known()
+        .filter(|known| is_near(known) || continues(known))
+        .min_by_key(distance)
 }
 
 #[cfg(test)]
@@ -39,8 +52,13 @@ mod tests {
         ] {
             assert_eq!(meant(typed), Some(known));
         }
-        assert_eq!(["PEER_STRICT_TLS", "PEER_DUMP_INTERVAL"].map(meant), [None; 2]);
-        for rest in "ID IPS ADDR HOST PORT URL SEEDS SEED1 DATA_DIR TIMEOUT TEST_FAILS TAGS TERMINAL STRICT".split(' ')
+        assert_eq!(
+            ["PEER_STRICT_TLS", "PEER_DUMP_INTERVAL"].map(meant),
+            [None; 2]
+        );
+        for rest in
+            "ID IPS ADDR HOST PORT URL SEEDS SEED1 DATA_DIR TIMEOUT TEST_FAILS TAGS TERMINAL STRICT"
+                .split(' ')
         {
             assert_eq!(meant(&format!("PEER_{rest}")), None, "{rest}");
         }

@@ -25,7 +25,11 @@ pub(super) enum Kind {
     IntermediateRead,
     LostUpdate,
     Internal,
-    Cycle { name: &'static str, meaning: &'static str, is_real_time: bool },
+    Cycle {
+        name: &'static str,
+        meaning: &'static str,
+        is_real_time: bool,
+    },
 }
 
 impl Kind {
@@ -42,9 +46,16 @@ impl Kind {
             1 => ("G-single", "read skew"),
             _ if are_adjacent && classes.len() == 2 => ("G2-item", "write skew"),
             _ if are_adjacent => ("G2-item", "a cycle with adjacent read-write dependencies"),
-            _ => ("G-nonadjacent", "a cycle with separate read-write dependencies, such as a long fork"),
+            _ => (
+                "G-nonadjacent",
+                "a cycle with separate read-write dependencies, such as a long fork",
+            ),
         };
-        Self::Cycle { name, meaning, is_real_time }
+        Self::Cycle {
+            name,
+            meaning,
+            is_real_time,
+        }
     }
 
     fn name(self) -> String {
@@ -59,8 +70,16 @@ impl Kind {
             Self::LostAppend => "lost append",
             Self::LostUpdate => "lost update",
             Self::Internal => "internal inconsistency",
-            Self::Cycle { name, meaning, is_real_time: true } => return format!("{name}-realtime ({meaning})"),
-            Self::Cycle { name, meaning, is_real_time: false } => return format!("{name} ({meaning})"),
+            Self::Cycle {
+                name,
+                meaning,
+                is_real_time: true,
+            } => return format!("{name}-realtime ({meaning})"),
+            Self::Cycle {
+                name,
+                meaning,
+                is_real_time: false,
+            } => return format!("{name} ({meaning})"),
         }
         .to_owned()
     }
@@ -68,13 +87,18 @@ impl Kind {
 
 /// Whether a transaction appended after a value that its read of the same key had missed.
 fn is_lost_update(cycle: &[Link]) -> bool {
-    let [(_, one), (_, other)] = *cycle else { return false };
-    [(one, other), (other, one)].into_iter().any(|reasons| match reasons {
-        (Reason::Missed { list: read, .. }, Reason::Followed { list, .. } | Reason::Unread { list, .. }) => {
-            read == list
-        }
-        _ => false,
-    })
+    let [(_, one), (_, other)] = *cycle else {
+        return false;
+    };
+    [(one, other), (other, one)]
+        .into_iter()
+        .any(|reasons| match reasons {
+            (
+                Reason::Missed { list: read, .. },
+                Reason::Followed { list, .. } | Reason::Unread { list, .. },
+            ) => read == list,
+            _ => false,
+        })
 }
 
 /// The first example of each kind of anomaly. Their `what` is empty until one of them is chosen.
@@ -87,7 +111,12 @@ impl Anomalies {
     }
 
     /// Adds an anomaly. `sentence` calls the first of the `transactions` `T1`, and that one has the wrong reply.
-    pub(super) fn add(&mut self, kind: Kind, transactions: &[usize], sentence: impl FnOnce() -> String) {
+    pub(super) fn add(
+        &mut self,
+        kind: Kind,
+        transactions: &[usize],
+        sentence: impl FnOnce() -> String,
+    ) {
         self.0.entry(kind).or_insert_with(|| Anomaly {
             what: String::new(),
             transactions: transactions.to_vec(),
@@ -100,9 +129,12 @@ impl Anomalies {
     pub(super) fn add_cycle(&mut self, versions: &Versions<'_>, links: Vec<Link>) {
         let transactions: Vec<usize> = links.iter().map(|(transaction, _)| *transaction).collect();
         // No single transaction is to blame. The cycle became certain with the last reply.
-        let last = transactions.iter().max_by_key(|index| versions.transactions[**index].end);
-        let dependency =
-            |(at, (_, reason)): (usize, &Link)| dependency(versions, label(at), label((at + 1) % links.len()), *reason);
+        let last = transactions
+            .iter()
+            .max_by_key(|index| versions.transactions[**index].end);
+        let dependency = |(at, (_, reason)): (usize, &Link)| {
+            dependency(versions, label(at), label((at + 1) % links.len()), *reason)
+        };
         let anomaly = Anomaly {
             what: String::new(),
             wrong: last.copied().unwrap_or_default(),
@@ -121,7 +153,10 @@ impl Anomalies {
         };
         if !self.is_empty() {
             let others: Vec<String> = self.0.into_keys().map(Kind::name).collect();
-            anomaly.sentences.push(format!("other anomalies in this history: {}", others.join(", ")));
+            anomaly.sentences.push(format!(
+                "other anomalies in this history: {}",
+                others.join(", ")
+            ));
         }
         Some(anomaly)
     }
@@ -130,17 +165,44 @@ impl Anomalies {
 fn dependency(versions: &Versions<'_>, from: String, to: String, reason: Reason) -> Dependency {
     let key = |list: usize| versions.lists[list].key.escape_debug();
     let because = match reason {
-        Reason::Followed { list, earlier, later } => {
-            format!("{to} appended {later} to {} after the {earlier} of {from}", key(list))
+        Reason::Followed {
+            list,
+            earlier,
+            later,
+        } => {
+            format!(
+                "{to} appended {later} to {} after the {earlier} of {from}",
+                key(list)
+            )
         }
-        Reason::Unread { list, earlier, later } => {
-            format!("a read of {} has the {earlier} of {from}, but not yet the {later} that {to} appended", key(list))
+        Reason::Unread {
+            list,
+            earlier,
+            later,
+        } => {
+            format!(
+                "a read of {} has the {earlier} of {from}, but not yet the {later} that {to} appended",
+                key(list)
+            )
         }
-        Reason::Extended { list, earlier, later } => {
-            format!("{from} appended {earlier} to {}, which it saw without the {later} that {to} appended", key(list))
+        Reason::Extended {
+            list,
+            earlier,
+            later,
+        } => {
+            format!(
+                "{from} appended {earlier} to {}, which it saw without the {later} that {to} appended",
+                key(list)
+            )
         }
-        Reason::Read { list, value } => format!("{to} read the {value} that {from} appended to {}", key(list)),
-        Reason::Missed { list, value } => format!("{from} read {} without the {value} that {to} appended", key(list)),
+        Reason::Read { list, value } => format!(
+            "{to} read the {value} that {from} appended to {}",
+            key(list)
+        ),
+        Reason::Missed { list, value } => format!(
+            "{from} read {} without the {value} that {to} appended",
+            key(list)
+        ),
         Reason::RealTime => format!("{from} was acknowledged before {to} began"),
     };
     let kind = match reason.class() {
@@ -149,5 +211,10 @@ fn dependency(versions: &Versions<'_>, from: String, to: String, reason: Reason)
         Class::ReadWrite => "rw",
         Class::RealTime => "real-time",
     };
-    Dependency { text: format!("{from} comes before {to}, because {because}"), from, to, kind }
+    Dependency {
+        text: format!("{from} comes before {to}, because {because}"),
+        from,
+        to,
+        kind,
+    }
 }

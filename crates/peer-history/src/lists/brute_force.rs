@@ -35,18 +35,26 @@ fn execute(steps: &[Step], state: &State) -> (State, Vec<Vec<u64>>) {
 /// Whether `transaction` can commit next. `states` has the states that it may read, up to the latest one.
 fn can_commit(transaction: &Transaction, states: &[State], isolation: Isolation) -> bool {
     let (steps, latest) = (&transaction.input, &states[states.len() - 1]);
-    let Some(lists) = transaction.output() else { return true };
+    let Some(lists) = transaction.output() else {
+        return true;
+    };
     let list = |state: &State, step: &Step| state.get(step.key()).cloned().unwrap_or_default();
     match isolation {
         Isolation::ReadCommitted => {
             let reads = (0..steps.len()).filter(|at| steps[*at].is_read());
             reads.zip(lists).all(|(at, read)| {
                 let with_own_appends = (0..=at).map(|done| execute(&steps[..done], latest).0);
-                states.iter().cloned().chain(with_own_appends).any(|state| list(&state, &steps[at]) == *read)
+                states
+                    .iter()
+                    .cloned()
+                    .chain(with_own_appends)
+                    .any(|state| list(&state, &steps[at]) == *read)
             })
         }
         Isolation::Snapshot | Isolation::StrongSnapshot => states.iter().any(|snapshot| {
-            let has_conflict = steps.iter().any(|step| !step.is_read() && list(snapshot, step) != list(latest, step));
+            let has_conflict = steps
+                .iter()
+                .any(|step| !step.is_read() && list(snapshot, step) != list(latest, step));
             !has_conflict && execute(steps, snapshot).1 == *lists
         }),
         _ => execute(steps, latest).1 == *lists,
@@ -55,12 +63,23 @@ fn can_commit(transaction: &Transaction, states: &[State], isolation: Isolation)
 
 /// Whether some order commits all acknowledged transactions of `rest`, and any of its unknown ones. `states` has the
 /// initial state, and the state after each transaction of `done`.
-fn is_possible(done: &[&Transaction], rest: &[&Transaction], states: &[State], isolation: Isolation) -> bool {
+fn is_possible(
+    done: &[&Transaction],
+    rest: &[&Transaction],
+    states: &[State],
+    isolation: Isolation,
+) -> bool {
     let succeeds_with = |at: usize| {
         let (next, others) = (rest[at], [&rest[..at], &rest[at + 1..]].concat());
-        let is_timed = matches!(isolation, Isolation::StrongSnapshot | Isolation::StrictSerializable);
+        let is_timed = matches!(
+            isolation,
+            Isolation::StrongSnapshot | Isolation::StrictSerializable
+        );
         let is_too_early = is_timed && others.iter().any(|it| it.precedes(next));
-        let oldest = done.iter().rposition(|it| is_timed && it.precedes(next)).map_or(0, |at| at + 1);
+        let oldest = done
+            .iter()
+            .rposition(|it| is_timed && it.precedes(next))
+            .map_or(0, |at| at + 1);
         !next.has_failed() && !is_too_early && can_commit(next, &states[oldest..], isolation) && {
             let states = [states, &[execute(&next.input, &states[states.len() - 1]).0]].concat();
             is_possible(&[done, &[next]].concat(), &others, &states, isolation)
@@ -75,16 +94,25 @@ fn random_history(random: &mut Xoshiro256PlusPlus, ends_with_read: bool) -> Vec<
     let (mut all, mut states, mut value) = (Vec::new(), vec![State::new()], 0);
     let mut record = |steps, outcome, begin: u64, took: u64| {
         let begun = Operation::begun(all.len(), "", steps, Duration::from_secs(2 * begin));
-        all.push(Operation { outcome, end: begun.begin + Duration::from_secs(2 * took + 1), ..begun });
+        all.push(Operation {
+            outcome,
+            end: begun.begin + Duration::from_secs(2 * took + 1),
+            ..begun
+        });
     };
     for turn in 0..random.random_range(2..=5) {
         let mut steps = Vec::new();
         for _ in 0..random.random_range(1..=3) {
             let key = KEYS[random.random_range(0..KEYS.len())].to_owned();
             value += 1;
-            steps.push(if random.random() { Step::Read(key) } else { Step::Append(key, value) });
+            steps.push(if random.random() {
+                Step::Read(key)
+            } else {
+                Step::Append(key, value)
+            });
         }
-        let [mut lists, other] = [(); 2].map(|()| execute(&steps, &states[random.random_range(0..states.len())]).1);
+        let [mut lists, other] =
+            [(); 2].map(|()| execute(&steps, &states[random.random_range(0..states.len())]).1);
         for (list, other) in lists.iter_mut().zip(other) {
             match random.random_range(0..60) {
                 0..10 => *list = other,
@@ -100,7 +128,12 @@ fn random_history(random: &mut Xoshiro256PlusPlus, ends_with_read: bool) -> Vec<
             _ => (Outcome::Ok(lists), true),
         };
         states.extend(is_applied.then(|| execute(&steps, &states[states.len() - 1]).0));
-        record(steps, outcome, turn + random.random_range(0..3), random.random_range(0..3));
+        record(
+            steps,
+            outcome,
+            turn + random.random_range(0..3),
+            random.random_range(0..3),
+        );
     }
     if ends_with_read {
         let steps = KEYS.map(|key| Step::Read(key.to_owned())).to_vec();
@@ -119,17 +152,30 @@ fn the_checker_agrees_with_a_search_through_all_executions() {
         let ends_with_read = seed % 2 == 0;
         let history = random_history(&mut Xoshiro256PlusPlus::seed_from_u64(seed), ends_with_read);
         let violated = LEVELS.map(|level| {
-            let (verdict, all) = (check(&history, level).verdict, history.iter().collect::<Vec<_>>());
+            let (verdict, all) = (
+                check(&history, level).verdict,
+                history.iter().collect::<Vec<_>>(),
+            );
             let is_invalid = matches!(verdict, Verdict::Invalid(_));
             // The order of two appends that no read returned is unknown. Only snapshot isolation can depend on it.
-            if is_invalid || ends_with_read || !matches!(level, Isolation::Snapshot | Isolation::StrongSnapshot) {
+            if is_invalid
+                || ends_with_read
+                || !matches!(level, Isolation::Snapshot | Isolation::StrongSnapshot)
+            {
                 let is_possible = is_possible(&[], &all, &[State::new()], level);
-                assert_ne!(is_invalid, is_possible, "seed {seed}, {level}: {verdict:?}\n{history:#?}");
+                assert_ne!(
+                    is_invalid, is_possible,
+                    "seed {seed}, {level}: {verdict:?}\n{history:#?}"
+                );
             }
             is_invalid
         });
         combinations.insert(violated);
     }
     // Each level is the weakest violated one, or none is, or both `StrongSnapshot` and `Serializable` are.
-    assert_eq!(combinations.len(), LEVELS.len() + 2, "the histories must tell all levels apart: {combinations:?}");
+    assert_eq!(
+        combinations.len(),
+        LEVELS.len() + 2,
+        "the histories must tell all levels apart: {combinations:?}"
+    );
 }

@@ -18,11 +18,23 @@ pub(super) enum Vertex {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
     /// A read has the `later` value of the second transaction after the `earlier` value of the first one.
-    Followed { list: usize, earlier: u64, later: u64 },
+    Followed {
+        list: usize,
+        earlier: u64,
+        later: u64,
+    },
     /// The longest read ends with the `earlier` value of the first transaction, and lacks the `later` value.
-    Unread { list: usize, earlier: u64, later: u64 },
+    Unread {
+        list: usize,
+        earlier: u64,
+        later: u64,
+    },
     /// The first transaction appended its `earlier` value to a snapshot that lacks the `later` value.
-    Extended { list: usize, earlier: u64, later: u64 },
+    Extended {
+        list: usize,
+        earlier: u64,
+        later: u64,
+    },
     /// The second transaction read this value of the first one.
     Read { list: usize, value: u64 },
     /// The first transaction did not read this value of the second one.
@@ -43,7 +55,9 @@ pub(super) enum Class {
 impl Reason {
     pub(super) fn class(self) -> Class {
         match self {
-            Self::Followed { .. } | Self::Unread { .. } | Self::Extended { .. } => Class::WriteWrite,
+            Self::Followed { .. } | Self::Unread { .. } | Self::Extended { .. } => {
+                Class::WriteWrite
+            }
             Self::Read { .. } => Class::WriteRead,
             Self::Missed { .. } => Class::ReadWrite,
             Self::RealTime => Class::RealTime,
@@ -68,12 +82,27 @@ pub(super) struct Dependencies {
 
 /// Returns the dependencies that matter at this level. The reads must have no anomaly.
 pub(super) fn all(versions: &Versions<'_>, isolation: Isolation) -> Dependencies {
-    let mut all = Dependencies { transactions: versions.transactions.len(), junctions: Vec::new(), edges: Vec::new() };
+    let mut all = Dependencies {
+        transactions: versions.transactions.len(),
+        junctions: Vec::new(),
+        edges: Vec::new(),
+    };
     for (number, list) in versions.lists.iter().enumerate() {
-        let order: Vec<Append> = list.order.iter().filter_map(|value| list.append_of(*value)).collect();
-        let is_unread = |append: &&Append| append.position.is_none() && versions.is_committed(append.transaction);
+        let order: Vec<Append> = list
+            .order
+            .iter()
+            .filter_map(|value| list.append_of(*value))
+            .collect();
+        let is_unread = |append: &&Append| {
+            append.position.is_none() && versions.is_committed(append.transaction)
+        };
         let unread: Vec<Append> = list.appends.iter().filter(is_unread).copied().collect();
-        let key = KeyDependencies { number, list, order, unread };
+        let key = KeyDependencies {
+            number,
+            list,
+            order,
+            unread,
+        };
         all.add_writes(&key);
         if isolation >= Isolation::Snapshot {
             all.add_missed_writes(&key);
@@ -97,7 +126,11 @@ struct KeyDependencies<'a> {
 impl Dependencies {
     fn add(&mut self, from: usize, to: usize, reason: Reason) {
         if from != to {
-            self.edges.push(Edge { from: Vertex::Transaction(from), to: Vertex::Transaction(to), reason });
+            self.edges.push(Edge {
+                from: Vertex::Transaction(from),
+                to: Vertex::Transaction(to),
+                reason,
+            });
         }
     }
 
@@ -110,18 +143,33 @@ impl Dependencies {
     fn add_writes(&mut self, key: &KeyDependencies<'_>) {
         let list = key.number;
         for (one, next) in key.order.iter().zip(key.order.iter().skip(1)) {
-            let reason = Reason::Followed { list, earlier: one.value, later: next.value };
+            let reason = Reason::Followed {
+                list,
+                earlier: one.value,
+                later: next.value,
+            };
             self.add(one.transaction, next.transaction, reason);
         }
         if let Some(last) = key.order.last() {
             for next in &key.unread {
-                let reason = Reason::Unread { list, earlier: last.value, later: next.value };
+                let reason = Reason::Unread {
+                    list,
+                    earlier: last.value,
+                    later: next.value,
+                };
                 self.add(last.transaction, next.transaction, reason);
             }
         }
         for read in &key.list.reads {
             if let Some(seen) = key.order[..key.list.snapshot(read).len()].last() {
-                self.add(seen.transaction, read.transaction, Reason::Read { list, value: seen.value });
+                self.add(
+                    seen.transaction,
+                    read.transaction,
+                    Reason::Read {
+                        list,
+                        value: seen.value,
+                    },
+                );
             }
         }
     }
@@ -129,7 +177,10 @@ impl Dependencies {
     /// Adds the dependencies from each reader to the writers of the next version.
     fn add_missed_writes(&mut self, key: &KeyDependencies<'_>) {
         let (list, mut latest_readers) = (key.number, Vec::new());
-        let missed = |append: &Append| Reason::Missed { list, value: append.value };
+        let missed = |append: &Append| Reason::Missed {
+            list,
+            value: append.value,
+        };
         for read in &key.list.reads {
             match key.order.get(key.list.snapshot(read).len()) {
                 Some(next) => self.add(read.transaction, next.transaction, missed(next)),
@@ -137,16 +188,29 @@ impl Dependencies {
             }
         }
         // At most one of these readers also appends. Two of them would be a lost update.
-        if let Some(next) = latest_readers.iter().find_map(|reader| key.list.appends_by(*reader).first()) {
-            latest_readers.iter().for_each(|reader| self.add(*reader, next.transaction, missed(next)));
+        if let Some(next) = latest_readers
+            .iter()
+            .find_map(|reader| key.list.appends_by(*reader).first())
+        {
+            latest_readers
+                .iter()
+                .for_each(|reader| self.add(*reader, next.transaction, missed(next)));
             for later in &key.unread {
-                let reason = Reason::Extended { list, earlier: next.value, later: later.value };
+                let reason = Reason::Extended {
+                    list,
+                    earlier: next.value,
+                    later: later.value,
+                };
                 self.add(next.transaction, later.transaction, reason);
             }
         } else if let Some(first) = key.unread.first().filter(|_| !latest_readers.is_empty()) {
             let junction = self.junction(first.transaction);
             for reader in latest_readers {
-                self.edges.push(Edge { from: Vertex::Transaction(reader), to: junction, reason: missed(first) });
+                self.edges.push(Edge {
+                    from: Vertex::Transaction(reader),
+                    to: junction,
+                    reason: missed(first),
+                });
             }
             for next in &key.unread {
                 self.edges.push(Edge {
@@ -161,17 +225,29 @@ impl Dependencies {
     /// Adds a chain with a junction for each acknowledgement. A transaction follows the last one before its beginning.
     fn add_real_time(&mut self, versions: &Versions<'_>) {
         let all = versions.transactions;
-        let mut acknowledged: Vec<usize> = (0..all.len()).filter(|index| all[*index].is_ok()).collect();
+        let mut acknowledged: Vec<usize> =
+            (0..all.len()).filter(|index| all[*index].is_ok()).collect();
         acknowledged.sort_by_key(|index| all[*index].end);
         let (mut acknowledged, mut last) = (acknowledged.into_iter().peekable(), None);
-        let edge = |from, to| Edge { from, to, reason: Reason::RealTime };
+        let edge = |from, to| Edge {
+            from,
+            to,
+            reason: Reason::RealTime,
+        };
         for index in (0..all.len()).filter(|index| versions.is_committed(*index)) {
-            while let Some(earlier) = acknowledged.next_if(|earlier| all[*earlier].precedes(all[index])) {
+            while let Some(earlier) =
+                acknowledged.next_if(|earlier| all[*earlier].precedes(all[index]))
+            {
                 let junction = self.junction(earlier);
-                self.edges.push(edge(Vertex::Transaction(earlier), junction));
-                self.edges.extend(last.replace(junction).map(|previous| edge(previous, junction)));
+                self.edges
+                    .push(edge(Vertex::Transaction(earlier), junction));
+                self.edges.extend(
+                    last.replace(junction)
+                        .map(|previous| edge(previous, junction)),
+                );
             }
-            self.edges.extend(last.map(|junction| edge(junction, Vertex::Transaction(index))));
+            self.edges
+                .extend(last.map(|junction| edge(junction, Vertex::Transaction(index))));
         }
     }
 }

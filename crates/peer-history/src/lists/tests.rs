@@ -2,21 +2,33 @@
 
 use std::time::Duration;
 
-use super::Isolation::{self, ReadCommitted, Serializable, Snapshot, StrictSerializable, StrongSnapshot};
+use super::Isolation::{
+    self, ReadCommitted, Serializable, Snapshot, StrictSerializable, StrongSnapshot,
+};
 use super::transaction::Transaction;
 use super::{Lists, Step};
 use crate::checker::Doubt;
 use crate::tests::{AMPLE, explanation, failed, sequence, unknown};
 use crate::{Checked, Limits, Outcome, Verdict, decide, file};
 
-pub(super) const LEVELS: [Isolation; 5] = [ReadCommitted, Snapshot, StrongSnapshot, Serializable, StrictSerializable];
+pub(super) const LEVELS: [Isolation; 5] = [
+    ReadCommitted,
+    Snapshot,
+    StrongSnapshot,
+    Serializable,
+    StrictSerializable,
+];
 
 /// Parses transactions that run one after the other, such as `"x+1 y=; x=1 y+2 fail"`. `x+1` appends 1, and `x=12` reads
 /// `[1, 2]`. The words `fail`, `unknown` and `final` mark a transaction.
 fn history(text: &str) -> Vec<Transaction> {
     let transaction = |text: &str| {
         let (mut steps, mut lists) = (Vec::new(), Vec::new());
-        let digits = |text: &str| text.bytes().map(|digit| u64::from(digit - b'0')).collect::<Vec<_>>();
+        let digits = |text: &str| {
+            text.bytes()
+                .map(|digit| u64::from(digit - b'0'))
+                .collect::<Vec<_>>()
+        };
         for word in text.split_whitespace() {
             if let Some((key, value)) = word.split_once('+') {
                 steps.push(Step::Append(key.to_owned(), digits(value)[0]));
@@ -25,16 +37,37 @@ fn history(text: &str) -> Vec<Transaction> {
                 lists.push(digits(values));
             }
         }
-        let outcome = if text.contains("fail") { failed() } else { Outcome::Ok(lists) };
-        (steps, if text.contains("unknown") { unknown() } else { outcome })
+        let outcome = if text.contains("fail") {
+            failed()
+        } else {
+            Outcome::Ok(lists)
+        };
+        (
+            steps,
+            if text.contains("unknown") {
+                unknown()
+            } else {
+                outcome
+            },
+        )
     };
     let mut all = sequence(text.split(';').map(transaction));
-    all.iter_mut().zip(text.split(';')).for_each(|(transaction, text)| transaction.is_final = text.contains("final"));
+    all.iter_mut()
+        .zip(text.split(';'))
+        .for_each(|(transaction, text)| transaction.is_final = text.contains("final"));
     all
 }
 
 pub(super) fn check(history: &[Transaction], isolation: Isolation) -> Checked {
-    decide::<Lists>(history, isolation, Limits { bytes: usize::MAX, ..AMPLE }, Duration::ZERO)
+    decide::<Lists>(
+        history,
+        isolation,
+        Limits {
+            bytes: usize::MAX,
+            ..AMPLE
+        },
+        Duration::ZERO,
+    )
 }
 
 /// Whether `level` forbids all that `other` forbids.
@@ -67,8 +100,16 @@ fn each_anomaly_is_forbidden_from_its_level_on() {
         ("x+1 y=1; y+1 x=1", ReadCommitted, "G1c "),
         ("x+1; x=1; x+2; x=2 final", ReadCommitted, "lost append"),
         ("x+1; x+2; x=1 final", ReadCommitted, "lost append"),
-        ("x+1; x+2 unknown; x=12; x=1 final", ReadCommitted, "lost append"),
-        ("x+1 y+2 unknown; z+3; x=1; y= final", ReadCommitted, "lost append"),
+        (
+            "x+1; x+2 unknown; x=12; x=1 final",
+            ReadCommitted,
+            "lost append",
+        ),
+        (
+            "x+1 y+2 unknown; z+3; x=1; y= final",
+            ReadCommitted,
+            "lost append",
+        ),
         ("x+1 fail; x=1; x+1; x=1", ReadCommitted, "G1a"),
         ("x= x+2; x+1; x=12", Snapshot, "G-single (lost update)"),
         ("x= x+1; x= x+2", Snapshot, "lost update"),
@@ -83,7 +124,11 @@ fn each_anomaly_is_forbidden_from_its_level_on() {
         ("x=1; x+1", StrongSnapshot, "G1c-realtime"),
     ] {
         for level in LEVELS {
-            expect(&history(text), level, includes(level, weakest).then_some(name));
+            expect(
+                &history(text),
+                level,
+                includes(level, weakest).then_some(name),
+            );
         }
     }
 }
@@ -91,13 +136,29 @@ fn each_anomaly_is_forbidden_from_its_level_on() {
 #[test]
 fn each_anomaly_of_concurrent_transactions_is_forbidden_from_its_level_on() {
     for (text, seconds, weakest, name) in [
-        ("x= y+1; y= x+1; x=1 y=1", &[(0, 2), (1, 3), (4, 5)][..], Serializable, "G2-item (write skew)"),
-        ("x= y+1; x+1; y= z+1; z=1", &[(0, 9), (1, 2), (3, 4), (10, 11)], StrictSerializable, "G2-item-realtime"),
-        ("x+1; x=1; x=", &[(0, 9), (1, 2), (3, 4)], StrongSnapshot, "G-single-realtime (stale read)"),
+        (
+            "x= y+1; y= x+1; x=1 y=1",
+            &[(0, 2), (1, 3), (4, 5)][..],
+            Serializable,
+            "G2-item (write skew)",
+        ),
+        (
+            "x= y+1; x+1; y= z+1; z=1",
+            &[(0, 9), (1, 2), (3, 4), (10, 11)],
+            StrictSerializable,
+            "G2-item-realtime",
+        ),
+        (
+            "x+1; x=1; x=",
+            &[(0, 9), (1, 2), (3, 4)],
+            StrongSnapshot,
+            "G-single-realtime (stale read)",
+        ),
     ] {
         let mut history = history(text);
         for (transaction, (begin, end)) in history.iter_mut().zip(seconds) {
-            (transaction.begin, transaction.end) = (Duration::from_secs(*begin), Duration::from_secs(*end));
+            (transaction.begin, transaction.end) =
+                (Duration::from_secs(*begin), Duration::from_secs(*end));
         }
         for level in LEVELS {
             expect(&history, level, includes(level, weakest).then_some(name));
@@ -107,8 +168,10 @@ fn each_anomaly_of_concurrent_transactions_is_forbidden_from_its_level_on() {
 
 #[test]
 fn write_skew_without_overlap_is_also_a_stale_read() {
-    let (skew, stale) =
-        (Some("G2-item (write skew)"), Some("strong snapshot isolation: G-single-realtime (stale read)"));
+    let (skew, stale) = (
+        Some("G2-item (write skew)"),
+        Some("strong snapshot isolation: G-single-realtime (stale read)"),
+    );
     for (level, anomaly) in LEVELS.into_iter().zip([None, None, stale, skew, skew]) {
         expect(&history("x= y+1; y= x+1"), level, anomaly);
     }
@@ -122,15 +185,29 @@ fn levels_sort_by_strength_and_keep_their_numbers() {
 
 #[test]
 fn unknown_and_repeated_transactions_are_not_blamed() {
-    for text in ["x+1 unknown; x+2; x=2; x=21", "x+1 y+1 unknown; x+2; x=2 y= final", "x+1 fail; x+1; x=1"] {
-        LEVELS.into_iter().for_each(|level| expect(&history(text), level, None));
+    for text in [
+        "x+1 unknown; x+2; x=2; x=21",
+        "x+1 y+1 unknown; x+2; x=2 y= final",
+        "x+1 fail; x+1; x=1",
+    ] {
+        LEVELS
+            .into_iter()
+            .for_each(|level| expect(&history(text), level, None));
     }
 }
 
 #[test]
 fn a_cycle_is_explained_by_whole_transactions_and_one_sentence_for_each_dependency() {
-    let checked = check(&history("z+9; x=4 z=9 y+1; y+2 w=; w+3 x+4; y=12"), Serializable);
-    let edges: Vec<_> = checked.violation.iter().flat_map(|it| &it.cycle).map(|edge| edge.kind).collect();
+    let checked = check(
+        &history("z+9; x=4 z=9 y+1; y+2 w=; w+3 x+4; y=12"),
+        Serializable,
+    );
+    let edges: Vec<_> = checked
+        .violation
+        .iter()
+        .flat_map(|it| &it.cycle)
+        .map(|edge| edge.kind)
+        .collect();
     assert_eq!(edges, ["ww", "rw", "wr"]);
     let expected = [
         "the history violates serializability: G-single (read skew)",
@@ -148,38 +225,81 @@ fn a_cycle_is_explained_by_whole_transactions_and_one_sentence_for_each_dependen
 #[test]
 fn a_read_with_an_own_append_in_its_middle_is_no_lost_update() {
     let lines = explanation(check(&history("x+1 x=12; x+2; x=12 x+3"), Snapshot));
-    assert_eq!(lines[2..], ["T1 read [1, 2] from x, which does not end with its own appends [1]"]);
+    assert_eq!(
+        lines[2..],
+        ["T1 read [1, 2] from x, which does not end with its own appends [1]"]
+    );
 }
 
 #[test]
 fn mistakes_of_the_workload_are_not_blamed_on_the_server() {
     let is_undecided = |history: &[Transaction], text| matches!(check(history, Serializable).verdict, Verdict::Undecided(why) if why.contains(text));
-    assert!(is_undecided(&history("x+1; x+1; x=11"), "1 was appended to \"x\" twice"));
+    assert!(is_undecided(
+        &history("x+1; x+1; x=11"),
+        "1 was appended to \"x\" twice"
+    ));
     let mut short = history("x+1; x=1 y=");
     short[1].outcome = Outcome::Ok(vec![vec![1]]);
     assert!(is_undecided(&short, "one list for each read"));
-    assert_eq!(check(&history("x+1; x="), Serializable).doubts, [Doubt::NothingRead]);
+    assert_eq!(
+        check(&history("x+1; x="), Serializable).doubts,
+        [Doubt::NothingRead]
+    );
     for text in ["x+1; x+2", "x+1 fail; x="] {
-        assert!(matches!(check(&history(text), Serializable).verdict, Verdict::Vacuous(_)), "{text}");
+        assert!(
+            matches!(
+                check(&history(text), Serializable).verdict,
+                Verdict::Vacuous(_)
+            ),
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn a_check_past_a_limit_is_undecided() {
-    for (limits, hint) in
-        [(Limits { time: Duration::ZERO, ..AMPLE }, "time_limit"), (Limits { bytes: 0, ..AMPLE }, "memory_limit")]
-    {
-        let verdict = decide::<Lists>(&history("x+1; x=1"), Serializable, limits, Duration::ZERO).verdict;
-        assert!(matches!(&verdict, Verdict::Undecided(why) if why.contains(hint)), "{verdict:?}");
+    for (limits, hint) in [
+        (
+            Limits {
+                time: Duration::ZERO,
+                ..AMPLE
+            },
+            "time_limit",
+        ),
+        (Limits { bytes: 0, ..AMPLE }, "memory_limit"),
+    ] {
+        let verdict =
+            decide::<Lists>(&history("x+1; x=1"), Serializable, limits, Duration::ZERO).verdict;
+        assert!(
+            matches!(&verdict, Verdict::Undecided(why) if why.contains(hint)),
+            "{verdict:?}"
+        );
     }
 }
 
 #[test]
 fn a_long_chain_neither_overflows_the_stack_nor_lengthens_the_cycle() {
-    let append = |value| (vec![Step::Append(format!("k{value}"), value)], Outcome::Ok(vec![]));
+    let append = |value| {
+        (
+            vec![Step::Append(format!("k{value}"), value)],
+            Outcome::Ok(vec![]),
+        )
+    };
     let stale = (vec![Step::Read("k0".to_owned())], Outcome::Ok(vec![vec![]]));
-    let checked = check(&sequence((0..20_000).map(append).chain([stale])), StrictSerializable);
-    assert_eq!(checked.violation.unwrap().rows.iter().map(|row| row.client).collect::<Vec<_>>(), [0, 20_000]);
+    let checked = check(
+        &sequence((0..20_000).map(append).chain([stale])),
+        StrictSerializable,
+    );
+    assert_eq!(
+        checked
+            .violation
+            .unwrap()
+            .rows
+            .iter()
+            .map(|row| row.client)
+            .collect::<Vec<_>>(),
+        [0, 20_000]
+    );
 }
 
 #[test]

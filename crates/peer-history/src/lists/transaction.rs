@@ -150,16 +150,31 @@ pub(super) fn describe(steps: &[Step], lists: &[Vec<u64>]) -> String {
 
 /// Finds the `earlier` transactions with an unknown outcome of whose appends `reads` show some, but not all. Returns the
 /// keys of the missing appends.
-pub(super) fn keys_of_missing_appends<'a>(earlier: &'a [Transaction], reads: &[Transaction]) -> Vec<&'a str> {
+pub(super) fn keys_of_missing_appends<'a>(
+    earlier: &'a [Transaction],
+    reads: &[Transaction],
+) -> Vec<&'a str> {
     let (mut seen, mut keys) = (HashSet::new(), Vec::new());
     for read in reads {
-        let lists = read.input.iter().filter(|step| step.is_read()).zip(read.output().into_iter().flatten());
+        let lists = read
+            .input
+            .iter()
+            .filter(|step| step.is_read())
+            .zip(read.output().into_iter().flatten());
         seen.extend(lists.flat_map(|(step, list)| list.iter().map(|value| (step.key(), *value))));
     }
-    for unknown in earlier.iter().filter(|transaction| !transaction.is_ok() && !transaction.has_failed()) {
+    for unknown in earlier
+        .iter()
+        .filter(|transaction| !transaction.is_ok() && !transaction.has_failed())
+    {
         let (found, missing): (Vec<_>, Vec<_>) = (unknown.input.iter().filter(|step| !step.is_read()))
             .partition(|step| matches!(step, Step::Append(key, value) if seen.contains(&(key.as_str(), *value))));
-        keys.extend(missing.into_iter().filter(|_| !found.is_empty()).map(Step::key));
+        keys.extend(
+            missing
+                .into_iter()
+                .filter(|_| !found.is_empty())
+                .map(Step::key),
+        );
     }
     keys
 }

@@ -59,14 +59,20 @@ impl HandlerHistory {
     pub(super) fn record(&mut self, found: Option<Handler>, delivery: Option<u64>) -> Option<i32> {
         let has_returned = |last: &mut Running| {
             found.as_ref() != Some(&last.handler)
-                || last.delivery.zip(delivery).is_some_and(|(first, latest)| latest.abs_diff(first) >= RECURRENCES)
-                || last.delivery.is_some() != delivery.is_some()
                 || last
-                    .recurrence
-                    .as_ref()
-                    .is_some_and(|recurrence| recurrence.count.load(Ordering::Acquire) >= RECURRENCES)
+                    .delivery
+                    .zip(delivery)
+                    .is_some_and(|(first, latest)| latest.abs_diff(first) >= RECURRENCES)
+                || last.delivery.is_some() != delivery.is_some()
+                || last.recurrence.as_ref().is_some_and(|recurrence| {
+                    recurrence.count.load(Ordering::Acquire) >= RECURRENCES
+                })
         };
-        self.returned = self.running.take_if(has_returned).map(|last| last.last_seen).or(self.returned);
+        self.returned = self
+            .running
+            .take_if(has_returned)
+            .map(|last| last.last_seen)
+            .or(self.returned);
         let (handler, now) = (found?, Instant::now());
         let running = self.running.get_or_insert_with(|| Running {
             site: Site::of(&handler),
@@ -77,15 +83,22 @@ impl HandlerHistory {
             last_seen: now,
         });
         running.last_seen = now;
-        let is_routine = self.returned.is_some_and(|at| now - at < HABIT) && now - running.first_seen < ROUTINE;
+        let is_routine =
+            self.returned.is_some_and(|at| now - at < HABIT) && now - running.first_seen < ROUTINE;
         (!is_routine).then_some(running.handler.signal)
     }
 
     /// Starts tracing the handler's thread once the handler has run for a while. Tracing does not start immediately,
     /// because a server's own crash dumper may need to trace that thread.
     pub(super) fn watch_for_recurrence(&mut self, pid: u32) {
-        if let Some(running) = self.running.as_mut().filter(|running| running.first_seen.elapsed() > ROUTINE) {
-            running.recurrence.get_or_insert_with(|| Recurrence::watch(pid, running.handler.clone()));
+        if let Some(running) = self
+            .running
+            .as_mut()
+            .filter(|running| running.first_seen.elapsed() > ROUTINE)
+        {
+            running
+                .recurrence
+                .get_or_insert_with(|| Recurrence::watch(pid, running.handler.clone()));
         }
     }
 }
@@ -102,6 +115,9 @@ impl Recurrence {
                 && ThreadStatus::read(tid).is_some_and(|status| status.catches_any(&[handler.signal]));
             seen.fetch_add(is_same.into(), Ordering::Release) + u64::from(is_same) < RECURRENCES
         };
-        Self { count, _tracer: Tracer::attach_to_thread(pid, tid, observe) }
+        Self {
+            count,
+            _tracer: Tracer::attach_to_thread(pid, tid, observe),
+        }
     }
 }

@@ -55,7 +55,9 @@ impl Search {
         // Check both the installed handlers and the blocked signals, since either sign of a running handler can be
         // absent. With `SA_NODEFER`, the handler does not block its signal. With `SA_RESETHAND`, the handler is
         // uninstalled when it starts.
-        let Some(status) = ThreadStatus::read(self.pid) else { return InHandler::No };
+        let Some(status) = ThreadStatus::read(self.pid) else {
+            return InHandler::No;
+        };
         let has_handlers = status.catches_any(&CRASH_SIGNALS);
         let is_suspect = |tid: u32| {
             self.handled.contains_key(&tid)
@@ -63,9 +65,19 @@ impl Search {
                 || ThreadStatus::read(tid).is_some_and(|status| status.blocks_any(&CRASH_SIGNALS))
         };
         let (mut unclear, deadline) = (Vec::new(), Deadline::after(HALTED));
-        for tid in tids.into_iter().filter(|tid| has_handlers || is_suspect(*tid)) {
-            match self.waiting_at(tid, deadline).map(|registers| self.examine(tid, registers)) {
-                Some(InHandler::Yes(handler)) if unclear.first().is_none_or(|first| Some(*first) != self.last) => {
+        for tid in tids
+            .into_iter()
+            .filter(|tid| has_handlers || is_suspect(*tid))
+        {
+            match self
+                .waiting_at(tid, deadline)
+                .map(|registers| self.examine(tid, registers))
+            {
+                Some(InHandler::Yes(handler))
+                    if unclear
+                        .first()
+                        .is_none_or(|first| Some(*first) != self.last) =>
+                {
                     return InHandler::Yes(handler);
                 }
                 // Trust a negative result, except for the thread that ran the handler last time. That thread is stopped
@@ -78,24 +90,35 @@ impl Search {
                 _ => unclear.push(tid),
             }
         }
-        let halt = (self.may_trace && !unclear.is_empty()).then(|| tracer::halt(self.pid, &unclear, HALTED)).flatten();
+        let halt = (self.may_trace && !unclear.is_empty())
+            .then(|| tracer::halt(self.pid, &unclear, HALTED))
+            .flatten();
         for (tid, registers) in halt.iter().flat_map(|halt| &halt.threads) {
             if let handler @ InHandler::Yes(_) = self.examine(*tid, registers.frame()) {
                 return handler;
             }
             unclear.retain(|other| other != tid);
         }
-        let has_entered = |tid: &u32| self.last == Some(*tid) || self.is_complete && self.handled.contains_key(tid);
+        let has_entered = |tid: &u32| {
+            self.last == Some(*tid) || self.is_complete && self.handled.contains_key(tid)
+        };
         // Without tracing, a running thread cannot be examined, so use its signal mask to decide whether it is in a
         // handler.
-        let may_be_inside = |status: ThreadStatus| self.may_trace || status.blocks_any(&CRASH_SIGNALS);
-        let is_missed =
-            unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
+        let may_be_inside =
+            |status: ThreadStatus| self.may_trace || status.blocks_any(&CRASH_SIGNALS);
+        let is_missed = unclear
+            .iter()
+            .any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
         // Ignore a thread that could not stop because it is waiting for disk I/O. Its stack was already read while it
         // was blocked. It may stay blocked for as long as the test delays its disk sync.
-        let is_starved = |tid: &u32| os::run_state(*tid).is_some_and(|state| state != RunState::Uninterruptible);
+        let is_starved =
+            |tid: &u32| os::run_state(*tid).is_some_and(|state| state != RunState::Uninterruptible);
         let is_missed = is_missed || halt.iter().flat_map(|halt| &halt.late).any(is_starved);
-        if is_missed { InHandler::Unknown } else { InHandler::No }
+        if is_missed {
+            InHandler::Unknown
+        } else {
+            InHandler::No
+        }
     }
 
     /// Returns the registers of a thread if it is blocked in a system call. If tracing is not allowed, a running thread
@@ -105,14 +128,19 @@ impl Search {
         // A healthy thread masks either all crash signals or none. If it masks only some, a handler is probably
         // running.
         let is_singled_out = |status: ThreadStatus| {
-            status.blocks_any(&CRASH_SIGNALS) && !CRASH_SIGNALS.iter().all(|signal| status.blocks_any(&[*signal]))
+            status.blocks_any(&CRASH_SIGNALS)
+                && !CRASH_SIGNALS
+                    .iter()
+                    .all(|signal| status.blocks_any(&[*signal]))
         };
         loop {
             let registers = os::waiting_at(tid);
             if registers.is_some() || self.may_trace || deadline.left().is_zero() {
                 return registers;
             }
-            ThreadStatus::read(tid).map(is_singled_out).filter(|is_so| *is_so)?;
+            ThreadStatus::read(tid)
+                .map(is_singled_out)
+                .filter(|is_so| *is_so)?;
             // Poll, because there is no notification when a thread of another process blocks.
             std::thread::park_timeout(STOP_POLL);
         }

@@ -40,8 +40,16 @@ impl CrashWatch {
             shared.lock().update(stop);
             stop.cause != StopCause::Exec || is_traceable(&processes::executable(pid))
         };
-        let tracer = (tracing == Tracing::Lasting).then(|| Tracer::attach(pid, observe)).flatten();
-        Self { pid, may_trace: tracing != Tracing::Never, tracer, observed, history: Mutex::default() }
+        let tracer = (tracing == Tracing::Lasting)
+            .then(|| Tracer::attach(pid, observe))
+            .flatten();
+        Self {
+            pid,
+            may_trace: tracing != Tracing::Never,
+            tracer,
+            observed,
+            history: Mutex::default(),
+        }
     }
 
     /// Whether a tracer was attached when the watch began.
@@ -67,7 +75,10 @@ impl CrashWatch {
             // processed yet.
             self.catch_up();
         }
-        let is_complete = self.tracer.as_ref().is_some_and(|tracer| !tracer.facts().has_gaps);
+        let is_complete = self
+            .tracer
+            .as_ref()
+            .is_some_and(|tracer| !tracer.facts().has_gaps);
         let (handled, deliveries) = {
             let observed = self.observed.lock();
             (observed.handled.clone(), observed.deliveries)
@@ -77,11 +88,23 @@ impl CrashWatch {
         }
         let mut history = self.history.lock();
         let last = history.running.as_ref().map(|running| running.handler.tid);
-        let search = Search { pid: self.pid, handled, is_complete, last, may_trace: self.may_trace, depth };
+        let search = Search {
+            pid: self.pid,
+            handled,
+            is_complete,
+            last,
+            may_trace: self.may_trace,
+            depth,
+        };
         let found = match search.run() {
-            InHandler::Yes(handler) => Some(handler).filter(|handler| !self.may_be_paused_in(handler, deliveries)),
+            InHandler::Yes(handler) => {
+                Some(handler).filter(|handler| !self.may_be_paused_in(handler, deliveries))
+            }
             InHandler::Unknown
-                if history.running.as_ref().is_none_or(|running| running.last_seen.elapsed() < LOOK_AT_CRASH) =>
+                if history
+                    .running
+                    .as_ref()
+                    .is_none_or(|running| running.last_seen.elapsed() < LOOK_AT_CRASH) =>
             {
                 return Condition::Suspect;
             }
@@ -91,7 +114,9 @@ impl CrashWatch {
             // Let the tracer catch up, because a handler that has just returned may have left a fatal signal pending.
             self.catch_up();
         }
-        let delivery = found.as_ref().and_then(|handler| Some(search.handled.get(&handler.tid)?.number));
+        let delivery = found
+            .as_ref()
+            .and_then(|handler| Some(search.handled.get(&handler.tid)?.number));
         let signal = history.record(found, delivery);
         if self.may_trace && !is_complete {
             history.watch_for_recurrence(self.pid);
@@ -106,7 +131,8 @@ impl CrashWatch {
     /// Whether a signal such as SIGSTOP has paused the process inside a handler that may be harmless. Such a handler
     /// might return once the process resumes.
     fn may_be_paused_in(&self, handler: &Handler, deliveries: u64) -> bool {
-        let is_stopped = self.is_stopped() || Seen::read(self.pid).is_some_and(|process| process.is_stopped());
+        let is_stopped =
+            self.is_stopped() || Seen::read(self.pid).is_some_and(|process| process.is_stopped());
         is_stopped && deliveries != 1 && handler.signal != Signal::ABORT.as_raw()
     }
 
@@ -130,7 +156,9 @@ impl CrashWatch {
                     .to_owned()
             }
         };
-        Some(format!("the process was traced: {what}; set PEER_TRACE=0 to run it without tracing"))
+        Some(format!(
+            "the process was traced: {what}; set PEER_TRACE=0 to run it without tracing"
+        ))
     }
 
     /// Returns the crash location of a process that has exited for `reason`, if it is known.
@@ -139,13 +167,28 @@ impl CrashWatch {
             Reason::Killed(signal) => os::CRASH_SIGNALS.contains(signal),
             other => matches!(other, Reason::Exited(_)),
         };
-        let stuck =
-            self.history.lock().running.take().filter(|running| *reason == Reason::Killed(running.handler.signal));
-        let site = self.observed.lock().site.take().filter(|_| is_crash).or_else(|| stuck?.site)?;
+        let stuck = self
+            .history
+            .lock()
+            .running
+            .take()
+            .filter(|running| *reason == Reason::Killed(running.handler.signal));
+        let site = self
+            .observed
+            .lock()
+            .site
+            .take()
+            .filter(|_| is_crash)
+            .or_else(|| stuck?.site)?;
         let ((found, report), is_overflow) = (oneshot::channel(), site.is_overflow);
         threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The caller may have timed out.
-        let overdue = CrashReport { is_overflow, ..CrashReport::overdue() };
-        interrupt::within(BACKTRACE, report).await.map_or(Some(overdue), Result::ok)
+        let overdue = CrashReport {
+            is_overflow,
+            ..CrashReport::overdue()
+        };
+        interrupt::within(BACKTRACE, report)
+            .await
+            .map_or(Some(overdue), Result::ok)
     }
 }
 

@@ -29,8 +29,12 @@ pub(crate) fn blocked_call(pid: u32, tid: u32) -> Option<BlockedCall> {
     let text = Proc::of(pid).thread(tid).text("syscall").ok()?;
     let mut fields = text.split_whitespace();
     let number = fields.next()?.parse().ok()?;
-    let mut words = fields.filter_map(|field| u64::from_str_radix(field.strip_prefix("0x")?, 16).ok());
+    let mut words =
+        fields.filter_map(|field| u64::from_str_radix(field.strip_prefix("0x")?, 16).ok());
     let (first, stack_pointer) = (words.next()?, words.nth(5)?);
     // The kernel ignores the upper half of a descriptor argument.
-    Some(BlockedCall { descriptor: TRANSFERS.contains(&number).then_some((first as u32).into()), stack_pointer })
+    Some(BlockedCall {
+        descriptor: TRANSFERS.contains(&number).then_some((first as u32).into()),
+        stack_pointer,
+    })
 }

@@ -9,7 +9,14 @@ pub(crate) fn map_file(file: &std::fs::File) -> io::Result<&'static [u8]> {
     // SAFETY: this is a new, private, read-only mapping that is never unmapped. Linkers and package managers replace
     // program files instead of modifying them in place.
     unsafe {
-        let start = libc::mmap(std::ptr::null_mut(), size, libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0);
+        let start = libc::mmap(
+            std::ptr::null_mut(),
+            size,
+            libc::PROT_READ,
+            libc::MAP_PRIVATE,
+            file.as_raw_fd(),
+            0,
+        );
         if start == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }

@@ -65,10 +65,20 @@ impl Counters {
         // lasts, or `CAUSED` includes it, too.
         let all = ThreadStatus::read(tid)?.waits()?.cast_signed();
         let state = run_state(tid)?;
-        let caused = CAUSED.lock().get(&tid).copied().unwrap_or_default() + i64::from(state == RunState::Traced);
+        let caused = CAUSED.lock().get(&tid).copied().unwrap_or_default()
+            + i64::from(state == RunState::Traced);
         let schedule = Proc::Task(tid, tid).text("schedstat").unwrap_or_default();
-        let nanos = schedule.split(' ').next().and_then(|time| time.parse().ok()).filter(|time| *time > 0);
-        Some(Self { at: Instant::now(), state, waits: all - caused, cpu_time: nanos.map(Duration::from_nanos) })
+        let nanos = schedule
+            .split(' ')
+            .next()
+            .and_then(|time| time.parse().ok())
+            .filter(|time| *time > 0);
+        Some(Self {
+            at: Instant::now(),
+            state,
+            waits: all - caused,
+            cpu_time: nanos.map(Duration::from_nanos),
+        })
     }
 
     /// Returns whether the thread is runnable and has already used some CPU time.
@@ -93,7 +103,11 @@ impl Counters {
     /// Returns the thread's CPU time between this reading and `later`. If the kernel does not report CPU time, returns
     /// the elapsed time.
     pub(crate) fn run_time_until(self, later: Self) -> Duration {
-        self.cpu_time.zip(later.cpu_time).map_or(self.time_until(later), |(before, after)| after.saturating_sub(before))
+        self.cpu_time
+            .zip(later.cpu_time)
+            .map_or(self.time_until(later), |(before, after)| {
+                after.saturating_sub(before)
+            })
     }
 
     /// Classifies what the thread did between this reading and `later`.
@@ -120,9 +134,19 @@ mod tests {
 
     #[test]
     fn a_thread_that_returns_from_a_stop_does_not_move() {
-        let first = Counters { at: Instant::now(), state: RunState::Traced, waits: 7, cpu_time: Some(SPIN * 4) };
+        let first = Counters {
+            at: Instant::now(),
+            state: RunState::Traced,
+            waits: 7,
+            cpu_time: Some(SPIN * 4),
+        };
         let motion = |state, waits, run_time| {
-            first.until(Counters { at: first.at + SPIN * 8, state, waits, cpu_time: Some(SPIN * 4 + run_time) })
+            first.until(Counters {
+                at: first.at + SPIN * 8,
+                state,
+                waits,
+                cpu_time: Some(SPIN * 4 + run_time),
+            })
         };
         let little = SPIN / 100;
         assert_eq!(motion(RunState::Traced, 7, little), Motion::Undecided);

@@ -136,7 +136,14 @@ pub(super) fn current_stop(tid: u32) -> Option<Stop> {
     let info = signal_info(tid)?;
     // For a stop that delivers no signal, `si_code` holds the status that `waitpid` would report.
     let is_event = info.si_code > 0xff || (info.si_signo, info.si_code) == (libc::SIGTRAP, AT_CALL);
-    Some(Stop::new(tid, if is_event { info.si_code } else { info.si_signo }))
+    Some(Stop::new(
+        tid,
+        if is_event {
+            info.si_code
+        } else {
+            info.si_signo
+        },
+    ))
 }
 
 /// Whether `tid` is a thread of the process.
@@ -149,12 +156,20 @@ pub(super) fn is_thread_of(pid: u32, tid: u32) -> bool {
 fn wait_for(which: libc::pid_t, options: c_int) -> io::Result<Option<Waited>> {
     let mut status = 0;
     // SAFETY: `status` is valid for a write. `__WNOTHREAD` leaves the children of other threads alone.
-    let tid = unsafe { libc::waitpid(which, &raw mut status, options | libc::__WALL | libc::__WNOTHREAD) };
-    Ok(match u32::try_from(tid).map_err(|_| io::Error::last_os_error())? {
-        0 => None,
-        tid if libc::WIFSTOPPED(status) => Some(Waited::Stopped(Stop::new(tid, status >> 8))),
-        tid => Some(Waited::Gone(tid)),
-    })
+    let tid = unsafe {
+        libc::waitpid(
+            which,
+            &raw mut status,
+            options | libc::__WALL | libc::__WNOTHREAD,
+        )
+    };
+    Ok(
+        match u32::try_from(tid).map_err(|_| io::Error::last_os_error())? {
+            0 => None,
+            tid if libc::WIFSTOPPED(status) => Some(Waited::Stopped(Stop::new(tid, status >> 8))),
+            tid => Some(Waited::Gone(tid)),
+        },
+    )
 }
 
 impl Stop {
@@ -164,7 +179,9 @@ impl Stop {
             (0, signal) => StopCause::Signal(signal),
             (libc::PTRACE_EVENT_EXIT, _) => StopCause::Exit,
             (libc::PTRACE_EVENT_EXEC, _) => StopCause::Exec,
-            (libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK, _) => StopCause::Clone,
+            (libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK, _) => {
+                StopCause::Clone
+            }
             (_, libc::SIGTRAP) => StopCause::Trap,
             _ => StopCause::JobControl,
         };
@@ -174,7 +191,8 @@ impl Stop {
     /// Returns the address of the fault that raised the signal. Returns `None` if a process sent the signal, or if the
     /// kernel reports no address, for example when the stack has no room for a signal handler.
     pub(crate) fn fault_address(&self) -> Option<u64> {
-        let info = signal_info(self.tid).filter(|info| (1..libc::SI_KERNEL).contains(&info.si_code))?;
+        let info =
+            signal_info(self.tid).filter(|info| (1..libc::SI_KERNEL).contains(&info.si_code))?;
         // SAFETY: every field of the union is initialised, and is a number.
         Some(unsafe { info.si_addr() } as u64)
     }
@@ -182,7 +200,10 @@ impl Stop {
     /// Returns the thread's registers, and whether the thread has called `exit_group` to end its process.
     pub(crate) fn registers(&self) -> Option<(FrameRegisters, bool)> {
         let snapshot = registers::snapshot(self.tid).ok()?;
-        Some((snapshot.frame, snapshot.argument_of(libc::SYS_exit_group).is_some()))
+        Some((
+            snapshot.frame,
+            snapshot.argument_of(libc::SYS_exit_group).is_some(),
+        ))
     }
 
     /// Returns the thread's exit status. Valid only at a [`StopCause::Exit`] stop.
@@ -194,8 +215,14 @@ impl Stop {
     pub(super) fn message(&self) -> Option<u32> {
         let mut message: libc::c_ulong = 0;
         // SAFETY: `PTRACE_GETEVENTMSG` writes a `c_ulong`, which is the type of `message`.
-        unsafe { request(libc::PTRACE_GETEVENTMSG, self.tid, (&raw mut message).expose_provenance()) }
-            .then_some(message as u32)
+        unsafe {
+            request(
+                libc::PTRACE_GETEVENTMSG,
+                self.tid,
+                (&raw mut message).expose_provenance(),
+            )
+        }
+        .then_some(message as u32)
     }
 
     pub(super) fn follow(&self, follows: Follows) {
@@ -212,7 +239,11 @@ impl Stop {
             (Resume::ToCall, _) => libc::PTRACE_SYSCALL,
             (Resume::Freely, _) => libc::PTRACE_CONT,
         };
-        let signal = if let StopCause::Signal(signal) = self.cause { signal } else { 0 };
+        let signal = if let StopCause::Signal(signal) = self.cause {
+            signal
+        } else {
+            0
+        };
         // SAFETY: the data argument of these requests is an integer. They fail harmlessly if the thread has been
         // killed.
         let is_resumed = unsafe { request(how, self.tid, signal as usize) };
@@ -224,7 +255,12 @@ fn signal_info(tid: u32) -> Option<libc::siginfo_t> {
     // SAFETY: zeroes are a valid `siginfo_t`, which the kernel fills in.
     unsafe {
         let mut info: libc::siginfo_t = zeroed();
-        request(libc::PTRACE_GETSIGINFO, tid, (&raw mut info).expose_provenance()).then_some(info)
+        request(
+            libc::PTRACE_GETSIGINFO,
+            tid,
+            (&raw mut info).expose_provenance(),
+        )
+        .then_some(info)
     }
 }
 

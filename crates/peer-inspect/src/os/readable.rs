@@ -10,7 +10,10 @@ use peer_base::os::procfs::{Proc, TcpRow, TcpState};
 pub(crate) fn readable_sockets(pid: u32) -> Vec<u64> {
     let sockets = Proc::of(pid).sockets();
     let polled = || {
-        let (process, mut readable) = (pidfd_open(processes::pid(pid).ok()?, PidfdFlags::empty()).ok()?, Vec::new());
+        let (process, mut readable) = (
+            pidfd_open(processes::pid(pid).ok()?, PidfdFlags::empty()).ok()?,
+            Vec::new(),
+        );
         for (descriptor, inode) in &sockets {
             let copy = match pidfd_getfd(&process, *descriptor, PidfdGetfdFlags::empty()) {
                 Err(rustix::io::Errno::BADF) => continue,
@@ -25,7 +28,13 @@ pub(crate) fn readable_sockets(pid: u32) -> Vec<u64> {
     // Some containers forbid `pidfd_getfd`. The kernel's table is slower, and has only the TCP sockets.
     polled().unwrap_or_else(|| {
         let is_readable = |row: &TcpRow| row.queued > 0 || row.state == TcpState::HungUp;
-        let readable = Proc::of(pid).tcp_table().into_iter().filter(is_readable).map(|row| row.inode);
-        readable.filter(|inode| sockets.iter().any(|(_, own)| own == inode)).collect()
+        let readable = Proc::of(pid)
+            .tcp_table()
+            .into_iter()
+            .filter(is_readable)
+            .map(|row| row.inode);
+        readable
+            .filter(|inode| sockets.iter().any(|(_, own)| own == inode))
+            .collect()
     })
 }

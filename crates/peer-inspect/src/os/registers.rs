@@ -14,7 +14,10 @@ pub(super) fn snapshot(tid: u32) -> io::Result<Snapshot> {
     let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
     // If a system call will be restarted, the kernel has already restored its first argument in `regs[0]`.
     #[cfg(target_arch = "aarch64")]
-    let (frame, call) = ([all.pc, all.sp, all.regs[29], all.regs[30]], [all.regs[8], all.regs[0]]);
+    let (frame, call) = (
+        [all.pc, all.sp, all.regs[29], all.regs[30]],
+        [all.regs[8], all.regs[0]],
+    );
     Ok(Snapshot { frame, call })
 }
 
@@ -33,9 +36,19 @@ impl Call {
 
     /// Writes these registers to the stopped thread. Has no effect if the thread has been killed.
     pub(super) fn write(mut self, tid: u32) {
-        let mut vector = libc::iovec { iov_base: (&raw mut self.0).cast(), iov_len: size_of_val(&self.0) };
+        let mut vector = libc::iovec {
+            iov_base: (&raw mut self.0).cast(),
+            iov_len: size_of_val(&self.0),
+        };
         // SAFETY: the kernel reads at most `iov_len` bytes, which is the size of the register struct.
-        unsafe { libc::ptrace(libc::PTRACE_SETREGSET, tid, GENERAL_REGISTERS, &raw mut vector) };
+        unsafe {
+            libc::ptrace(
+                libc::PTRACE_SETREGSET,
+                tid,
+                GENERAL_REGISTERS,
+                &raw mut vector,
+            )
+        };
     }
 }
 
@@ -46,7 +59,11 @@ impl Call {
         // The `syscall` instruction saves its return address in `rcx`. If `rip` differs from `rcx`, the kernel has
         // prepared a restart or a signal handler. In that case `rax` holds no result, although `orig_rax` still holds
         // the system call number.
-        if self.0.rip == self.0.rcx { self.0.orig_rax.cast_signed() } else { -1 }
+        if self.0.rip == self.0.rcx {
+            self.0.orig_rax.cast_signed()
+        } else {
+            -1
+        }
     }
 
     /// Returns the instruction pointer and the stack pointer.
@@ -55,7 +72,9 @@ impl Call {
     }
 
     pub(super) fn arguments(&self) -> [u64; 6] {
-        [self.0.rdi, self.0.rsi, self.0.rdx, self.0.r10, self.0.r8, self.0.r9]
+        [
+            self.0.rdi, self.0.rsi, self.0.rdx, self.0.r10, self.0.r8, self.0.r9,
+        ]
     }
 
     /// Returns the result of the system call. A negative result is a negated error number.
@@ -64,27 +83,61 @@ impl Call {
     }
 
     pub(super) fn with_result(self, result: i64) -> Self {
-        Self(libc::user_regs_struct { rax: result.cast_unsigned(), ..self.0 })
+        Self(libc::user_regs_struct {
+            rax: result.cast_unsigned(),
+            ..self.0
+        })
     }
 
     /// Returns the registers for the same system call, with its buffer advanced past the first `done` bytes.
     pub(super) fn after(self, done: u64) -> Self {
-        Self(libc::user_regs_struct { rsi: self.0.rsi + done, rdx: self.0.rdx - done, ..self.0 })
+        Self(libc::user_regs_struct {
+            rsi: self.0.rsi + done,
+            rdx: self.0.rdx - done,
+            ..self.0
+        })
     }
 
     /// Returns the registers with which the `syscall` instruction at `rip` makes another system call.
-    pub(super) fn redirected(self, rip: u64, number: i64, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> Self {
-        Self(libc::user_regs_struct { rip, rax: number.cast_unsigned(), rdi, rsi, rdx, r10, r8, r9, ..self.0 })
+    pub(super) fn redirected(
+        self,
+        rip: u64,
+        number: i64,
+        [rdi, rsi, rdx, r10, r8, r9]: [u64; 6],
+    ) -> Self {
+        Self(libc::user_regs_struct {
+            rip,
+            rax: number.cast_unsigned(),
+            rdi,
+            rsi,
+            rdx,
+            r10,
+            r8,
+            r9,
+            ..self.0
+        })
     }
 
     /// Returns the registers for another system call in place of the present one.
     pub(super) fn replaced(self, number: i64, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> Self {
-        Self(libc::user_regs_struct { orig_rax: number.cast_unsigned(), rdi, rsi, rdx, r10, r8, r9, ..self.0 })
+        Self(libc::user_regs_struct {
+            orig_rax: number.cast_unsigned(),
+            rdi,
+            rsi,
+            rdx,
+            r10,
+            r8,
+            r9,
+            ..self.0
+        })
     }
 
     /// Marks the thread as not being in a system call. This keeps a later stop from changing the system call's result.
     pub(super) fn finished(self) -> Self {
-        Self(libc::user_regs_struct { orig_rax: u64::MAX, ..self.0 })
+        Self(libc::user_regs_struct {
+            orig_rax: u64::MAX,
+            ..self.0
+        })
     }
 }
 
@@ -99,7 +152,14 @@ impl Call {
     }
 
     pub(super) fn arguments(&self) -> [u64; 6] {
-        [u64::MAX, self.0.regs[1], self.0.regs[2], self.0.regs[3], self.0.regs[4], self.0.regs[5]]
+        [
+            u64::MAX,
+            self.0.regs[1],
+            self.0.regs[2],
+            self.0.regs[3],
+            self.0.regs[4],
+            self.0.regs[5],
+        ]
     }
 
     pub(super) fn result(&self) -> i64 {
@@ -126,9 +186,19 @@ impl Call {
 fn read_all(tid: u32) -> io::Result<libc::user_regs_struct> {
     // SAFETY: zeroes are valid registers.
     let mut all: libc::user_regs_struct = unsafe { std::mem::zeroed() };
-    let mut vector = libc::iovec { iov_base: (&raw mut all).cast(), iov_len: size_of_val(&all) };
+    let mut vector = libc::iovec {
+        iov_base: (&raw mut all).cast(),
+        iov_len: size_of_val(&all),
+    };
     // SAFETY: the kernel writes at most `iov_len` bytes, which is the size of the register struct.
-    match unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tid, GENERAL_REGISTERS, &raw mut vector) } {
+    match unsafe {
+        libc::ptrace(
+            libc::PTRACE_GETREGSET,
+            tid,
+            GENERAL_REGISTERS,
+            &raw mut vector,
+        )
+    } {
         -1 => Err(io::Error::last_os_error()),
         _ => Ok(all),
     }

@@ -50,7 +50,10 @@ impl SignalFrame {
     /// at address `start`.
     pub(crate) fn all(tid: u32, start: u64, stack: &[u8]) -> Vec<Self> {
         let (mut frames, mut from) = (Vec::new(), MARK.1);
-        while let Some(at) = stack.get(from..).and_then(|rest| find(rest, &MARK.0.to_ne_bytes())) {
+        while let Some(at) = stack
+            .get(from..)
+            .and_then(|rest| find(rest, &MARK.0.to_ne_bytes()))
+        {
             let offset = from + at - MARK.1;
             frames.extend(Self::parse(tid, start + offset as u64, &stack[offset..]));
             from += at + 1;
@@ -61,17 +64,28 @@ impl SignalFrame {
     /// Returns the frame's signal if it is a crash signal. `blocked` is the thread's current signal mask.
     pub(crate) fn crash_signal(&self, blocked: u64) -> Option<c_int> {
         // By default, the kernel blocks only the signal itself while its handler runs.
-        let by_mask = CRASH_SIGNALS.into_iter().find(|signal| blocked & !self.blocked == set_of(&[*signal]));
-        by_mask.or(self.signal).filter(|signal| CRASH_SIGNALS.contains(signal))
+        let by_mask = CRASH_SIGNALS
+            .into_iter()
+            .find(|signal| blocked & !self.blocked == set_of(&[*signal]));
+        by_mask
+            .or(self.signal)
+            .filter(|signal| CRASH_SIGNALS.contains(signal))
     }
 
     #[cfg(target_arch = "x86_64")]
     fn parse(tid: u32, address: u64, bytes: &[u8]) -> Option<Self> {
-        use libc::{REG_CR2, REG_EFL, REG_OLDMASK, REG_RAX, REG_RBP, REG_RDX, REG_RIP, REG_RSI, REG_RSP, REG_TRAPNO};
+        use libc::{
+            REG_CR2, REG_EFL, REG_OLDMASK, REG_RAX, REG_RBP, REG_RDX, REG_RIP, REG_RSI, REG_RSP,
+            REG_TRAPNO,
+        };
         /// The processor sets this flag when an instruction faults.
         const RESUME_FLAG: u64 = 1 << 16;
         let register = |at: c_int| word(bytes, 40 + 8 * at as usize);
-        let (blocked, floats, info) = (word(bytes, 296)?, word(bytes, 224)?, Info::parse(bytes.get(304..)?)?);
+        let (blocked, floats, info) = (
+            word(bytes, 296)?,
+            word(bytes, 224)?,
+            Info::parse(bytes.get(304..)?)?,
+        );
         // In a frame that the kernel wrote, `floats` points to the floating-point registers directly after the frame. A
         // handler may have copied the frame elsewhere. Reject such a copy: its `floats` still points to the registers
         // after the original frame, which are not nearby.
@@ -80,18 +94,24 @@ impl SignalFrame {
         }
         // The trap number and address always describe the thread's latest fault, even for an unrelated signal. So trust
         // them only if the resume flag is set.
-        let (trap, accessed) =
-            ((register(REG_EFL)? & RESUME_FLAG != 0).then_some(register(REG_TRAPNO)?), register(REG_CR2)?);
+        let (trap, accessed) = (
+            (register(REG_EFL)? & RESUME_FLAG != 0).then_some(register(REG_TRAPNO)?),
+            register(REG_CR2)?,
+        );
         let pc = register(REG_RIP)?;
         let of_trap = match trap {
-            Some(14) if (info.signal, info.address) == (libc::SIGBUS, accessed) => Some(libc::SIGBUS),
+            Some(14) if (info.signal, info.address) == (libc::SIGBUS, accessed) => {
+                Some(libc::SIGBUS)
+            }
             Some(13 | 14) => Some(libc::SIGSEGV),
             Some(6) => Some(libc::SIGILL),
             Some(_) if (info.signal, info.address) == (libc::SIGFPE, pc) => Some(libc::SIGFPE),
             _ => None,
         };
         let is_after_raise = register(REG_RAX)? == 0 && register(REG_RSI)? == u64::from(tid);
-        let raised = c_int::try_from(register(REG_RDX)?).ok().filter(|_| is_after_raise);
+        let raised = c_int::try_from(register(REG_RDX)?)
+            .ok()
+            .filter(|_| is_after_raise);
         Some(Self {
             address,
             registers: [pc, register(REG_RSP)?, register(REG_RBP)?, 0],
@@ -109,8 +129,11 @@ impl SignalFrame {
         let register = |at: usize| word(context, 184 + 8 * at);
         let (accessed, pc) = (word(context, 176)?, register(32)?);
         let is_fault = info.code > 0 && [accessed, pc].contains(&info.address);
-        let is_after_raise = register(8)?.cast_signed() == libc::SYS_tgkill && register(1)? == u64::from(tid);
-        let raised = c_int::try_from(register(2)?).ok().filter(|_| is_after_raise);
+        let is_after_raise =
+            register(8)?.cast_signed() == libc::SYS_tgkill && register(1)? == u64::from(tid);
+        let raised = c_int::try_from(register(2)?)
+            .ok()
+            .filter(|_| is_after_raise);
         Some(Self {
             address,
             registers: [pc, register(31)?, register(29)?, register(30)?],
@@ -134,7 +157,11 @@ impl Info {
     fn parse(bytes: &[u8]) -> Option<Self> {
         // This word holds the signal number followed by `si_errno`, which is 0.
         let signal = c_int::try_from(word(bytes, 0)?).unwrap_or_default();
-        Some(Self { signal, code: word(bytes, 8)? as c_int, address: word(bytes, 16)? })
+        Some(Self {
+            signal,
+            code: word(bytes, 8)? as c_int,
+            address: word(bytes, 16)?,
+        })
     }
 
     /// Returns the signal number if a process sent the signal, for example with `kill`. In that case, the bytes of
@@ -142,8 +169,8 @@ impl Info {
     fn sent(&self) -> Option<c_int> {
         /// The kernel's limit for process ids.
         const PIDS: u32 = 1 << 22;
-        let is_sent =
-            [libc::SI_USER, libc::SI_TKILL].contains(&self.code) && (1..PIDS).contains(&(self.address as u32));
+        let is_sent = [libc::SI_USER, libc::SI_TKILL].contains(&self.code)
+            && (1..PIDS).contains(&(self.address as u32));
         is_sent.then_some(self.signal)
     }
 }

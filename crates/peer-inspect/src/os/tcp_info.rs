@@ -48,7 +48,11 @@ pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
     let [quick_ack] = option(descriptor, libc::TCP_QUICKACK)?;
     let age = |at: usize| Duration::from_millis(info[at].into());
     let long = |at: usize| {
-        let [low, high] = if cfg!(target_endian = "little") { [at, at + 1] } else { [at + 1, at] };
+        let [low, high] = if cfg!(target_endian = "little") {
+            [at, at + 1]
+        } else {
+            [at + 1, at]
+        };
         u64::from(info[high]) << 32 | u64::from(info[low])
     };
     Some(TcpCounters {
@@ -57,7 +61,11 @@ pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
             segments: info[DATA_SEGMENTS_OUT].wrapping_sub(info[SEGMENTS_REPEATED]),
             age: age(LAST_DATA_SENT),
         },
-        received: Flow { bytes: long(BYTES_RECEIVED), segments: info[DATA_SEGMENTS_IN], age: age(LAST_DATA_RECEIVED) },
+        received: Flow {
+            bytes: long(BYTES_RECEIVED),
+            segments: info[DATA_SEGMENTS_IN],
+            age: age(LAST_DATA_RECEIVED),
+        },
         ack_age: age(LAST_ACK_RECEIVED),
         has_replied: quick_ack == 0,
     })
@@ -68,15 +76,24 @@ fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u
     let mut size = libc::socklen_t::try_from(size_of_val(&value)).ok()?;
     // SAFETY: the kernel writes at most `size` bytes. The call only reads, so it is harmless if the descriptor has been
     // closed or reused.
-    let status =
-        unsafe { libc::getsockopt(descriptor, libc::IPPROTO_TCP, name, value.as_mut_ptr().cast(), &raw mut size) };
+    let status = unsafe {
+        libc::getsockopt(
+            descriptor,
+            libc::IPPROTO_TCP,
+            name,
+            value.as_mut_ptr().cast(),
+            &raw mut size,
+        )
+    };
     (status == 0).then_some(value)
 }
 
 /// Returns the inode number of a socket, which identifies it even if its descriptor is duplicated or reused.
 pub(crate) fn socket_inode(descriptor: RawFd) -> Option<u64> {
     // SAFETY: `fstat` only reads, so it is harmless if the descriptor has been closed or reused.
-    rustix::fs::fstat(unsafe { BorrowedFd::borrow_raw(descriptor) }).ok().map(|stat| stat.st_ino)
+    rustix::fs::fstat(unsafe { BorrowedFd::borrow_raw(descriptor) })
+        .ok()
+        .map(|stat| stat.st_ino)
 }
 
 /// Returns the local and the remote address of a connected socket. The socket may be in any network namespace.
@@ -84,5 +101,8 @@ pub(crate) fn connection_addresses(descriptor: RawFd) -> Option<(SocketAddr, Soc
     // SAFETY: the calls below only read, so they are harmless if the descriptor has been closed or reused.
     let descriptor = unsafe { BorrowedFd::borrow_raw(descriptor) };
     let socket = socket2::SockRef::from(&descriptor);
-    Some((socket.local_addr().ok()?.as_socket()?, socket.peer_addr().ok()?.as_socket()?))
+    Some((
+        socket.local_addr().ok()?.as_socket()?,
+        socket.peer_addr().ok()?.as_socket()?,
+    ))
 }

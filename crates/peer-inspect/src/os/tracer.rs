@@ -25,7 +25,10 @@
 
 mod alarm;
 mod blocking;
-#[cfg_attr(not(exec), allow(unused, unreachable_pub, reason = "only a clock edits system calls"))]
+#[cfg_attr(
+    not(exec),
+    allow(unused, unreachable_pub, reason = "only a clock edits system calls")
+)]
 mod editor;
 mod family;
 #[cfg(exec)]
@@ -67,7 +70,10 @@ pub(crate) struct Tracer {
 impl Tracer {
     /// Traces a process that is stopped by SIGSTOP, and calls `observe` whenever one of its threads stops. Tracing ends
     /// when `observe` returns false. Returns `None` if the kernel refuses to trace the process.
-    pub(crate) fn attach(pid: u32, observe: impl FnMut(&Stop) -> bool + Send + 'static) -> Option<Self> {
+    pub(crate) fn attach(
+        pid: u32,
+        observe: impl FnMut(&Stop) -> bool + Send + 'static,
+    ) -> Option<Self> {
         Self::begin(pid, None, Observer::new(observe))
     }
 
@@ -90,7 +96,11 @@ impl Tracer {
             let _ = attached.send(family.session(pid).observe(only, observer)); // The receiver waits for this.
         });
         sent.ok()?;
-        Some(Self { pid, observer: id, facts: outcome.recv().ok()?? })
+        Some(Self {
+            pid,
+            observer: id,
+            facts: outcome.recv().ok()??,
+        })
     }
 
     pub(crate) fn facts(&self) -> Facts {
@@ -111,7 +121,10 @@ impl Drop for Tracer {
 }
 
 /// Whether a tracer knows that a signal has stopped the process.
-#[cfg_attr(not(exec), allow(unreachable_pub, reason = "only a clock asks from another crate"))]
+#[cfg_attr(
+    not(exec),
+    allow(unreachable_pub, reason = "only a clock asks from another crate")
+)]
 pub fn is_stopped(pid: u32) -> bool {
     family::facts(pid).is_some_and(|facts| facts.is_stopped)
 }
@@ -123,7 +136,10 @@ pub fn is_stopped(pid: u32) -> bool {
 pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
     halt_traced(pid, tids, limit).or_else(|| {
         let (request, answer) = HaltRequest::new(tids, limit);
-        threads::spawn(NAME, move || Session::new(pid, Arc::default()).halt(request)).ok()?;
+        threads::spawn(NAME, move || {
+            Session::new(pid, Arc::default()).halt(request)
+        })
+        .ok()?;
         answer.recv_timeout(limit + READ).ok()
     })
 }

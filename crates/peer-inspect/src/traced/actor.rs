@@ -93,7 +93,9 @@ impl Holding {
     /// Converts a holding of a variable that may have been dropped or moved.
     pub(super) fn doubted(self) -> Option<Self> {
         match self {
-            Self::Sure(Resource::Memory(address)) | Self::Queued(address) => Some(Self::Doubtful(address)),
+            Self::Sure(Resource::Memory(address)) | Self::Queued(address) => {
+                Some(Self::Doubtful(address))
+            }
             _ => None,
         }
     }
@@ -109,13 +111,21 @@ impl Actor {
     pub(super) fn wait(&self) -> Option<Wait> {
         match self.waits[..] {
             [only] => Some(only),
-            _ => self.waits.iter().copied().find(|wait| wait.kind.is_contention()),
+            _ => self
+                .waits
+                .iter()
+                .copied()
+                .find(|wait| wait.kind.is_contention()),
         }
     }
 
     /// Returns the address of the lock, channel or task that the actor waits for.
     pub(super) fn awaited_address(&self) -> Option<u64> {
-        if let Resource::Memory(address) = self.wait()?.resource? { Some(address) } else { None }
+        if let Resource::Memory(address) = self.wait()?.resource? {
+            Some(address)
+        } else {
+            None
+        }
     }
 
     pub(super) fn waits_for(&self, kind: WaitKind) -> bool {
@@ -129,7 +139,10 @@ impl Actor {
     /// Returns whether the actor neglects its channel: messages are queued, but the actor waits for something else and
     /// makes no progress.
     pub(super) fn leaves_messages(&self) -> bool {
-        let has_unread = self.holds.iter().any(|held| matches!(held, Holding::UnreadMessages { .. }));
+        let has_unread = self
+            .holds
+            .iter()
+            .any(|held| matches!(held, Holding::UnreadMessages { .. }));
         has_unread && self.progress == Progress::None && !self.waits_for(WaitKind::Message)
     }
 
@@ -161,7 +174,9 @@ impl Actor {
     }
 
     pub(super) fn is_in_block_on(&self) -> bool {
-        self.frames.first().is_some_and(|callee| callee.function.contains("block_on"))
+        self.frames
+            .first()
+            .is_some_and(|callee| callee.function.contains("block_on"))
     }
 
     pub(super) fn innermost(&self) -> Option<&StackFrame> {
@@ -170,6 +185,12 @@ impl Actor {
 
     /// Returns the resources that the actor is known to hold.
     pub(super) fn resources(&self) -> impl Iterator<Item = Resource> {
-        self.holds.iter().filter_map(|held| if let Holding::Sure(resource) = held { Some(*resource) } else { None })
+        self.holds.iter().filter_map(|held| {
+            if let Holding::Sure(resource) = held {
+                Some(*resource)
+            } else {
+                None
+            }
+        })
     }
 }

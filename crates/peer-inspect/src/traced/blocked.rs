@@ -27,7 +27,9 @@ pub struct BlockedStack(Option<ProcessCopy>);
 
 impl fmt::Debug for BlockedStack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BlockedStack").field("is_copied", &self.0.is_some()).finish_non_exhaustive()
+        f.debug_struct("BlockedStack")
+            .field("is_copied", &self.0.is_some())
+            .finish_non_exhaustive()
     }
 }
 
@@ -41,9 +43,18 @@ impl BlockedStack {
     /// debug information.
     pub fn path(&self) -> Option<String> {
         let sample = Sample::of_blocked(self.0.as_ref()?).ok()?;
-        let Thread { frames, is_guessed, .. } = unwind::threads(&sample, Lines::All).pop()?;
-        let library = frames.iter().take_while(|frame| !frame.is_of_user()).find_map(in_dependency);
-        let first = frames.iter().position(StackFrame::is_of_user).filter(|_| is_guessed).unwrap_or(0);
+        let Thread {
+            frames, is_guessed, ..
+        } = unwind::threads(&sample, Lines::All).pop()?;
+        let library = frames
+            .iter()
+            .take_while(|frame| !frame.is_of_user())
+            .find_map(in_dependency);
+        let first = frames
+            .iter()
+            .position(StackFrame::is_of_user)
+            .filter(|_| is_guessed)
+            .unwrap_or(0);
         match (library, place::path(&frames[first..])) {
             (Some(library), Some(user)) => Some(format!("at {library}\n  called {user}")),
             (Some(library), None) => Some(format!("at {library}")),
@@ -54,10 +65,16 @@ impl BlockedStack {
 
 fn copy(tid: u32) -> Option<ProcessCopy> {
     let process = Proc::of(tid);
-    let (mut thread, maps) = (sample::read_blocked(&process.memory().ok()?, tid, STACK)?, process.maps().ok()?);
+    let (mut thread, maps) = (
+        sample::read_blocked(&process.memory().ok()?, tid, STACK)?,
+        process.maps().ok()?,
+    );
     thread.trim(&maps);
     thread.stack.shrink_to_fit();
-    let maps = maps.split_inclusive('\n').filter(|line| line.contains(" r-xp ")).collect();
+    let maps = maps
+        .split_inclusive('\n')
+        .filter(|line| line.contains(" r-xp "))
+        .collect();
     Some(ProcessCopy {
         threads: vec![thread],
         maps,
@@ -70,6 +87,10 @@ fn copy(tid: u32) -> Option<ProcessCopy> {
 fn in_dependency(frame: &StackFrame) -> Option<Location> {
     let location @ Location { file, .. } = frame.location.as_ref()?;
     let mut folders = file.match_indices("/src/").map(|(at, _)| &file[..at]);
-    let package = folders.find(|folder| released_package(folder).is_some_and(|name| !WRAPPERS.contains(&name)))?;
-    Some(Location { file: file[package.rfind('/').map_or(0, |at| at + 1)..].to_owned(), ..*location })
+    let package = folders
+        .find(|folder| released_package(folder).is_some_and(|name| !WRAPPERS.contains(&name)))?;
+    Some(Location {
+        file: file[package.rfind('/').map_or(0, |at| at + 1)..].to_owned(),
+        ..*location
+    })
 }

@@ -47,9 +47,14 @@ impl Drop for Chunk {
 /// Returns how many more bytes may be copied, given that all copies together are limited to `ceiling` bytes.
 pub(super) fn left(ceiling: u64) -> u64 {
     let is_near = |(resource, field): (Resource, &str)| {
-        getrlimit(resource).current.is_some_and(|limit| own_usage(field).is_none_or(|used| used + SPARE > limit))
+        getrlimit(resource)
+            .current
+            .is_some_and(|limit| own_usage(field).is_none_or(|used| used + SPARE > limit))
     };
-    if [(Resource::Data, "VmData"), (Resource::As, "VmSize")].into_iter().any(is_near) {
+    if [(Resource::Data, "VmData"), (Resource::As, "VmSize")]
+        .into_iter()
+        .any(is_near)
+    {
         return 0;
     }
     ceiling.saturating_sub(USED.load(Ordering::Relaxed))

@@ -17,17 +17,37 @@ use super::tasks::{Task, TaskTypes, Tasks};
 /// its tasks must never finish.
 pub fn tasks(input: &[u8]) {
     static OWN: LazyLock<(&Mutex<TaskTypes>, Range<u64>, Vec<Task>)> = LazyLock::new(|| {
-        let sample = Sample::copied(std::process::id(), Vec::new()).expect("a sample of this process");
+        let sample =
+            Sample::copied(std::process::id(), Vec::new()).expect("a sample of this process");
         let (module, image) = module::executable(&sample).expect("its executable");
-        let (tasks, mut notes) = (Tasks { types: module.tasks(), memory: &memory(), image }, BTreeSet::new());
+        let (tasks, mut notes) = (
+            Tasks {
+                types: module.tasks(),
+                memory: &memory(),
+                image,
+            },
+            BTreeSet::new(),
+        );
         let found = tasks.find(Deadline::after(UNLIMITED), &mut notes);
-        assert!(found.iter().any(|task| !tasks.read(*task).branches.is_empty()), "no task is readable: {notes:?}");
+        assert!(
+            found
+                .iter()
+                .any(|task| !tasks.read(*task).branches.is_empty()),
+            "no task is readable: {notes:?}"
+        );
         (module.tasks(), tasks.image, found)
     });
-    let ((types, image, found), [offset, bytes @ ..]) = (&*OWN, input) else { return };
+    let ((types, image, found), [offset, bytes @ ..]) = (&*OWN, input) else {
+        return;
+    };
     for task in found {
         let memory = memory().with_garbage(task.address, 8 * usize::from(*offset), bytes);
-        Tasks { types, memory: &memory, image: image.clone() }.read(*task);
+        Tasks {
+            types,
+            memory: &memory,
+            image: image.clone(),
+        }
+        .read(*task);
     }
 }
 

@@ -43,26 +43,49 @@ pub(crate) fn in_handler(
     let mut stack = os::read_memory(tid, start, USUAL_STACK);
     if is_deep
         && stack.len() == USUAL_STACK
-        && let Some(end) = Proc::of(tid).maps().ok().and_then(|maps| end_of_stack(&maps, start))
+        && let Some(end) = Proc::of(tid)
+            .maps()
+            .ok()
+            .and_then(|maps| end_of_stack(&maps, start))
     {
         stack = os::read_memory(tid, start, (end - start).min(DEEP_STACK) as usize);
     }
     let frames = SignalFrame::all(tid, start, &stack);
-    let Some(status) = frames.first().and_then(|_| ThreadStatus::read(tid)) else { return InHandler::No };
-    let handler = |frame: &SignalFrame| {
-        let seen = delivered.filter(|(_, at)| *at == frame.registers).map(|(signal, _)| signal);
-        Some(Handler { tid, signal: seen.or_else(|| frame.crash_signal(status.blocked()))?, frame: frame.clone() })
+    let Some(status) = frames.first().and_then(|_| ThreadStatus::read(tid)) else {
+        return InHandler::No;
     };
-    let Some(outermost) = frames.iter().rev().find_map(handler) else { return InHandler::No };
+    let handler = |frame: &SignalFrame| {
+        let seen = delivered
+            .filter(|(_, at)| *at == frame.registers)
+            .map(|(signal, _)| signal);
+        Some(Handler {
+            tid,
+            signal: seen.or_else(|| frame.crash_signal(status.blocked()))?,
+            frame: frame.clone(),
+        })
+    };
+    let Some(outermost) = frames.iter().rev().find_map(handler) else {
+        return InHandler::No;
+    };
     // A frame on the alternate stack is sufficient proof: only handlers run there, and each signal that switches to
     // that stack overwrites the frame at its top.
-    let is_on_alternate =
-        |frame: &&SignalFrame| [start, frame.address].iter().all(|address| frame.alternate_stack.contains(address));
+    let is_on_alternate = |frame: &&SignalFrame| {
+        [start, frame.address]
+            .iter()
+            .all(|address| frame.alternate_stack.contains(address))
+    };
     if let Some(handler) = frames.iter().rfind(is_on_alternate).and_then(handler) {
         return InHandler::Yes(handler);
     }
-    let thread = ThreadSample { tid: None, registers: Registers::at_crash(registers), start, stack };
-    let Ok(sample) = Sample::copied(tid, vec![thread]) else { return InHandler::No };
+    let thread = ThreadSample {
+        tid: None,
+        registers: Registers::at_crash(registers),
+        start,
+        stack,
+    };
+    let Ok(sample) = Sample::copied(tid, vec![thread]) else {
+        return InHandler::No;
+    };
     let (live, reached) = live_frames(tid, sample, &frames);
     // A handler can itself crash. Report the outermost signal, which is the cause.
     match live.into_iter().rev().find_map(handler) {
@@ -79,8 +102,11 @@ fn live_frames(tid: u32, mut sample: Sample, frames: &[SignalFrame]) -> (Vec<&Si
     loop {
         let callers = unwind::callers(&sample);
         let is_live = |frame: &&SignalFrame| {
-            live.last().is_none_or(|inner| inner.address < frame.address)
-                && callers.iter().any(|(code, sp)| *sp == frame.address && os::returns_from_handler(tid, *code))
+            live.last()
+                .is_none_or(|inner| inner.address < frame.address)
+                && callers
+                    .iter()
+                    .any(|(code, sp)| *sp == frame.address && os::returns_from_handler(tid, *code))
         };
         let Some(frame) = frames.iter().find(is_live) else {
             return (live, callers.last().map_or(0, |(_, sp)| *sp));

@@ -38,14 +38,30 @@ static MODULES: Mutex<Vec<(FileId, &'static Module)>> = Mutex::new(Vec::new());
 impl Module {
     pub(super) fn of(file: &File) -> Option<&'static Self> {
         let metadata = file.metadata().ok()?;
-        let (mut modules, id) =
-            (MODULES.lock(), (metadata.dev(), metadata.ino(), metadata.len(), metadata.modified().ok()));
+        let (mut modules, id) = (
+            MODULES.lock(),
+            (
+                metadata.dev(),
+                metadata.ino(),
+                metadata.len(),
+                metadata.modified().ok(),
+            ),
+        );
         if let Some((_, module)) = modules.iter().find(|(known, _)| *known == id) {
             return Some(module);
         }
-        let object = &*Box::leak(Box::new(object::File::parse(os::map_file(file).ok()?).ok()?));
+        let object = &*Box::leak(Box::new(
+            object::File::parse(os::map_file(file).ok()?).ok()?,
+        ));
         let (symbols, units, names, tasks, has_hyper) = Default::default();
-        let module = &*Box::leak(Box::new(Self { object, symbols, units, names, tasks, has_hyper }));
+        let module = &*Box::leak(Box::new(Self {
+            object,
+            symbols,
+            units,
+            names,
+            tasks,
+            has_hyper,
+        }));
         modules.push((id, module));
         Some(module)
     }
@@ -63,7 +79,8 @@ impl Module {
 
     /// Returns the machine code from the start of a function to this address in it.
     pub(super) fn code_before(&self, address: u64) -> Option<&'static [u8]> {
-        let ((text, code), (start, _)) = (self.section(".text")?, self.symbols().containing(address)?);
+        let ((text, code), (start, _)) =
+            (self.section(".text")?, self.symbols().containing(address)?);
         code.get(start.checked_sub(text.start)? as usize..address.checked_sub(text.start)? as usize)
     }
 
@@ -76,7 +93,8 @@ impl Module {
     }
 
     fn names(&'static self) -> &'static Mutex<Names> {
-        self.names.get_or_init(|| Mutex::new(Names::of(self.object, self.symbols(), self.units())))
+        self.names
+            .get_or_init(|| Mutex::new(Names::of(self.object, self.symbols(), self.units())))
     }
 
     /// Returns the directory in which the module's `main` was compiled, or an empty string if it is unknown.
@@ -85,23 +103,34 @@ impl Module {
     }
 
     pub(super) fn tasks(&'static self) -> &'static Mutex<TaskTypes> {
-        self.tasks.get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), self.root())))
+        self.tasks
+            .get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), self.root())))
     }
 
     /// Returns whether the module is a Rust program without line tables. If `closely` is set, also returns true for a
     /// Rust program that has line tables, but none for `main`.
     pub(super) fn lacks_lines(&'static self, closely: bool) -> bool {
         self.is_rust()
-            && (self.object.section_by_name(".debug_line").is_none() || closely && self.names().lock().root.is_none())
+            && (self.object.section_by_name(".debug_line").is_none()
+                || closely && self.names().lock().root.is_none())
     }
 
     pub(super) fn is_rust(&self) -> bool {
-        self.section(".comment").is_some_and(|(_, text)| String::from_utf8_lossy(text).contains("rustc"))
+        self.section(".comment")
+            .is_some_and(|(_, text)| String::from_utf8_lossy(text).contains("rustc"))
     }
 
     pub(super) fn has_hyper(&self) -> bool {
-        let is_of_connection = |path: &[u8]| hyper::CONNECTION_MODULES.iter().any(|it| path.starts_with(it.as_bytes()));
-        *self.has_hyper.get_or_init(|| self.symbols().paths(Some(hyper::CRATE)).any(|(_, path)| is_of_connection(path)))
+        let is_of_connection = |path: &[u8]| {
+            hyper::CONNECTION_MODULES
+                .iter()
+                .any(|it| path.starts_with(it.as_bytes()))
+        };
+        *self.has_hyper.get_or_init(|| {
+            self.symbols()
+                .paths(Some(hyper::CRATE))
+                .any(|(_, path)| is_of_connection(path))
+        })
     }
 }
 
@@ -110,7 +139,11 @@ impl Module {
 pub(super) fn executable(sample: &Sample) -> Option<(&'static Module, Range<u64>)> {
     let mapping = code(&sample.maps).find(|mapping| mapping.path == sample.executable.0)?;
     let module = mapping.module(sample)?;
-    let size = module.object.segments().map(|segment| segment.address().saturating_add(segment.size())).max()?;
+    let size = module
+        .object
+        .segments()
+        .map(|segment| segment.address().saturating_add(segment.size()))
+        .max()?;
     let base = mapping.base(module)?;
     Some((module, base..base.checked_add(size)?))
 }
@@ -126,7 +159,14 @@ pub(super) struct Mapping<'a> {
 /// Parses the executable mappings from the text of `/proc/PID/maps`.
 pub(super) fn code(maps: &str) -> impl Iterator<Item = Mapping<'_>> {
     let code = procfs::mappings(maps).filter(|it| it.permissions == "r-xp");
-    code.filter_map(|it| Some(Mapping { start: it.start, end: it.end, offset: it.offset()?, path: it.path()? }))
+    code.filter_map(|it| {
+        Some(Mapping {
+            start: it.start,
+            end: it.end,
+            offset: it.offset()?,
+            path: it.path()?,
+        })
+    })
 }
 
 impl Mapping<'_> {
@@ -136,7 +176,11 @@ impl Mapping<'_> {
         if path == self.path {
             return Module::of(executable);
         }
-        let library = if sample.is_here { self.path.to_owned() } else { self.same_here()? };
+        let library = if sample.is_here {
+            self.path.to_owned()
+        } else {
+            self.same_here()?
+        };
         Module::of(&File::open(library).ok()?)
     }
 
@@ -148,19 +192,31 @@ impl Mapping<'_> {
             let name = mapping.path.rsplit('/').next().map(str::to_owned);
             (name, mapping.offset, mapping.end - mapping.start)
         };
-        code(&maps).find(|own| shape(own) == shape(self)).map(|own| own.path.to_owned())
+        code(&maps)
+            .find(|own| shape(own) == shape(self))
+            .map(|own| own.path.to_owned())
     }
 
     /// Returns the load base: the address in the process that corresponds to address 0 of the file.
     pub(super) fn base(&self, module: &Module) -> Option<u64> {
         // Consider only the executable segment, because another segment may share a page of the file with it.
         let is_code = |flags| matches!(flags, SegmentFlags::Elf { p_flags } if p_flags & object::elf::PF_X != 0);
-        module.object.segments().filter(|segment| is_code(segment.flags())).find_map(|segment| {
-            let (offset, size) = segment.file_range();
-            let is_mapped = offset < self.offset + (self.end - self.start) && self.offset < offset + size;
-            // Subtract the segment's address in the file from its address in the process. The segment may start inside
-            // the mapping.
-            is_mapped.then(|| self.start.wrapping_add(offset).wrapping_sub(self.offset).wrapping_sub(segment.address()))
-        })
+        module
+            .object
+            .segments()
+            .filter(|segment| is_code(segment.flags()))
+            .find_map(|segment| {
+                let (offset, size) = segment.file_range();
+                let is_mapped =
+                    offset < self.offset + (self.end - self.start) && self.offset < offset + size;
+                // Subtract the segment's address in the file from its address in the process. The segment may start inside
+                // the mapping.
+                is_mapped.then(|| {
+                    self.start
+                        .wrapping_add(offset)
+                        .wrapping_sub(self.offset)
+                        .wrapping_sub(segment.address())
+                })
+            })
     }
 }

@@ -35,16 +35,34 @@ pub(super) struct Pace {
 impl Pace {
     /// If `has_runnable_task` is set, the node counts as busy even if none of its threads is runnable at this moment.
     pub(super) fn new(tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
-        let mut all: Vec<_> = tids.filter_map(|tid| Some((tid, Counters::of(tid)?))).collect();
+        let mut all: Vec<_> = tids
+            .filter_map(|tid| Some((tid, Counters::of(tid)?)))
+            .collect();
         let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
-        sort::by_key(&mut all, |(_, it)| std::cmp::Reverse((it.may_spin(), it.cpu_time)));
-        let threads = all.iter().take(if may_spin { BUSIEST } else { 0 }).map(|(tid, _)| *tid).collect();
-        Self { threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0, idle: 0 }
+        sort::by_key(&mut all, |(_, it)| {
+            std::cmp::Reverse((it.may_spin(), it.cpu_time))
+        });
+        let threads = all
+            .iter()
+            .take(if may_spin { BUSIEST } else { 0 })
+            .map(|(tid, _)| *tid)
+            .collect();
+        Self {
+            threads,
+            deadline: Deadline::after(STARVED),
+            was_busy: false,
+            taken: 0,
+            idle: 0,
+        }
     }
 
     /// Returns how many sampling rounds to take before judging the node's progress.
     pub(super) fn rounds(&self) -> u32 {
-        if self.threads.is_empty() { ROUNDS } else { BUSY_ROUNDS }
+        if self.threads.is_empty() {
+            ROUNDS
+        } else {
+            BUSY_ROUNDS
+        }
     }
 
     pub(super) fn taken(&self) -> u32 {
@@ -64,18 +82,25 @@ impl Pace {
     }
 
     /// Waits until the next sample can differ from the last one.
-    #[expect(clippy::disallowed_methods, reason = "no event says that a task does not move")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no event says that a task does not move"
+    )]
     pub(super) fn next_round(&mut self) {
         let read = || self.threads.iter().map(|tid| Counters::of(*tid));
         let before: Vec<_> = read().collect();
         loop {
             std::thread::sleep(PROGRESS / self.rounds());
-            let pairs = before.iter().zip(read()).filter_map(|(before, now)| before.zip(now));
+            let pairs = before
+                .iter()
+                .zip(read())
+                .filter_map(|(before, now)| before.zip(now));
             let runnable: Vec<_> = pairs.filter(|(_, now)| now.may_spin()).collect();
             let has_run = runnable.iter().any(|(before, now)| before.ran(*now));
             if has_run || runnable.is_empty() || self.deadline.left().is_zero() {
                 self.was_busy |= has_run;
-                (self.taken, self.idle) = (self.taken + 1, self.idle + u32::from(runnable.is_empty()));
+                (self.taken, self.idle) =
+                    (self.taken + 1, self.idle + u32::from(runnable.is_empty()));
                 return;
             }
         }
@@ -97,10 +122,18 @@ impl Unchanged {
         let oldest = |(pid, tid): (u32, u32)| {
             let now = Counters::of(tid)?;
             let before = self.0.get(&tid).filter(|(it, _)| it.is_unchanged(now));
-            let new = || (now, os::blocked_call(pid, tid).map(|call| call.stack_pointer));
+            let new = || {
+                (
+                    now,
+                    os::blocked_call(pid, tid).map(|call| call.stack_pointer),
+                )
+            };
             Some((tid, before.copied().unwrap_or_else(new)))
         };
-        self.0 = pids.flat_map(|pid| Proc::of(pid).threads().map(move |tid| (pid, tid))).filter_map(oldest).collect();
+        self.0 = pids
+            .flat_map(|pid| Proc::of(pid).threads().map(move |tid| (pid, tid)))
+            .filter_map(oldest)
+            .collect();
     }
 }
 
@@ -122,8 +155,17 @@ impl Baseline {
     pub(super) fn new(sampled: &[(u32, Counters)], before: &Unchanged) -> Self {
         let history = |&(tid, counters): &(u32, Counters)| {
             let before = before.0.get(&tid);
-            let unchanged_for = before.map(|(before, _)| before.time_until(counters)).unwrap_or_default();
-            (tid, History { counters, unchanged_for, asleep_at: before.and_then(|(_, at)| *at) })
+            let unchanged_for = before
+                .map(|(before, _)| before.time_until(counters))
+                .unwrap_or_default();
+            (
+                tid,
+                History {
+                    counters,
+                    unchanged_for,
+                    asleep_at: before.and_then(|(_, at)| *at),
+                },
+            )
         };
         Self(sampled.iter().map(history).collect())
     }
@@ -139,12 +181,23 @@ mod tests {
 
     #[test]
     fn a_task_that_is_always_scheduled_spins_unless_something_holds_it_up() {
-        let pace =
-            |was_busy| Pace { threads: vec![0], deadline: Deadline::at(None), was_busy, taken: BUSY_ROUNDS, idle: 0 };
+        let pace = |was_busy| Pace {
+            threads: vec![0],
+            deadline: Deadline::at(None),
+            was_busy,
+            taken: BUSY_ROUNDS,
+            idle: 0,
+        };
         assert!(pace(true).shows_spin(0, BUSY_ROUNDS - 1, true));
         assert!(!pace(true).shows_spin(0, BUSY_ROUNDS, false));
         assert!(!pace(false).shows_spin(0, BUSY_ROUNDS, true));
         assert!(!pace(true).shows_spin(3, 5, true));
-        assert!(!Pace { idle: 10, ..pace(true) }.shows_spin(30, 30, true));
+        assert!(
+            !Pace {
+                idle: 10,
+                ..pace(true)
+            }
+            .shows_spin(30, 30, true)
+        );
     }
 }

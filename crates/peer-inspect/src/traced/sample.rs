@@ -51,9 +51,17 @@ pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
     /// Serializes sampling, because two tests may share a node and a thread can have only one tracer.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
-    let take = |pid: u32| thread::Builder::new().name("peer-stacks".to_owned()).spawn(move || Sample::traced(pid)).ok();
+    let take = |pid: u32| {
+        thread::Builder::new()
+            .name("peer-stacks".to_owned())
+            .spawn(move || Sample::traced(pid))
+            .ok()
+    };
     let threads: Vec<_> = pids.iter().map(|pid| pid.and_then(take)).collect();
-    threads.into_iter().map(|thread| thread?.join().ok()?.ok()).collect()
+    threads
+        .into_iter()
+        .map(|thread| thread?.join().ok()?.ok())
+        .collect()
 }
 
 impl fmt::Debug for Sample {
@@ -66,35 +74,77 @@ impl fmt::Debug for Sample {
 }
 
 impl Sample {
-    fn new(threads: Vec<ThreadSample>, maps: String, executable: (String, File), status: Fields) -> Self {
+    fn new(
+        threads: Vec<ThreadSample>,
+        maps: String,
+        executable: (String, File),
+        status: Fields,
+    ) -> Self {
         let (awake, counters) = Default::default();
-        Self { threads, maps, executable, status, was_stopped: false, awake, counters, is_here: true }
+        Self {
+            threads,
+            maps,
+            executable,
+            status,
+            was_stopped: false,
+            awake,
+            counters,
+            is_here: true,
+        }
     }
 
     /// Builds a sample from thread stacks that the process `pid` has copied by itself.
     pub(super) fn copied(pid: u32, mut threads: Vec<ThreadSample>) -> io::Result<Self> {
         let (process, maps) = (Proc::of(pid), Proc::of(pid).maps()?);
         threads.iter_mut().for_each(|thread| thread.trim(&maps));
-        Ok(Self::new(threads, maps, (process.executable_name()?, process.executable()?), process.status()?))
+        Ok(Self::new(
+            threads,
+            maps,
+            (process.executable_name()?, process.executable()?),
+            process.status()?,
+        ))
     }
 
     /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
     /// as the current process.
-    pub(super) fn elsewhere(ProcessCopy { threads, maps, executable, status }: ProcessCopy) -> io::Result<Self> {
-        Ok(Self { is_here: false, ..Self::new(threads, maps, (executable, Proc::Own.executable()?), Fields(status)) })
+    pub(super) fn elsewhere(
+        ProcessCopy {
+            threads,
+            maps,
+            executable,
+            status,
+        }: ProcessCopy,
+    ) -> io::Result<Self> {
+        Ok(Self {
+            is_here: false,
+            ..Self::new(
+                threads,
+                maps,
+                (executable, Proc::Own.executable()?),
+                Fields(status),
+            )
+        })
     }
 
     /// Builds a sample from the stack of a process that ran on this machine, and that may have ended.
     pub(super) fn of_blocked(copy: &ProcessCopy) -> io::Result<Self> {
         let executable = (copy.executable.clone(), File::open(&copy.executable)?);
-        Ok(Self::new(copy.threads.clone(), copy.maps.clone(), executable, Fields(copy.status.clone())))
+        Ok(Self::new(
+            copy.threads.clone(),
+            copy.maps.clone(),
+            executable,
+            Fields(copy.status.clone()),
+        ))
     }
 
     /// Samples the thread that crashes.
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
         // Read the memory through `/proc`, because some containers forbid the tracing system calls.
         let memory = Proc::of(pid).memory()?;
-        Self::copied(pid, vec![read_stack(&memory, Registers::at_crash(registers), STACK)])
+        Self::copied(
+            pid,
+            vec![read_stack(&memory, Registers::at_crash(registers), STACK)],
+        )
     }
 
     /// Whether a signal such as SIGSTOP had stopped the process.
@@ -104,9 +154,12 @@ impl Sample {
 
     /// Returns whether the stack of the sample's first thread has overflowed.
     pub(super) fn has_overflowed(&self) -> bool {
-        let Some(thread) = self.threads.first() else { return false };
+        let Some(thread) = self.threads.first() else {
+            return false;
+        };
         let lowest = thread.registers.sp.saturating_sub(RED_ZONE);
-        !procfs::mappings(&self.maps).any(|it| it.permissions.starts_with("rw") && (it.start..it.end).contains(&lowest))
+        !procfs::mappings(&self.maps)
+            .any(|it| it.permissions.starts_with("rw") && (it.start..it.end).contains(&lowest))
     }
 
     fn traced(pid: u32) -> io::Result<Self> {
@@ -120,24 +173,50 @@ impl Sample {
         if halt.threads.is_empty() && !sample.is_stopped() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        let (size, was_stopped) = (STACK.min(PROCESS / halt.threads.len().max(1)), halt.was_stopped);
-        let copy = |(tid, at): &(u32, Registers)| ThreadSample { tid: Some(*tid), ..read_stack(&memory, *at, size) };
+        let (size, was_stopped) = (
+            STACK.min(PROCESS / halt.threads.len().max(1)),
+            halt.was_stopped,
+        );
+        let copy = |(tid, at): &(u32, Registers)| ThreadSample {
+            tid: Some(*tid),
+            ..read_stack(&memory, *at, size)
+        };
         let mut threads: Vec<_> = halt.threads.iter().map(copy).collect();
         // A thread that waits for a disk does not stop, but its stack stands still.
-        let unstopped = tids.iter().filter(|tid| halt.threads.iter().all(|(stopped, _)| stopped != *tid));
+        let unstopped = tids
+            .iter()
+            .filter(|tid| halt.threads.iter().all(|(stopped, _)| stopped != *tid));
         let blocked = unstopped.filter(|tid| run_state(**tid) == Some(RunState::Uninterruptible));
         threads.extend(blocked.filter_map(|tid| read_blocked(&memory, *tid, size)));
-        let counters = tids.iter().filter_map(|tid| Some((*tid, Counters::of(*tid)?))).collect();
+        let counters = tids
+            .iter()
+            .filter_map(|tid| Some((*tid, Counters::of(*tid)?)))
+            .collect();
         drop(halt);
-        threads.iter_mut().for_each(|thread| thread.trim(&sample.maps));
-        Ok(Self { threads, was_stopped, awake, counters, ..sample })
+        threads
+            .iter_mut()
+            .for_each(|thread| thread.trim(&sample.maps));
+        Ok(Self {
+            threads,
+            was_stopped,
+            awake,
+            counters,
+            ..sample
+        })
     }
 }
 
 /// Copies the stack of a thread that is blocked in a system call.
 pub(super) fn read_blocked(memory: &File, tid: u32, size: usize) -> Option<ThreadSample> {
     let [pc, sp, ..] = waiting_at(tid)?;
-    Some(ThreadSample { tid: Some(tid), ..read_stack(memory, Registers::at_crash([pc, sp, UNKNOWN_FRAME, 0]), size) })
+    Some(ThreadSample {
+        tid: Some(tid),
+        ..read_stack(
+            memory,
+            Registers::at_crash([pc, sp, UNKNOWN_FRAME, 0]),
+            size,
+        )
+    })
 }
 
 /// Copies at most `size` bytes of a thread's stack from the memory of its process.
@@ -149,5 +228,10 @@ fn read_stack(memory: &File, registers: Registers, size: usize) -> ThreadSample 
     let read = starts.find_map(|start| Some((start, memory.read_at(&mut stack, start).ok()?)));
     let (start, size) = read.unwrap_or_default();
     stack.truncate(size);
-    ThreadSample { tid: None, registers, start, stack }
+    ThreadSample {
+        tid: None,
+        registers,
+        start,
+        stack,
+    }
 }

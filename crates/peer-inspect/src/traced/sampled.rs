@@ -53,32 +53,58 @@ pub(super) struct Sampled {
 
 impl Sampled {
     pub(super) fn new(nodes: Vec<Node>) -> Self {
-        Self { nodes, ..Self::default() }
+        Self {
+            nodes,
+            ..Self::default()
+        }
     }
 
     /// Each node with its threads.
     pub(super) fn threads(&self) -> impl Iterator<Item = (&Node, &[Thread])> {
-        let unwound = || self.nodes.iter().map(|node| unwind::threads(&node.sample, Lines::OfUser)).collect();
-        self.nodes.iter().zip(self.threads.get_or_init(unwound).iter().map(Vec::as_slice))
+        let unwound = || {
+            self.nodes
+                .iter()
+                .map(|node| unwind::threads(&node.sample, Lines::OfUser))
+                .collect()
+        };
+        self.nodes
+            .iter()
+            .zip(self.threads.get_or_init(unwound).iter().map(Vec::as_slice))
     }
 
     /// Inspects the nodes, which must still be running.
     pub(super) fn inspect(&self, period: &Range<Instant>, budget: Duration, functions: &Functions) {
         let failed_at = period.end;
         let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
-        let (connections, read_at) =
-            if pids.is_empty() { (Vec::new(), failed_at) } else { unanswered::read_connections() };
+        let (connections, read_at) = if pids.is_empty() {
+            (Vec::new(), failed_at)
+        } else {
+            unanswered::read_connections()
+        };
         // Fetch the earlier snapshots before the slow inspection, because a later request may replace them.
         let past = unanswered::past(&pids, &connections, period);
         let all = self.side_by_side(past.as_ref(), budget);
         let framings: Vec<_> = self.nodes.iter().zip(&all).map(framing).collect();
-        let clients = Clients { connections: &connections, framings: &framings, period, read_at };
+        let clients = Clients {
+            connections: &connections,
+            framings: &framings,
+            period,
+            read_at,
+        };
         let state = |(node, it)| state(node, it, None);
         let now: Vec<NodeState<'_>> = self.nodes.iter().zip(&all).map(state).collect();
-        let (mut findings, mut shown, mut age) = (Findings::of(&now, clients, functions), now.clone(), None);
-        if let Some(past) = past.as_ref().filter(|_| all.iter().any(|node| node.earlier.is_some())) {
-            let then: Vec<_> =
-                self.nodes.iter().zip(&all).map(|(node, it)| self::state(node, it, Some(past))).collect();
+        let (mut findings, mut shown, mut age) =
+            (Findings::of(&now, clients, functions), now.clone(), None);
+        if let Some(past) = past
+            .as_ref()
+            .filter(|_| all.iter().any(|node| node.earlier.is_some()))
+        {
+            let then: Vec<_> = self
+                .nodes
+                .iter()
+                .zip(&all)
+                .map(|(node, it)| self::state(node, it, Some(past)))
+                .collect();
             let mut earlier = Findings::of(&then, clients, functions);
             if says_more(&earlier.hang, &findings.hang) {
                 age = Some(failed_at.saturating_duration_since(past.at));
@@ -87,23 +113,38 @@ impl Sampled {
             }
         }
         let Findings { mut hang, marks } = findings;
-        hang.stopped = self.nodes.iter().filter(|node| node.sample.is_stopped()).map(|node| node.id.clone()).collect();
+        hang.stopped = self
+            .nodes
+            .iter()
+            .filter(|node| node.sample.is_stopped())
+            .map(|node| node.id.clone())
+            .collect();
         hang.missing = self.missing(&now, &all);
         let view = |(at, (state, node)): (usize, (&NodeState<'_>, &Inspection))| {
             let copied = age.filter(|_| node.earlier.is_some()).map(|age| {
-                format!("this node's async tasks are shown as they were {} before the failure", timeouts::tenths(age))
+                format!(
+                    "this node's async tasks are shown as they were {} before the failure",
+                    timeouts::tenths(age)
+                )
             });
             NodeStacks {
                 node: state.id.name.to_string(),
-                stacks: listing::stacks(node, state.actors, |actor| marks.get(&(at, actor)).map_or(&[], Vec::as_slice)),
-                is_rust: module::executable(&self.nodes[at].sample).is_some_and(|(module, _)| module.is_rust()),
+                stacks: listing::stacks(node, state.actors, |actor| {
+                    marks.get(&(at, actor)).map_or(&[], Vec::as_slice)
+                }),
+                is_rust: module::executable(&self.nodes[at].sample)
+                    .is_some_and(|(module, _)| module.is_rust()),
                 notes: node.notes.iter().cloned().collect(),
                 unrecognised: node.unrecognised.clone(),
                 copied,
             }
         };
         let nodes = shown.iter().zip(&all).enumerate().map(view).collect();
-        self.found.get_or_init(|| Found { hang, nodes, connections: of_test(&now, clients) });
+        self.found.get_or_init(|| Found {
+            hang,
+            nodes,
+            connections: of_test(&now, clients),
+        });
     }
 
     fn side_by_side(&self, past: Option<&Past>, budget: Duration) -> Vec<Inspection> {
@@ -111,14 +152,23 @@ impl Sampled {
             let started = self.threads().map(|(node, threads)| {
                 let process = node.pid.map(|pid| (pid, &node.baseline));
                 let copies = past.and_then(|past| past.memories.get(&node.pid?));
-                let inspect = move || Inspection::of((&node.sample, process), threads, copies, budget);
-                (thread::Builder::new().name("peer-tasks".to_owned()).spawn_scoped(scope, inspect), inspect)
+                let inspect =
+                    move || Inspection::of((&node.sample, process), threads, copies, budget);
+                (
+                    thread::Builder::new()
+                        .name("peer-tasks".to_owned())
+                        .spawn_scoped(scope, inspect),
+                    inspect,
+                )
             });
             let started: Vec<_> = started.collect();
             started
                 .into_iter()
                 .map(|(it, inspect)| {
-                    it.map_or_else(|_| inspect(), |it| it.join().unwrap_or_else(|_| Inspection::failed()))
+                    it.map_or_else(
+                        |_| inspect(),
+                        |it| it.join().unwrap_or_else(|_| Inspection::failed()),
+                    )
                 })
                 .collect()
         })
@@ -130,10 +180,15 @@ impl Sampled {
         let mut executables = HashMap::<_, Vec<_>>::new();
         for (((node, threads), state), inspection) in self.threads().zip(states).zip(all) {
             let is_awake = |tid| node.sample.awake.contains(&tid);
-            let is_unclear = threads.iter().any(|thread| thread.tid.is_some_and(is_awake) && thread.hides_its_work());
+            let is_unclear = threads
+                .iter()
+                .any(|thread| thread.tid.is_some_and(is_awake) && thread.hides_its_work());
             // Skip a node that runs no user code, because it has a different role.
             if inspection.is_complete() && !inspection.spawned.is_empty() && !is_unclear {
-                executables.entry(&node.sample.executable.0).or_default().push((*state, &inspection.spawned));
+                executables
+                    .entry(&node.sample.executable.0)
+                    .or_default()
+                    .push((*state, &inspection.spawned));
             }
         }
         missing::of(executables.values().map(Vec::as_slice))
@@ -143,9 +198,19 @@ impl Sampled {
 /// Returns a node's current state, or its state in the `past` snapshot. Parts that the snapshot lacks are taken from
 /// the current state.
 fn state<'a>(node: &'a Node, inspection: &'a Inspection, past: Option<&'a Past>) -> NodeState<'a> {
-    let actors = inspection.earlier.as_ref().filter(|_| past.is_some()).unwrap_or(&inspection.actors);
-    let sockets = past.and_then(|past| past.sockets.get(&node.pid?)).unwrap_or(&inspection.sockets);
-    NodeState { id: &node.id, actors, sockets }
+    let actors = inspection
+        .earlier
+        .as_ref()
+        .filter(|_| past.is_some())
+        .unwrap_or(&inspection.actors);
+    let sockets = past
+        .and_then(|past| past.sockets.get(&node.pid?))
+        .unwrap_or(&inspection.sockets);
+    NodeState {
+        id: &node.id,
+        actors,
+        sockets,
+    }
 }
 
 fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
@@ -161,9 +226,15 @@ fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
 /// copies would omit them.
 fn says_more(earlier: &Hang, now: &Hang) -> bool {
     let shown = |hang: &Hang| -> usize {
-        let first = hang.requests.iter().filter_map(|request| request.chain.parties.first());
+        let first = hang
+            .requests
+            .iter()
+            .filter_map(|request| request.chain.parties.first());
         let is_held_up = hang.cycles.iter().any(|cycle| cycle.holds_up_request);
-        first.map(|party| if party.state == Activity::Moves { 1 } else { 2 }).sum::<usize>() + usize::from(is_held_up)
+        first
+            .map(|party| if party.state == Activity::Moves { 1 } else { 2 })
+            .sum::<usize>()
+            + usize::from(is_held_up)
     };
     let hides = now.cycles.len() > earlier.cycles.len() || now.stalls.len() > earlier.stalls.len();
     !hides && shown(earlier) > shown(now)
@@ -183,8 +254,14 @@ fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>, answered: Option<
         }
     }
     for cycle in &mut earlier.cycles {
-        cycle.age =
-            age.filter(|_| !now.cycles.iter().any(|it| cycle.members.iter().all(|member| it.members.contains(member))));
+        cycle.age = age.filter(|_| {
+            !now.cycles.iter().any(|it| {
+                cycle
+                    .members
+                    .iter()
+                    .all(|member| it.members.contains(member))
+            })
+        });
     }
 }
 
@@ -192,8 +269,20 @@ fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>, answered: Option<
 fn of_test(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<Connection> {
     let connection = |tracked @ Tracked { endpoint, seen, .. }| {
         let node = requests::server(nodes.iter().map(|node| node.sockets), endpoint)?;
-        let unanswered_since = clients.last_request(&tracked, node, None).and_then(|last| last.unanswered_since());
-        Some(Connection { node: nodes[node].id.clone(), port: endpoint.remote.port(), seen, unanswered_since })
+        let unanswered_since = clients
+            .last_request(&tracked, node, None)
+            .and_then(|last| last.unanswered_since());
+        Some(Connection {
+            node: nodes[node].id.clone(),
+            port: endpoint.remote.port(),
+            seen,
+            unanswered_since,
+        })
     };
-    clients.connections.iter().copied().filter_map(connection).collect()
+    clients
+        .connections
+        .iter()
+        .copied()
+        .filter_map(connection)
+        .collect()
 }

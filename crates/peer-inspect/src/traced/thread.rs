@@ -46,7 +46,11 @@ impl Thread {
         // Search from the outermost frame, because only the outermost remote function was called remotely. It may have
         // called other remote functions as ordinary functions.
         let of_frame = |frame: &StackFrame| remote.iter().find(|name| frame.is_part_of(name));
-        self.frames.iter().rev().find_map(of_frame).map(String::as_str)
+        self.frames
+            .iter()
+            .rev()
+            .find_map(of_frame)
+            .map(String::as_str)
     }
 
     /// Returns whether any function on the thread's stack has a path that contains this text.
@@ -56,26 +60,51 @@ impl Thread {
 
     /// Whether the thread's stack contains a function from the given module of this library.
     pub(super) fn is_in_own(&self, module: &str) -> bool {
-        self.calls.iter().any(|call| own_code::mentions(&call.function, module))
+        self.calls
+            .iter()
+            .any(|call| own_code::mentions(&call.function, module))
     }
 
     /// Converts the thread to an actor. Returns `None` if the thread runs no user code.
     pub(super) fn actor(&self) -> Option<Actor> {
-        let (inner, outer) = self.frames.split_at(self.frames.iter().position(StackFrame::is_of_user)?);
+        let (inner, outer) = self
+            .frames
+            .split_at(self.frames.iter().position(StackFrame::is_of_user)?);
         // Stop at the task boundary, because the code that started the runtime is not a caller of the task.
-        let callers = outer.iter().take_while(|frame| !frame.function.starts_with(tokio::TASK));
-        let frames = inner.last().into_iter().chain(callers.filter(|frame| frame.is_of_user())).cloned().collect();
-        let wait = inner.last().and_then(|callee| self.wait_in(&callee.function));
-        let wait = wait.map(|kind| Wait { kind, resource: self.lock().filter(|_| kind == WaitKind::Lock) });
+        let callers = outer
+            .iter()
+            .take_while(|frame| !frame.function.starts_with(tokio::TASK));
+        let frames = inner
+            .last()
+            .into_iter()
+            .chain(callers.filter(|frame| frame.is_of_user()))
+            .cloned()
+            .collect();
+        let wait = inner
+            .last()
+            .and_then(|callee| self.wait_in(&callee.function));
+        let wait = wait.map(|kind| Wait {
+            kind,
+            resource: self.lock().filter(|_| kind == WaitKind::Lock),
+        });
         let is_in_runtime = outer.iter().find_map(|frame| {
             let has = |parts: &[&str]| parts.iter().any(|part| frame.function.contains(part));
             let may_block = has(&tokio::MAY_BLOCK);
             (may_block || has(&tokio::SCHEDULERS)).then_some(!may_block)
         });
         let outermost = self.calls.iter().rfind(|call| call.users_line.is_some());
-        let spawned = outermost.filter(|_| is_in_runtime.is_none()).map_or(0, |call| call.start_in_file);
+        let spawned = outermost
+            .filter(|_| is_in_runtime.is_none())
+            .map_or(0, |call| call.start_in_file);
         let (waits, is_in_runtime) = (wait.into_iter().collect(), is_in_runtime.unwrap_or(false));
-        Some(Actor { is_thread: true, frames, waits, is_in_runtime, spawned, ..Actor::default() })
+        Some(Actor {
+            is_thread: true,
+            frames,
+            waits,
+            is_in_runtime,
+            spawned,
+            ..Actor::default()
+        })
     }
 
     /// Returns whether the stack hides what a running thread was spawned for. That is so if the thread has not reached
@@ -97,13 +126,17 @@ impl Thread {
     /// Returns the part of the stack that belongs to the library code that the user code called, as 64-bit words.
     pub(super) fn words_of_callee(&self) -> &[u64] {
         let caller = self.calls.iter().find(|call| call.users_line.is_some());
-        let bytes = caller.map_or(0, |call| call.registers[0].saturating_sub(self.stack_pointer));
+        let bytes = caller.map_or(0, |call| {
+            call.registers[0].saturating_sub(self.stack_pointer)
+        });
         &self.words[..self.words.len().min((bytes / 8) as usize)]
     }
 
     /// Infers the kind of wait from `callee`, the function that the user code called.
     fn wait_in(&self, callee: &str) -> Option<WaitKind> {
-        let name = peer_base::diag::place::short_name(callee).to_lowercase().replace("blocking_", "");
+        let name = peer_base::diag::place::short_name(callee)
+            .to_lowercase()
+            .replace("blocking_", "");
         let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
         let is_parked = self.futex.is_some();
         let is_contended = self.is_in("_contended") || self.is_in("dashmap::lock");
@@ -128,7 +161,13 @@ mod tests {
 
     /// Returns a thread with these functions, innermost first. Those of the crate `kv` are user code.
     fn thread(functions: &[&str]) -> Thread {
-        let file = |function: &str| if function.starts_with("kv::") { "src/kv.rs:1:5" } else { "/rustc/0/lib.rs:1:5" };
+        let file = |function: &str| {
+            if function.starts_with("kv::") {
+                "src/kv.rs:1:5"
+            } else {
+                "/rustc/0/lib.rs:1:5"
+            }
+        };
         let frames = functions
             .iter()
             .map(|it| StackFrame::at((*it).to_owned(), Location::parse(file(it)).unwrap(), ""))
@@ -141,7 +180,11 @@ mod tests {
             users_line: None,
             registers: [0; 2],
         };
-        Thread { frames, calls: functions.iter().map(call).collect(), ..Thread::default() }
+        Thread {
+            frames,
+            calls: functions.iter().map(call).collect(),
+            ..Thread::default()
+        }
     }
 
     #[test]
@@ -151,7 +194,9 @@ mod tests {
         assert!(thread(&["kv::main::{{closure}}", block_on, "kv::main"]).hides_its_work());
         assert!(!thread(&[block_on, "kv::main"]).hides_its_work());
         assert!(!thread(&["kv::flush"]).hides_its_work());
-        assert!(!thread(&["tokio::runtime::scheduler::multi_thread::worker::run"]).hides_its_work());
+        assert!(
+            !thread(&["tokio::runtime::scheduler::multi_thread::worker::run"]).hides_its_work()
+        );
     }
 
     #[test]
@@ -162,6 +207,13 @@ mod tests {
             "",
         )];
         let remote = ["bank::trans".to_owned(), "bank::transfer".to_owned()];
-        assert_eq!(Thread { frames, ..Thread::default() }.running(&remote), Some("bank::transfer"));
+        assert_eq!(
+            Thread {
+                frames,
+                ..Thread::default()
+            }
+            .running(&remote),
+            Some("bank::transfer")
+        );
     }
 }

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use framehop::{
-    CacheNative, ExplicitModuleSectionInfo, FrameAddress, Module, UnwindRegsNative, Unwinder, UnwinderNative,
+    CacheNative, ExplicitModuleSectionInfo, FrameAddress, Module, UnwindRegsNative, Unwinder,
+    UnwinderNative,
 };
 use peer_base::diag::libraries::tokio;
 use peer_base::diag::own_code;
@@ -34,7 +35,15 @@ const OWN_PARKED: [&str; 7] = [
 ];
 
 /// The crates that appear on the stacks of parked threads.
-const LIBRARIES: [&str; 7] = ["std::", "core::", "alloc::", tokio::ROOT, "mio::", "parking_lot", "rustix::"];
+const LIBRARIES: [&str; 7] = [
+    "std::",
+    "core::",
+    "alloc::",
+    tokio::ROOT,
+    "mio::",
+    "parking_lot",
+    "rustix::",
+];
 
 /// A module loaded in a process: the address range of its code, its load base, and the module itself.
 type Loaded = (Range<u64>, u64, &'static module::Module);
@@ -43,11 +52,20 @@ type Loaded = (Range<u64>, u64, &'static module::Module);
 type Addresses = Vec<(u64, [u64; 2])>;
 
 /// An unwinder for the code of a process.
-fn unwinder(sample: &Sample) -> (UnwinderNative<&'static [u8], framehop::MayAllocateDuringUnwind>, Vec<Loaded>) {
+fn unwinder(
+    sample: &Sample,
+) -> (
+    UnwinderNative<&'static [u8], framehop::MayAllocateDuringUnwind>,
+    Vec<Loaded>,
+) {
     let (mut unwinder, mut modules) = (UnwinderNative::new(), Vec::new());
     for mapping in code(&sample.maps) {
-        let Some(module) = mapping.module(sample) else { continue };
-        let Some(base) = mapping.base(module) else { continue };
+        let Some(module) = mapping.module(sample) else {
+            continue;
+        };
+        let Some(base) = mapping.base(module) else {
+            continue;
+        };
         let [text, eh_frame, eh_frame_hdr, got] =
             [".text", ".eh_frame", ".eh_frame_hdr", ".got"].map(|name| module.section(name));
         let sections = ExplicitModuleSectionInfo {
@@ -60,7 +78,12 @@ fn unwinder(sample: &Sample) -> (UnwinderNative<&'static [u8], framehop::MayAllo
             got_svma: got.map(|(range, _)| range),
             ..ExplicitModuleSectionInfo::default()
         };
-        unwinder.add_module(Module::new(mapping.path.to_owned(), mapping.start..mapping.end, base, sections));
+        unwinder.add_module(Module::new(
+            mapping.path.to_owned(),
+            mapping.start..mapping.end,
+            base,
+            sections,
+        ));
         modules.push((mapping.start..mapping.end, base, module));
     }
     (unwinder, modules)
@@ -69,17 +92,31 @@ fn unwinder(sample: &Sample) -> (UnwinderNative<&'static [u8], framehop::MayAllo
 /// Returns the return addresses of the sample's first thread, innermost first, each with the stack pointer after that
 /// return.
 pub(super) fn callers(sample: &Sample) -> Vec<(u64, u64)> {
-    let Some(thread) = sample.threads.first() else { return Vec::new() };
-    let frames = addresses(thread, thread.registers.unwind[2], &unwinder(sample).0, &mut CacheNative::<_>::new());
+    let Some(thread) = sample.threads.first() else {
+        return Vec::new();
+    };
+    let frames = addresses(
+        thread,
+        thread.registers.unwind[2],
+        &unwinder(sample).0,
+        &mut CacheNative::<_>::new(),
+    );
     // A caller's frame address is the last byte of its call instruction, so add 1 to get the return address.
-    frames.into_iter().skip(1).map(|(address, [sp, _])| (address + 1, sp)).collect()
+    frames
+        .into_iter()
+        .skip(1)
+        .map(|(address, [sp, _])| (address + 1, sp))
+        .collect()
 }
 
 /// Returns the threads of a process.
 pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     let ((unwinder, modules), mut cache) = (unwinder(sample), CacheNative::<_>::new());
     let module = |address: u64| {
-        modules.iter().find(|(range, ..)| range.contains(&address)).map(|(_, base, module)| (*base, *module))
+        modules
+            .iter()
+            .find(|(range, ..)| range.contains(&address))
+            .map(|(_, base, module)| (*base, *module))
     };
     let frame_size = |address: u64| {
         let (base, module) = module(address).filter(|_| cfg!(target_arch = "x86_64"))?;
@@ -89,28 +126,45 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     let mut thread = |thread: &ThreadSample| {
         let mut unwind = |frame_pointer| addresses(thread, frame_pointer, &unwinder, &mut cache);
         let (addresses, is_guessed) = match thread.registers.unwind[2] {
-            UNKNOWN_FRAME => recover_frame_pointer(thread.start, unwind, |at| module(at).is_some(), frame_size),
+            UNKNOWN_FRAME => {
+                recover_frame_pointer(thread.start, unwind, |at| module(at).is_some(), frame_size)
+            }
             known => (unwind(known), false),
         };
         let calls = addresses.iter().filter_map(|&(address, registers)| {
             let (base, module) = module(address)?;
-            let symbol =
-                symbols.entry(address).or_insert_with(|| module.symbols().containing(address.wrapping_sub(base)));
+            let symbol = symbols
+                .entry(address)
+                .or_insert_with(|| module.symbols().containing(address.wrapping_sub(base)));
             let (start_in_file, function) = symbol.clone()?;
             let start = start_in_file.wrapping_add(base);
-            Some(PhysicalFrame { function, start, address, start_in_file, users_line: None, registers })
+            Some(PhysicalFrame {
+                function,
+                start,
+                address,
+                start_in_file,
+                users_line: None,
+                registers,
+            })
         });
         let mut calls: Vec<PhysicalFrame> = calls.collect();
         if lines == Lines::OfUser && is_parked(&calls) {
-            return Thread { tid: thread.tid, calls, ..Thread::default() };
+            return Thread {
+                tid: thread.tid,
+                calls,
+                ..Thread::default()
+            };
         }
         let mut frames = Vec::new();
         for (address, registers) in &addresses {
-            let Some((base, module)) = module(*address) else { continue };
+            let Some((base, module)) = module(*address) else {
+                continue;
+            };
             let inlined = module.frames(address.wrapping_sub(base), lines);
             if let Some(frame) = inlined.last().filter(|frame| frame.is_of_user())
-                && let Some(call) =
-                    calls.iter_mut().find(|call| (call.address, call.registers) == (*address, *registers))
+                && let Some(call) = calls
+                    .iter_mut()
+                    .find(|call| (call.address, call.registers) == (*address, *registers))
             {
                 call.users_line = frame.location.as_ref().map(|location| location.line);
             }
@@ -142,35 +196,69 @@ fn recover_frame_pointer(
     frame_size: impl Fn(u64) -> Option<u64>,
 ) -> (Addresses, bool) {
     // Without the frame pointer, the unwinder stops at the first function that needs it.
-    let derived = unwind(UNKNOWN_FRAME).last().and_then(|(address, [sp, _])| sp.checked_add(frame_size(*address)?));
-    let known = [UNKNOWN_FRAME].into_iter().chain(derived).map(|pointer| (pointer, false));
+    let derived = unwind(UNKNOWN_FRAME)
+        .last()
+        .and_then(|(address, [sp, _])| sp.checked_add(frame_size(*address)?));
+    let known = [UNKNOWN_FRAME]
+        .into_iter()
+        .chain(derived)
+        .map(|pointer| (pointer, false));
     let guesses = (0..FRAME_GUESSES).map(|word| (top + word * 8, true));
     let stacks = known.chain(guesses).map(|(pointer, is_guessed)| {
-        (Vec::from_iter(unwind(pointer).into_iter().take_while(|(address, _)| is_code(*address))), is_guessed)
+        (
+            Vec::from_iter(
+                unwind(pointer)
+                    .into_iter()
+                    .take_while(|(address, _)| is_code(*address)),
+            ),
+            is_guessed,
+        )
     });
     // In a stack that is cut off, a wrong value gets further by skipping frames.
     let depth = |frames: &Addresses| {
-        (frames.len() == FRAMES, frames.last().filter(|_| frames.len() < FRAMES).map(|it| it.1[0]))
+        (
+            frames.len() == FRAMES,
+            frames
+                .last()
+                .filter(|_| frames.len() < FRAMES)
+                .map(|it| it.1[0]),
+        )
     };
-    stacks.min_by_key(|(frames, _)| std::cmp::Reverse(depth(frames))).unwrap_or_default()
+    stacks
+        .min_by_key(|(frames, _)| std::cmp::Reverse(depth(frames)))
+        .unwrap_or_default()
 }
 
 /// Whether the symbol names alone show that a thread runs no user code. If so, its debug information need not be read.
 fn is_parked(calls: &[PhysicalFrame]) -> bool {
-    let has = |call: &PhysicalFrame, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
+    let has = |call: &PhysicalFrame, parts: &[&str]| {
+        parts.iter().any(|part| call.function.contains(part))
+    };
     // The optimizer may inline user code into these functions, so a thread that is inside one of them may be running
     // user code.
     let runs = [tokio::TASK, "core::ops::function"];
     let is_library = |call: &PhysicalFrame| {
         !call.function.contains("::")
             || own_code::starts_with(call.function.trim_start_matches(['<', '&']), "")
-            || LIBRARIES.iter().any(|name| call.function.trim_start_matches(['<', '&']).starts_with(name))
+            || LIBRARIES.iter().any(|name| {
+                call.function
+                    .trim_start_matches(['<', '&'])
+                    .starts_with(name)
+            })
     };
-    let is_running = |call: &PhysicalFrame| has(call, &runs) || own_code::mentions(&call.function, "node::call");
+    let is_running =
+        |call: &PhysicalFrame| has(call, &runs) || own_code::mentions(&call.function, "node::call");
     let is_parked = |call: &PhysicalFrame| {
-        has(call, &tokio::PARKED) || OWN_PARKED.iter().any(|it| own_code::mentions(&call.function, it))
+        has(call, &tokio::PARKED)
+            || OWN_PARKED
+                .iter()
+                .any(|it| own_code::mentions(&call.function, it))
     };
-    calls.iter().all(is_library) && calls.iter().take_while(|call| !is_running(call)).any(is_parked)
+    calls.iter().all(is_library)
+        && calls
+            .iter()
+            .take_while(|call| !is_running(call))
+            .any(is_parked)
 }
 
 /// Unwinds a thread's stack.
@@ -183,15 +271,24 @@ fn addresses<D: std::ops::Deref<Target = [u8]>>(
     let registers = &thread.registers;
     let mut read = |address: u64| {
         let at = usize::try_from(address.checked_sub(thread.start).ok_or(())?).map_err(drop)?;
-        thread.stack.get(at..at + 8).and_then(|word| word.try_into().ok()).map(u64::from_ne_bytes).ok_or(())
+        thread
+            .stack
+            .get(at..at + 8)
+            .and_then(|word| word.try_into().ok())
+            .map(u64::from_ne_bytes)
+            .ok_or(())
     };
     let ([first, second, _], third) = (registers.unwind, frame_pointer);
     #[cfg(target_arch = "x86_64")]
     let mut state = UnwindRegsNative::new(first, second, third);
     // With pointer authentication, the upper 16 bits of a return address are a signature.
     #[cfg(target_arch = "aarch64")]
-    let mut state =
-        UnwindRegsNative::new_with_ptr_auth_mask(framehop::aarch64::PtrAuthMask(u64::MAX >> 16), first, second, third);
+    let mut state = UnwindRegsNative::new_with_ptr_auth_mask(
+        framehop::aarch64::PtrAuthMask(u64::MAX >> 16),
+        first,
+        second,
+        third,
+    );
     let mut addresses = Vec::new();
     let mut next = Some(FrameAddress::from_instruction_pointer(registers.pc));
     while let Some(frame) = next.filter(|_| addresses.len() < FRAMES) {
@@ -210,7 +307,10 @@ fn addresses<D: std::ops::Deref<Target = [u8]>>(
 }
 
 fn words(stack: &[u8]) -> impl Iterator<Item = u64> {
-    stack.chunks_exact(8).filter_map(|word| word.try_into().ok()).map(u64::from_ne_bytes)
+    stack
+        .chunks_exact(8)
+        .filter_map(|word| word.try_into().ok())
+        .map(u64::from_ne_bytes)
 }
 
 #[cfg(test)]
@@ -232,7 +332,11 @@ mod tests {
                 64 => outer(1).collect(),
                 _ => Vec::new(),
             };
-            [(SYNC, [0, pointer])].into_iter().chain(rest).take(FRAMES).collect()
+            [(SYNC, [0, pointer])]
+                .into_iter()
+                .chain(rest)
+                .take(FRAMES)
+                .collect()
         };
         let (frames, is_guessed) = recover_frame_pointer(0, unwind, |_| true, |_| size);
         (frames[1].0, is_guessed)

@@ -8,7 +8,9 @@ use std::os::fd::OwnedFd;
 use peer_node::protocol::wire::frame::{Item, Stream};
 use peer_node::protocol::wire::message;
 use rustix::event::{PollFd, PollFlags};
-use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags, recvmsg, send};
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags, recvmsg, send,
+};
 use serde::Serialize;
 
 use crate::os;
@@ -44,11 +46,20 @@ impl OriginSocket {
         let socket = rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), 3)?;
         rustix::io::ioctl_fionbio(&socket, true)?;
         rustix::stdio::dup2_stdin(rustix::stdio::stdout())?;
-        Ok(Self { socket, stream: Stream::frames(LIMIT), descriptors: VecDeque::new(), outgoing: Vec::new() })
+        Ok(Self {
+            socket,
+            stream: Stream::frames(LIMIT),
+            descriptors: VecDeque::new(),
+            outgoing: Vec::new(),
+        })
     }
 
     pub(super) fn awaited(&self) -> PollFd<'_> {
-        let more = if self.outgoing.is_empty() { PollFlags::empty() } else { PollFlags::OUT };
+        let more = if self.outgoing.is_empty() {
+            PollFlags::empty()
+        } else {
+            PollFlags::OUT
+        };
         PollFd::new(&self.socket, PollFlags::IN | more)
     }
 
@@ -57,11 +68,18 @@ impl OriginSocket {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
         let flags = os::RECEIVE_PRIVATELY | RecvFlags::DONTWAIT;
-        let received = recvmsg(&self.socket, &mut [IoSliceMut::new(self.stream.spare())], &mut control, flags);
+        let received = recvmsg(
+            &self.socket,
+            &mut [IoSliceMut::new(self.stream.spare())],
+            &mut control,
+            flags,
+        );
         let received = match received {
             Ok(received) if received.bytes == 0 => return Ok(Received::End),
             Ok(received) => received,
-            Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => return Ok(Received::Nothing),
+            Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => {
+                return Ok(Received::Nothing);
+            }
             Err(error) => return Err(error.into()),
         };
         let mut came = Vec::new();
@@ -80,10 +98,19 @@ impl OriginSocket {
         self.stream.filled(received.bytes);
         let mut requests = Vec::new();
         while let Some(Item::Frame(frame)) = self.stream.next().map_err(io::Error::other)? {
-            let message = message::decode::<ToKeeper>(frame).map_err(io::Error::other)?.0;
+            let message = message::decode::<ToKeeper>(frame)
+                .map_err(io::Error::other)?
+                .0;
             let takes = matches!(message, ToKeeper::Spawn(_));
-            let descriptors = if takes { self.descriptors.pop_front().flatten() } else { None };
-            requests.push(Request { message, descriptors });
+            let descriptors = if takes {
+                self.descriptors.pop_front().flatten()
+            } else {
+                None
+            };
+            requests.push(Request {
+                message,
+                descriptors,
+            });
         }
         Ok(Received::Some(requests))
     }

@@ -18,7 +18,10 @@ const DEFAULT_PATH: &[u8] = b"/bin:/usr/bin";
 /// each descriptor until `exec`, so a name that the origin had released could still be taken.
 pub(super) fn hold_name(spawn: &Spawn) -> Result<Option<NameLease>, SpawnFailure> {
     let held = spawn.name.as_deref().map(NameLease::take).transpose();
-    held.map_err(|error| SpawnFailure { step: Step::Name, errno: errno(&error) })
+    held.map_err(|error| SpawnFailure {
+        step: Step::Name,
+        errno: errno(&error),
+    })
 }
 
 pub(super) fn spawn(
@@ -31,7 +34,10 @@ pub(super) fn spawn(
     let [directory, input, output, error] = descriptors;
     let programs = strings(programs(spawn))?;
     let interception = spawn.intercept.as_deref().map(interceptor).transpose();
-    let interception = interception.map_err(|error| SpawnFailure { step: Step::Fork, errno: errno(&error) })?;
+    let interception = interception.map_err(|error| SpawnFailure {
+        step: Step::Fork,
+        errno: errno(&error),
+    })?;
     let plan = SpawnPlan {
         programs: &programs,
         args: &spawn.args,
@@ -48,7 +54,10 @@ pub(super) fn spawn(
         user: spawn.user.as_ref(),
         is_held: spawn.is_held,
     };
-    os::spawn(signals, &plan).map_err(|(step, error)| SpawnFailure { step, errno: errno(&error) })
+    os::spawn(signals, &plan).map_err(|(step, error)| SpawnFailure {
+        step,
+        errno: errno(&error),
+    })
 }
 
 fn errno(error: &io::Error) -> i32 {
@@ -59,7 +68,10 @@ fn strings(bytes: impl IntoIterator<Item = Vec<u8>>) -> Result<Vec<CString>, Spa
     let strings: Result<Vec<_>, _> = bytes.into_iter().map(CString::new).collect();
     // `CString::new` fails on a NUL byte, but option validation has already rejected NUL bytes.
     let invalid = rustix::io::Errno::INVAL.raw_os_error();
-    strings.map_err(|_| SpawnFailure { step: Step::Execute, errno: invalid })
+    strings.map_err(|_| SpawnFailure {
+        step: Step::Execute,
+        errno: invalid,
+    })
 }
 
 /// Returns the candidate paths of the program, in the order of the new process's `PATH`.
@@ -68,8 +80,17 @@ fn programs(spawn: &Spawn) -> Vec<Vec<u8>> {
     if program.contains(&b'/') || program.is_empty() {
         return vec![program.clone()];
     }
-    let path = spawn.env.iter().find_map(|variable| variable.as_bytes().strip_prefix(b"PATH=")).unwrap_or(DEFAULT_PATH);
+    let path = spawn
+        .env
+        .iter()
+        .find_map(|variable| variable.as_bytes().strip_prefix(b"PATH="))
+        .unwrap_or(DEFAULT_PATH);
     let name = std::ffi::OsStr::from_bytes(program);
-    let directories = path.split(|byte| *byte == b':').map(std::ffi::OsStr::from_bytes).map(Path::new);
-    directories.map(|directory| directory.join(name).into_os_string().into_encoded_bytes()).collect()
+    let directories = path
+        .split(|byte| *byte == b':')
+        .map(std::ffi::OsStr::from_bytes)
+        .map(Path::new);
+    directories
+        .map(|directory| directory.join(name).into_os_string().into_encoded_bytes())
+        .collect()
 }

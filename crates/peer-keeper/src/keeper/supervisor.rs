@@ -19,7 +19,10 @@ use super::spawn;
 use crate::os::process_tag::ProcessTag;
 use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
 use crate::os::{self, Interceptor, NameLease, Orphans, SignalFd};
-use crate::wire::{CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step, ToKeeper};
+use crate::wire::{
+    CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step,
+    ToKeeper,
+};
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::{Deadline, LOOK_AGAIN, UNLIMITED};
 
@@ -84,7 +87,10 @@ impl Supervisor {
 
     /// Returns the descriptors to poll: one for requests from the origin, and one for child exits.
     pub(super) fn awaited(&self) -> (PollFd<'_>, PollFd<'_>) {
-        (self.socket.awaited(), PollFd::new(&self.signals, PollFlags::IN))
+        (
+            self.socket.awaited(),
+            PollFd::new(&self.signals, PollFlags::IN),
+        )
     }
 
     /// Reads the requests that have arrived, and records the directories that they name.
@@ -103,7 +109,12 @@ impl Supervisor {
     /// Tells the origin about the segments that descendants have created since the last call.
     fn look_for_segments(&mut self) {
         for (child, segment) in self.leftovers.new_segments() {
-            if let Some(tag) = self.tags.get(&child).copied().or_else(|| self.inherited.tag(child)) {
+            if let Some(tag) = self
+                .tags
+                .get(&child)
+                .copied()
+                .or_else(|| self.inherited.tag(child))
+            {
                 self.socket.queue(&FromKeeper::Created { tag, segment });
             }
         }
@@ -114,9 +125,21 @@ impl Supervisor {
         self.look_for_segments();
         let spawned = match descriptors {
             Some(descriptors) => spawn::hold_name(spawn).and_then(|name| {
-                Ok((name, spawn::spawn(&self.signals, self.nice, self.interceptor, spawn, &descriptors)?))
+                Ok((
+                    name,
+                    spawn::spawn(
+                        &self.signals,
+                        self.nice,
+                        self.interceptor,
+                        spawn,
+                        &descriptors,
+                    )?,
+                ))
             }),
-            None => Err(SpawnFailure { step: Step::Fork, errno: Errno::MFILE.raw_os_error() }),
+            None => Err(SpawnFailure {
+                step: Step::Fork,
+                errno: Errno::MFILE.raw_os_error(),
+            }),
         };
         let outcome = spawned.map(|(name, pid)| {
             let child = Child {
@@ -132,7 +155,10 @@ impl Supervisor {
             self.inherited.track(pid, spawn.tag);
             pid
         });
-        self.socket.send(&FromKeeper::Spawned { tag: spawn.tag, outcome })
+        self.socket.send(&FromKeeper::Spawned {
+            tag: spawn.tag,
+            outcome,
+        })
     }
 
     /// The pid of a child that is not reaped yet.
@@ -158,10 +184,18 @@ impl Supervisor {
 
     /// Signals the child's descendant `pid`, or the child itself if it has no such descendant.
     pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, number: i32) {
-        let Some((child, which)) = self.running(tag).zip(Signal::from_named_raw(number)) else { return };
+        let Some((child, which)) = self.running(tag).zip(Signal::from_named_raw(number)) else {
+            return;
+        };
         self.look_for_segments();
         // The node may be a descendant of the child, if a wrapper command such as `strace` started it.
-        let below = if pid == child { None } else { self.below(tag).into_iter().find(|found| found.seen.pid == pid) };
+        let below = if pid == child {
+            None
+        } else {
+            self.below(tag)
+                .into_iter()
+                .find(|found| found.seen.pid == pid)
+        };
         match below {
             // Signalling fails if the process has already exited.
             Some(found) => drop(tree::signal(&found.seen, which)),
@@ -192,15 +226,24 @@ impl Supervisor {
             }
             handled += 1;
         }
-        let ending = self.children.iter().filter(|(_, child)| child.ending.is_some());
+        let ending = self
+            .children
+            .iter()
+            .filter(|(_, child)| child.ending.is_some());
         for tag in ending.map(|(tag, _)| *tag).collect::<Vec<_>>() {
             self.continue_ending(tag)?;
         }
-        let pausing = self.children.iter().filter(|(_, child)| child.pausing.is_some());
+        let pausing = self
+            .children
+            .iter()
+            .filter(|(_, child)| child.pausing.is_some());
         for tag in pausing.map(|(tag, _)| *tag).collect::<Vec<_>>() {
             self.continue_pausing(tag)?;
         }
-        let undone = self.children.values().any(|child| child.ending.is_some() || child.pausing.is_some());
+        let undone = self
+            .children
+            .values()
+            .any(|child| child.ending.is_some() || child.pausing.is_some());
         Ok(match (more, undone) {
             (true, _) => Duration::ZERO,
             (false, true) => LOOK_AGAIN,
@@ -238,8 +281,12 @@ impl Supervisor {
 
     /// Performs one step of killing a child's descendants. Returns true if no descendants remain.
     fn step(&mut self, tag: ProcessTag) -> bool {
-        let Some(child) = self.children.get_mut(&tag) else { return true };
-        let Some((mut ending, mut grace)) = child.ending.take() else { return true };
+        let Some(child) = self.children.get_mut(&tag) else {
+            return true;
+        };
+        let Some((mut ending, mut grace)) = child.ending.take() else {
+            return true;
+        };
         let done = if grace.is_over() {
             let find = || {
                 self.stop_groups(Some(tag));
@@ -257,20 +304,31 @@ impl Supervisor {
 
     fn continue_ending(&mut self, tag: ProcessTag) -> io::Result<()> {
         let done = self.step(tag);
-        let overdue = self.children[&tag].ending.as_ref().is_some_and(|(ending, _)| ending.is_overdue());
+        let overdue = self.children[&tag]
+            .ending
+            .as_ref()
+            .is_some_and(|(ending, _)| ending.is_overdue());
         if !done && !overdue {
             return Ok(());
         }
-        let Some((ending, _)) = self.children.remove(&tag).and_then(|child| child.ending) else { return Ok(()) };
+        let Some((ending, _)) = self.children.remove(&tag).and_then(|child| child.ending) else {
+            return Ok(());
+        };
         // Reap the descendants that were orphaned and are now the keeper's children. Other descendants are reaped
         // by their own parents.
-        self.reap(ending.pids().filter(|pid| !self.tags.contains_key(pid)).collect::<Vec<_>>());
+        self.reap(
+            ending
+                .pids()
+                .filter(|pid| !self.tags.contains_key(pid))
+                .collect::<Vec<_>>(),
+        );
         self.is_gone(tag, ending.leaked())
     }
 
     fn is_gone(&mut self, tag: ProcessTag, leaked: Vec<LeakedProcess>) -> io::Result<()> {
         self.inherited.untrack(tag);
-        self.socket.send(&event(tag, ProcessEvent::Gone { leaked }))?;
+        self.socket
+            .send(&event(tag, ProcessEvent::Gone { leaked }))?;
         if self.children.is_empty() {
             // All spawned children are gone, so any remaining orphan is left over from one of them, even if its tag is
             // unknown. Kill these orphans. Run only one step, so that an unkillable process cannot block the keeper.
@@ -293,10 +351,14 @@ impl Supervisor {
         let inherited = self.orphans();
         // The newest orphans are the most likely to have running processes in their groups.
         for pid in inherited.into_iter().rev() {
-            let group = tree::pid(pid).ok().and_then(|pid| rustix::process::getpgid(Some(pid)).ok());
+            let group = tree::pid(pid)
+                .ok()
+                .and_then(|pid| rustix::process::getpgid(Some(pid)).ok());
             // Signalling a whole group cannot affect another peer: each peer has a session of its own, so all processes
             // of a group descend from the same peer.
-            let Some(group) = group.filter(|group| !known.contains(group)) else { continue };
+            let Some(group) = group.filter(|group| !known.contains(group)) else {
+                continue;
+            };
             if tag.is_none() || self.inherited.tag(pid) == tag {
                 known.insert(group);
                 // Ignore errors: the group may be empty, or belong to another user.
@@ -309,7 +371,11 @@ impl Supervisor {
         let mut orphans = self.inherited.list();
         orphans.retain(|pid| !self.tags.contains_key(pid));
         if !self.spared.is_empty() {
-            orphans.retain(|pid| self.inherited.tag(*pid).is_none_or(|tag| !self.spared.contains(&tag)));
+            orphans.retain(|pid| {
+                self.inherited
+                    .tag(*pid)
+                    .is_none_or(|tag| !self.spared.contains(&tag))
+            });
         }
         orphans
     }
@@ -333,7 +399,13 @@ impl Supervisor {
     /// A child and all its descendants.
     fn below(&mut self, tag: ProcessTag) -> Vec<Found> {
         let itself = self.running(tag);
-        self.find(|supervisor| supervisor.inherited_from(Some(tag)).into_iter().chain(itself).collect())
+        self.find(|supervisor| {
+            supervisor
+                .inherited_from(Some(tag))
+                .into_iter()
+                .chain(itself)
+                .collect()
+        })
     }
 
     /// The descendants of `roots`, which are children of this process.
@@ -355,10 +427,13 @@ impl Supervisor {
     /// Kills everything below the keeper. Guards first get SIGTERM, and time to clean up.
     pub(super) fn end_all(&mut self, origin_goes_on: bool) {
         // Forget the tags of all children except guards, so that those children are killed as orphans.
-        self.tags.retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
+        self.tags
+            .retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
         if !self.tags.is_empty() {
             self.spared = self.tags.values().copied().collect();
-            self.tags.keys().for_each(|guard| signal(*guard, Signal::TERM));
+            self.tags
+                .keys()
+                .for_each(|guard| signal(*guard, Signal::TERM));
             self.kill_orphans();
             self.wait_for_guards();
             self.tags.clear();
@@ -396,10 +471,17 @@ impl Supervisor {
     fn report_crash_of_orphan(&mut self, pid: u32, signal: Option<i32>) {
         if let Some(signal) = signal
             && Reason::Killed(signal).is_crash_signal()
-            && let Some(tag) = self.inherited.tag(pid).filter(|tag| self.children.contains_key(tag))
+            && let Some(tag) = self
+                .inherited
+                .tag(pid)
+                .filter(|tag| self.children.contains_key(tag))
         {
-            let child = CrashedChild { name: os::processes::name(pid), signal };
-            self.socket.queue(&event(tag, ProcessEvent::ChildCrashed(child)));
+            let child = CrashedChild {
+                name: os::processes::name(pid),
+                signal,
+            };
+            self.socket
+                .queue(&event(tag, ProcessEvent::ChildCrashed(child)));
         }
     }
 
@@ -409,7 +491,15 @@ impl Supervisor {
         let end_of = |pid| {
             let id = tree::pid(pid).ok()?;
             // Fails for a process that is not a child of this one.
-            Some((pid, (id, rustix::process::waitid(WaitId::Pid(id), options).ok()??.terminating_signal())))
+            Some((
+                pid,
+                (
+                    id,
+                    rustix::process::waitid(WaitId::Pid(id), options)
+                        .ok()??
+                        .terminating_signal(),
+                ),
+            ))
         };
         let ended: BTreeMap<_, _> = pids.into_iter().filter_map(end_of).collect();
         if !ended.is_empty() {
@@ -421,7 +511,10 @@ impl Supervisor {
             if !self.tags.contains_key(&pid) {
                 self.report_crash_of_orphan(pid, signal);
             }
-            if matches!(rustix::process::waitpid(Some(id), WaitOptions::NOHANG), Ok(Some(_))) {
+            if matches!(
+                rustix::process::waitpid(Some(id), WaitOptions::NOHANG),
+                Ok(Some(_))
+            ) {
                 self.inherited.reaped(pid);
                 self.tags.remove(&pid);
                 reaped.insert(pid);

@@ -44,10 +44,16 @@ pub(crate) struct SpawnPlan<'a> {
     /// The paths of the namespaces that the new process joins.
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "there are no networks"))]
     pub(crate) namespaces: &'a [String],
-    #[cfg_attr(not(linux_backend), allow(dead_code, reason = "the origin refuses disks there"))]
+    #[cfg_attr(
+        not(linux_backend),
+        allow(dead_code, reason = "the origin refuses disks there")
+    )]
     pub(crate) interception: Option<Interception>,
     /// Whether the new process stops before the first instruction of its program, until it receives SIGCONT.
-    #[cfg_attr(not(linux_backend), allow(dead_code, reason = "no process is traced there"))]
+    #[cfg_attr(
+        not(linux_backend),
+        allow(dead_code, reason = "no process is traced there")
+    )]
     pub(crate) is_held: bool,
 }
 
@@ -87,7 +93,12 @@ pub(crate) fn next_ended() -> Option<(u32, Exit)> {
                 libc::CLD_EXITED => return Some((pid, Exit::Status(status))),
                 // macOS may report a stopped child even without `WSTOPPED`, and repeats the report until a wait
                 // consumes it.
-                libc::CLD_STOPPED => libc::waitid(libc::P_PID, pid, &raw mut info, libc::WSTOPPED | libc::WNOHANG),
+                libc::CLD_STOPPED => libc::waitid(
+                    libc::P_PID,
+                    pid,
+                    &raw mut info,
+                    libc::WSTOPPED | libc::WNOHANG,
+                ),
                 _ => return Some((pid, Exit::Signal(status))),
             };
         }

@@ -28,14 +28,18 @@ const END: ProcessTag = ProcessTag::MAX >> 2;
 /// returned tag exceeds the limit, and the kernel will refuse to set the tag.
 pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
     let low = hard.filter(|hard| *hard / DIVISOR > FEWEST);
-    let (first, end) = low.map_or((UNIQUE / DIVISOR + 1, END / DIVISOR), |hard| (1, hard.min(END) / DIVISOR));
+    let (first, end) = low.map_or((UNIQUE / DIVISOR + 1, END / DIVISOR), |hard| {
+        (1, hard.min(END) / DIVISOR)
+    });
     (first + number % (end - first)) * DIVISOR + REMAINDER
 }
 
 /// Whether the soft limit `soft` is a tag, given that the hard limit is `hard`.
 #[cfg(any(test, linux_backend))]
 pub(crate) fn is_tag(soft: Option<ProcessTag>, hard: Option<ProcessTag>) -> bool {
-    soft.is_some_and(|soft| soft % DIVISOR == REMAINDER && hard.map_or(soft > UNIQUE, |hard| soft < hard))
+    soft.is_some_and(|soft| {
+        soft % DIVISOR == REMAINDER && hard.map_or(soft > UNIQUE, |hard| soft < hard)
+    })
 }
 
 #[cfg(test)]
@@ -44,16 +48,28 @@ mod tests {
 
     #[test]
     fn tags_are_recognised_below_every_limit() {
-        for hard in [None, Some(DIVISOR * (FEWEST + 1)), Some(1 << 32), Some(1 << 62), Some(ProcessTag::MAX - 1)] {
+        for hard in [
+            None,
+            Some(DIVISOR * (FEWEST + 1)),
+            Some(1 << 32),
+            Some(1 << 62),
+            Some(ProcessTag::MAX - 1),
+        ] {
             for number in [0, 1, 4711, FEWEST, u64::MAX / 3, u64::MAX - 1, u64::MAX] {
                 let tag = make(number, hard);
                 assert!(is_tag(Some(tag), hard), "{tag} below {hard:?}");
-                assert!(tag < END + DIVISOR && hard.is_none_or(|hard| tag < hard), "{tag} below {hard:?}");
+                assert!(
+                    tag < END + DIVISOR && hard.is_none_or(|hard| tag < hard),
+                    "{tag} below {hard:?}"
+                );
                 assert!(hard.is_some() || tag > UNIQUE, "{tag}");
             }
         }
         let different = (0..FEWEST).map(|number| make(number, Some(DIVISOR * (FEWEST + 1))));
-        assert_eq!(different.collect::<std::collections::HashSet<_>>().len(), 10_000);
+        assert_eq!(
+            different.collect::<std::collections::HashSet<_>>().len(),
+            10_000
+        );
     }
 
     #[test]
@@ -67,7 +83,10 @@ mod tests {
         let decimal = (0..18).flat_map(|power| (1..10).map(move |digit| digit * 10_u64.pow(power)));
         let many = (1..65).flat_map(|many| [many * 1000, many * 1024]);
         for limit in powers.chain(decimal).chain(many) {
-            assert!(!is_tag(Some(limit), Some(ProcessTag::MAX - 1)), "{limit} is a round number");
+            assert!(
+                !is_tag(Some(limit), Some(ProcessTag::MAX - 1)),
+                "{limit} is a round number"
+            );
         }
     }
 }

@@ -11,15 +11,40 @@ use crate::json::object::Object;
 const FIRST: usize = 2;
 
 /// Adds the errors among its `messages`, and the resource usage, to the JSON object of a node.
-pub(super) fn add<'a>(node: Object<'a>, limits: Option<&Limits>, messages: &[Message<'_>]) -> Object<'a> {
-    let errors: Vec<_> = messages.iter().filter(|message| message.level == Level::Error).collect();
+pub(super) fn add<'a>(
+    node: Object<'a>,
+    limits: Option<&Limits>,
+    messages: &[Message<'_>],
+) -> Object<'a> {
+    let errors: Vec<_> = messages
+        .iter()
+        .filter(|message| message.level == Level::Error)
+        .collect();
     let (first, others) = errors.split_at(FIRST.min(errors.len()));
-    let kept = first.iter().chain(others.iter().max_by_key(|error| error.last()));
-    let node = node.with_all("errors", kept.map(|it| error(it))).with("other_errors", others.len().saturating_sub(1));
-    let Some(Limits { descriptors, resident, memory, listeners, .. }) = limits else { return node };
+    let kept = first
+        .iter()
+        .chain(others.iter().max_by_key(|error| error.last()));
+    let node = node
+        .with_all("errors", kept.map(|it| error(it)))
+        .with("other_errors", others.len().saturating_sub(1));
+    let Some(Limits {
+        descriptors,
+        resident,
+        memory,
+        listeners,
+        ..
+    }) = limits
+    else {
+        return node;
+    };
     node.with_some("descriptors", descriptors.map(usage))
         .with_some("resident_bytes", *resident)
-        .with_all("memory_limits", memory.iter().map(|(kind, bytes)| usage(*bytes).with("kind", name(*kind))))
+        .with_all(
+            "memory_limits",
+            memory
+                .iter()
+                .map(|(kind, bytes)| usage(*bytes).with("kind", name(*kind))),
+        )
         .with_all("listeners", listeners.iter().map(listener))
 }
 
@@ -36,7 +61,9 @@ fn name(kind: MemoryLimit) -> &'static str {
 }
 
 fn listener<'a>(listener: &Listener) -> Object<'a> {
-    Object::default().with("port", u32::from(listener.port)).with("unaccepted", listener.unaccepted)
+    Object::default()
+        .with("port", u32::from(listener.port))
+        .with("unaccepted", listener.unaccepted)
 }
 
 fn error<'a>(error: &Message<'_>) -> Object<'a> {

@@ -31,19 +31,40 @@ pub struct Run {
 }
 
 /// `sorted` has an entry for each line of the attempt's output. `reports` names the bundle's text files.
-pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted], run: &Run, reports: Vec<String>) -> String {
-    let Rendered { report, last, details, .. } = result;
+pub(super) fn json(
+    result: &Rendered<'_>,
+    sorted: &[Sorted],
+    run: &Run,
+    reports: Vec<String>,
+) -> String {
+    let Rendered {
+        report,
+        last,
+        details,
+        ..
+    } = result;
     let (facts, short_names) = (&last.bundle, details.short_names());
     let nodes = last.nodes.all().map(|(node, of_group)| {
         let name = local(&node.node);
-        let own = facts.stacks.iter().find(|stacks| (node.is_running || node.has_hung) && stacks.node == name);
-        let messages = Message::all(&last.output, sorted, facts.seen_at, |line| line.node == name);
+        let own = facts
+            .stacks
+            .iter()
+            .find(|stacks| (node.is_running || node.has_hung) && stacks.node == name);
+        let messages = Message::all(&last.output, sorted, facts.seen_at, |line| {
+            line.node == name
+        });
         let object = result_json::node_then((node, of_group))
             .with("short_name", short_names.get(&node.id.name).to_owned())
             .with("command_line", node.command_line.as_str())
             .with_some("crash", node.crash.as_deref().map(plain))
-            .with_some("crash_details", Some(plain(&node.crash_details)).filter(|text| !text.is_empty()))
-            .with_some("not_rust", own.is_some_and(|own| !own.is_rust).then_some(true))
+            .with_some(
+                "crash_details",
+                Some(plain(&node.crash_details)).filter(|text| !text.is_empty()),
+            )
+            .with_some(
+                "not_rust",
+                own.is_some_and(|own| !own.is_rust).then_some(true),
+            )
             .with_all("stacks", own.iter().flat_map(|own| &own.stacks).map(stack))
             .with("notes", own.map(|own| own.all_notes()).unwrap_or_default());
         node_facts::add(object, node.limits.as_ref(), &messages)
@@ -53,7 +74,11 @@ pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted], run: &Run, reports:
         .with("name", report.name.as_str())
         .with("executable", run.executable.as_str())
         .with("verdict", result_json::words(&report.verdict).1)
-        .with("started", humantime::format_rfc3339_millis(facts.started.unwrap_or(SystemTime::UNIX_EPOCH)).to_string())
+        .with(
+            "started",
+            humantime::format_rfc3339_millis(facts.started.unwrap_or(SystemTime::UNIX_EPOCH))
+                .to_string(),
+        )
         .with("exec_time", last.took.as_secs_f64())
         .with("failed_at", facts.seen_at.as_secs_f64())
         .with("attempt", report.attempt)
@@ -63,22 +88,60 @@ pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted], run: &Run, reports:
         .with("rounds", report.rounds)
         .with("headline", plain(&result.headline))
         .with("cause", plain(result.cause_text().trim_end()))
-        .with_some("first_cause", result.diagnosis.cause.as_ref().map(|cause| first_cause(cause, last)))
-        .with_some("location", last.problem.as_ref().and_then(Problem::location).map(Location::to_string))
+        .with_some(
+            "first_cause",
+            result
+                .diagnosis
+                .cause
+                .as_ref()
+                .map(|cause| first_cause(cause, last)),
+        )
+        .with_some(
+            "location",
+            last.problem
+                .as_ref()
+                .and_then(Problem::location)
+                .map(Location::to_string),
+        )
         .with_some("rerun", details.rerun)
         .with_some("rerun_note", facts.rerun_note.as_deref())
-        .with("comments", details.comments.iter().map(|comment| plain(comment)).collect::<Vec<_>>())
+        .with(
+            "comments",
+            details
+                .comments
+                .iter()
+                .map(|comment| plain(comment))
+                .collect::<Vec<_>>(),
+        )
         .with("barriers", &*details.barriers)
         .with_all("earlier", result.earlier.iter().map(earlier))
         .with_all("counterexample", facts.violation.rows.iter().map(operation))
-        .with_some("violation", Some(plain(&facts.violation.headline)).filter(|text| !text.is_empty()))
-        .with_some("cycle", unless_empty(facts.violation.cycle.iter().map(dependency)))
-        .with_some("workloads", unless_empty(facts.workloads.iter().filter(|it| !it.1.is_empty()).map(workload)))
+        .with_some(
+            "violation",
+            Some(plain(&facts.violation.headline)).filter(|text| !text.is_empty()),
+        )
+        .with_some(
+            "cycle",
+            unless_empty(facts.violation.cycle.iter().map(dependency)),
+        )
+        .with_some(
+            "workloads",
+            unless_empty(
+                facts
+                    .workloads
+                    .iter()
+                    .filter(|it| !it.1.is_empty())
+                    .map(workload),
+            ),
+        )
         .with_all("nodes", nodes)
         .with_all("sources", facts.sources.iter().map(source))
         .with("reports", reports)
         .with("attachments", &*facts.attachments)
-        .with_some("directory", result_json::directory(last.directory.as_deref()))
+        .with_some(
+            "directory",
+            result_json::directory(last.directory.as_deref()),
+        )
         .with_all("files", facts.files.iter().map(file))
         .with_all("cores", facts.cores.iter().map(core))
         .line()
@@ -92,19 +155,38 @@ fn first_cause<'a>(cause: &'a FirstCause, last: &Attempt) -> Object<'a> {
     };
     let sites = cause.head().map(Finding::sites).unwrap_or_default();
     let site = |(node, location): &(&'a NodeId, &Location)| {
-        Object::default().with("node", &*node.name).with("location", location.to_string())
+        Object::default()
+            .with("node", &*node.name)
+            .with("location", location.to_string())
     };
     Object::default()
         .with("text", plain(&last.labels.apply(&findings::block(cause))))
         .with("class", class)
-        .with_some("summary", findings::summary(cause).map(|line| plain(&last.labels.apply(&line))))
+        .with_some(
+            "summary",
+            findings::summary(cause).map(|line| plain(&last.labels.apply(&line))),
+        )
         .with_some("node", cause.node().map(|node| &*node.name))
-        .with_some("location", sites.first().map(|(_, location)| location.to_string()))
+        .with_some(
+            "location",
+            sites.first().map(|(_, location)| location.to_string()),
+        )
         .with_all("sites", sites.iter().map(site))
-        .with_some("at", cause.before().map(|before| last.bundle.seen_at.saturating_sub(before).as_secs_f64()))
+        .with_some(
+            "at",
+            cause
+                .before()
+                .map(|before| last.bundle.seen_at.saturating_sub(before).as_secs_f64()),
+        )
 }
 
-fn source(Excerpt { location, first_line, text }: &Excerpt) -> Object<'_> {
+fn source(
+    Excerpt {
+        location,
+        first_line,
+        text,
+    }: &Excerpt,
+) -> Object<'_> {
     Object::default()
         .with("location", location.to_string())
         .with("line", location.line)
@@ -117,13 +199,28 @@ fn plain(text: &str) -> String {
 }
 
 fn earlier<'a>(earlier: &Earlier<'_>) -> Object<'a> {
-    let name = earlier.attempt.bundle.page.as_ref().and_then(|page| page.parent()?.file_name());
+    let name = earlier
+        .attempt
+        .bundle
+        .page
+        .as_ref()
+        .and_then(|page| page.parent()?.file_name());
     Object::default()
         .with("headline", plain(&earlier.headline))
         .with_some("bundle", name.map(|name| format!("../{}", name.display())))
 }
 
-fn operation(Span { kind, begin, end, client, label, text, note }: &Span) -> Object<'_> {
+fn operation(
+    Span {
+        kind,
+        begin,
+        end,
+        client,
+        label,
+        text,
+        note,
+    }: &Span,
+) -> Object<'_> {
     Object::default()
         .with("kind", kind.name())
         .with("at", begin.as_secs_f64())
@@ -138,12 +235,31 @@ fn unless_empty<'a>(objects: impl Iterator<Item = Object<'a>>) -> Option<Vec<Obj
     Some(objects.collect::<Vec<_>>()).filter(|objects| !objects.is_empty())
 }
 
-fn dependency(Dependency { from, to, kind, text }: &Dependency) -> Object<'_> {
-    Object::default().with("from", from.as_str()).with("to", to.as_str()).with("kind", *kind).with("text", plain(text))
+fn dependency(
+    Dependency {
+        from,
+        to,
+        kind,
+        text,
+    }: &Dependency,
+) -> Object<'_> {
+    Object::default()
+        .with("from", from.as_str())
+        .with("to", to.as_str())
+        .with("kind", *kind)
+        .with("text", plain(text))
 }
 
 fn workload((history, periods): &(String, Vec<Period>)) -> Object<'_> {
-    let period = |&Period { at, took, ok, fail, unknown, median, slowest }: &Period| {
+    let period = |&Period {
+                      at,
+                      took,
+                      ok,
+                      fail,
+                      unknown,
+                      median,
+                      slowest,
+                  }: &Period| {
         Object::default()
             .with("at", at.as_secs_f64())
             .with("took", took.as_secs_f64())
@@ -153,7 +269,9 @@ fn workload((history, periods): &(String, Vec<Period>)) -> Object<'_> {
             .with_some("median", median.map(|latency| latency.as_secs_f64()))
             .with_some("slowest", slowest.map(|latency| latency.as_secs_f64()))
     };
-    Object::default().with("history", history.as_str()).with_all("periods", periods.iter().map(period))
+    Object::default()
+        .with("history", history.as_str())
+        .with_all("periods", periods.iter().map(period))
 }
 
 fn stack(stack: &Stack) -> Object<'_> {
@@ -165,11 +283,25 @@ fn stack(stack: &Stack) -> Object<'_> {
     Object::default()
         .with("kind", stack.kind)
         .with("count", stack.count)
-        .with("evidence", stack.evidence.iter().map(ToString::to_string).collect::<Vec<_>>())
+        .with(
+            "evidence",
+            stack
+                .evidence
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>(),
+        )
         .with_all("frames", frames)
 }
 
-fn file(FileEntry { source, bytes, path, note }: &FileEntry) -> Object<'_> {
+fn file(
+    FileEntry {
+        source,
+        bytes,
+        path,
+        note,
+    }: &FileEntry,
+) -> Object<'_> {
     Object::default()
         .with("source", source.display().to_string())
         .with("bytes", *bytes)
@@ -177,7 +309,14 @@ fn file(FileEntry { source, bytes, path, note }: &FileEntry) -> Object<'_> {
         .with_some("note", note.as_deref())
 }
 
-fn core(Core { node, path, command, .. }: &Core) -> Object<'_> {
+fn core(
+    Core {
+        node,
+        path,
+        command,
+        ..
+    }: &Core,
+) -> Object<'_> {
     Object::default()
         .with("node", node.as_str())
         .with_some("source", result_json::directory(path.as_deref()))

@@ -53,12 +53,24 @@ impl Event<'_> {
     /// Creates an event that belongs to the test itself, not to a node.
     fn new(at: Duration, kind: &'static str, text: impl AsRef<str>) -> Self {
         let plain = |text: &str| sanitize::text(text).into_owned();
-        let message = structured(text.as_ref()).map(|(level, text)| plain(&format!("{level} {text}")));
-        Self { version: VERSION, at, kind, text: plain(text.as_ref()), message, ..Self::default() }
+        let message =
+            structured(text.as_ref()).map(|(level, text)| plain(&format!("{level} {text}")));
+        Self {
+            version: VERSION,
+            at,
+            kind,
+            text: plain(text.as_ref()),
+            message,
+            ..Self::default()
+        }
     }
 
     fn with_level(self, level: Level) -> Self {
-        Self { error: level == Level::Error, warning: level == Level::Warning, ..self }
+        Self {
+            error: level == Level::Error,
+            warning: level == Level::Warning,
+            ..self
+        }
     }
 }
 
@@ -69,7 +81,11 @@ fn as_seconds<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> 
 /// `sorted` has an entry for each line of the attempt's output.
 pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted]) -> String {
     let (last, reported) = (result.last, reported_panics(result));
-    let mut events: Vec<_> = last.nodes.all().flat_map(|(node, _)| activities(node)).collect();
+    let mut events: Vec<_> = last
+        .nodes
+        .all()
+        .flat_map(|(node, _)| activities(node))
+        .collect();
     for band in &last.bands {
         events.push(Event {
             took: Some(band.took.as_secs_f64()),
@@ -77,21 +93,51 @@ pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted]) -> String {
             ..Event::new(band.at, "band", &band.text)
         });
         if band.is_healed {
-            events.push(Event::new(band.at + band.took, "healed", format!("healed: {}", band.text)));
+            events.push(Event::new(
+                band.at + band.took,
+                "healed",
+                format!("healed: {}", band.text),
+            ));
         }
     }
     let dropped = last.output.len() - result.details.output.len();
-    events.extend(result.details.left_out().map(|note| Event::new(Duration::ZERO, "note", note)));
-    events.extend(result.details.output.iter().zip(&sorted[dropped..]).map(|(line, it)| output(line, *it, &reported)));
-    events.extend(last.bundle.test.iter().map(|activity| of_test(activity, &last.labels)));
+    events.extend(
+        result
+            .details
+            .left_out()
+            .map(|note| Event::new(Duration::ZERO, "note", note)),
+    );
+    events.extend(
+        result
+            .details
+            .output
+            .iter()
+            .zip(&sorted[dropped..])
+            .map(|(line, it)| output(line, *it, &reported)),
+    );
+    events.extend(
+        last.bundle
+            .test
+            .iter()
+            .map(|activity| of_test(activity, &last.labels)),
+    );
     events.push(Event::new(last.bundle.seen_at, "failure", &result.headline));
     sort::by_key(&mut events, |event| event.at);
     events.iter().map(object::line).collect()
 }
 
 /// Returns the events for a peer's activities.
-fn activities(Description { id, activities, crash, .. }: &Description) -> Vec<Event<'_>> {
-    let last_end = activities.iter().rposition(|activity| activity.kind == ActivityKind::End);
+fn activities(
+    Description {
+        id,
+        activities,
+        crash,
+        ..
+    }: &Description,
+) -> Vec<Event<'_>> {
+    let last_end = activities
+        .iter()
+        .rposition(|activity| activity.kind == ActivityKind::End);
     let mut events = Vec::new();
     for (number, activity) in activities.iter().enumerate() {
         let (kind, lasts) = match activity.kind {
@@ -106,7 +152,11 @@ fn activities(Description { id, activities, crash, .. }: &Description) -> Vec<Ev
             Some(why) => Event::new(activity.at, "crash", format!("crashed: {why}")),
             None => Event::new(activity.at, kind, activity.to_string()),
         };
-        events.push(Event { took: lasts.then_some(activity.took.as_secs_f64()), node: &id.name, ..event });
+        events.push(Event {
+            took: lasts.then_some(activity.took.as_secs_f64()),
+            node: &id.name,
+            ..event
+        });
     }
     events
 }
@@ -120,13 +170,24 @@ fn output<'a>(line: &'a Line, sorted: Sorted, reported: &[Location]) -> Event<'a
         LineKind::Output => "output",
     };
     let sorted = Some(sorted).filter(|_| line.kind == LineKind::Output);
-    let (level, group) = (sorted.map_or(Level::Info, |it| it.level), sorted.map(|it| it.group));
-    Event { node: local(&line.node), group, ..Event::new(line.at, kind, &line.text).with_level(level) }
+    let (level, group) = (
+        sorted.map_or(Level::Info, |it| it.level),
+        sorted.map(|it| it.group),
+    );
+    Event {
+        node: local(&line.node),
+        group,
+        ..Event::new(line.at, kind, &line.text).with_level(level)
+    }
 }
 
 /// The locations of the panics that are reported as a finding, a failure or the reason for a crash. Any other panic was
 /// caught or expected.
-fn reported_panics(Rendered { last, diagnosis, .. }: &Rendered<'_>) -> Vec<Location> {
+fn reported_panics(
+    Rendered {
+        last, diagnosis, ..
+    }: &Rendered<'_>,
+) -> Vec<Location> {
     let findings = diagnosis
         .cause
         .iter()
@@ -134,30 +195,73 @@ fn reported_panics(Rendered { last, diagnosis, .. }: &Rendered<'_>) -> Vec<Locat
         .chain(&diagnosis.bystanders)
         .chain(&diagnosis.asides)
         .map(|it| &it.finding);
-    let found = findings.filter(|it| matches!(it, Finding::Panic(_) | Finding::Exit(_))).flat_map(Finding::locations);
-    let crashes = last.nodes.all().filter_map(|(node, _)| node.crash_location.as_ref());
+    let found = findings
+        .filter(|it| matches!(it, Finding::Panic(_) | Finding::Exit(_)))
+        .flat_map(Finding::locations);
+    let crashes = last
+        .nodes
+        .all()
+        .filter_map(|(node, _)| node.crash_location.as_ref());
     let problems = last.problem.iter().chain(last.later.iter().map(|it| &it.1));
-    found.map(|(_, location)| location).chain(crashes).cloned().chain(problems.flat_map(|it| it.locations())).collect()
+    found
+        .map(|(_, location)| location)
+        .chain(crashes)
+        .cloned()
+        .chain(problems.flat_map(|it| it.locations()))
+        .collect()
 }
 
 /// Returns the event for something that the test itself did.
 fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
     match activity {
-        TestActivity::Line { at, text } => Event::new(*at, "output", text).with_level(Logged::of(text).level),
-        TestActivity::Dropped { at, lines } => {
-            Event::new(*at, "note", format!("[peer] the first {lines} lines of the test are left out"))
+        TestActivity::Line { at, text } => {
+            Event::new(*at, "output", text).with_level(Logged::of(text).level)
         }
-        TestActivity::Attempts { at, took, location, first, last, failure } => {
-            let which = if first == last { format!("attempt {first}") } else { format!("attempts {first} to {last}") };
-            let result =
-                failure.as_ref().map_or_else(|| "succeeded".to_owned(), |why| format!("failed: {}", labels.apply(why)));
+        TestActivity::Dropped { at, lines } => Event::new(
+            *at,
+            "note",
+            format!("[peer] the first {lines} lines of the test are left out"),
+        ),
+        TestActivity::Attempts {
+            at,
+            took,
+            location,
+            first,
+            last,
+            failure,
+        } => {
+            let which = if first == last {
+                format!("attempt {first}")
+            } else {
+                format!("attempts {first} to {last}")
+            };
+            let result = failure.as_ref().map_or_else(
+                || "succeeded".to_owned(),
+                |why| format!("failed: {}", labels.apply(why)),
+            );
             let text = format!("`eventually` at {location}, {which} {result}");
-            Event { took: Some(took.as_secs_f64()), ..Event::new(*at, "eventually", text) }
+            Event {
+                took: Some(took.as_secs_f64()),
+                ..Event::new(*at, "eventually", text)
+            }
         }
-        TestActivity::Connection { at, took, node, port, unanswered } => {
-            let request = unanswered.map(|sent| format!(", with no answer to a request sent at {}", seconds(sent)));
-            let text = format!("a connection to {node} (port {port}){}", request.unwrap_or_default());
-            Event { took: Some(took.as_secs_f64()), ..Event::new(*at, "connection", labels.apply(&text)) }
+        TestActivity::Connection {
+            at,
+            took,
+            node,
+            port,
+            unanswered,
+        } => {
+            let request = unanswered
+                .map(|sent| format!(", with no answer to a request sent at {}", seconds(sent)));
+            let text = format!(
+                "a connection to {node} (port {port}){}",
+                request.unwrap_or_default()
+            );
+            Event {
+                took: Some(took.as_secs_f64()),
+                ..Event::new(*at, "connection", labels.apply(&text))
+            }
         }
     }
 }

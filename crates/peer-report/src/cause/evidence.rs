@@ -32,13 +32,35 @@ pub struct Evidence {
 impl Evidence {
     /// Adds the facts about the nodes, and continues the chains of waits into the nodes' child processes.
     pub fn add_facts(&mut self, scene: Scene<'_>) {
-        let sessions = Sessions { nodes: scene.nodes, claims: scene.claims, connections: scene.connections };
-        let Hang { requests, stalls, suspects, .. } = &mut self.hang;
+        let sessions = Sessions {
+            nodes: scene.nodes,
+            claims: scene.claims,
+            connections: scene.connections,
+        };
+        let Hang {
+            requests,
+            stalls,
+            suspects,
+            ..
+        } = &mut self.hang;
         // A statement that is merely running matters only if it may be holding up a request.
-        let least = if self.symptom.has_waited && !requests.is_empty() { Work::Other } else { Work::KeepsTransaction };
-        let chains = requests.iter_mut().map(|it| &mut it.chain).chain(self.calls.iter_mut().map(|it| &mut it.chain));
-        chains.chain(stalls).chain(suspects).for_each(|chain| sessions.follow(&mut chain.end));
-        self.facts = NodeFacts { sessions: sessions.notable(least), ..NodeFacts::of(scene) };
+        let least = if self.symptom.has_waited && !requests.is_empty() {
+            Work::Other
+        } else {
+            Work::KeepsTransaction
+        };
+        let chains = requests
+            .iter_mut()
+            .map(|it| &mut it.chain)
+            .chain(self.calls.iter_mut().map(|it| &mut it.chain));
+        chains
+            .chain(stalls)
+            .chain(suspects)
+            .for_each(|chain| sessions.follow(&mut chain.end));
+        self.facts = NodeFacts {
+            sessions: sessions.notable(least),
+            ..NodeFacts::of(scene)
+        };
     }
 }
 

@@ -69,13 +69,18 @@ impl FirstCause {
 
     /// The finding that the report begins with.
     pub fn head(&self) -> Option<&Finding> {
-        self.proofs.first().or(self.paths.first()).map(|it| &it.finding)
+        self.proofs
+            .first()
+            .or(self.paths.first())
+            .map(|it| &it.finding)
     }
 
     /// The node that the first finding blames. If that finding is a remote call, the node that runs the called
     /// function.
     pub fn node(&self) -> Option<&NodeId> {
-        self.head().filter(|head| !matches!(head, Finding::Request(_)))?.node()
+        self.head()
+            .filter(|head| !matches!(head, Finding::Request(_)))?
+            .node()
     }
 
     /// Whether a node hangs, so that a longer time limit would not help.
@@ -126,32 +131,64 @@ impl Finding {
 
     /// The busy child process at which the chain of a request or a call ends.
     pub(crate) fn child(&self) -> Option<&Child> {
-        let (Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. })) = self else { return None };
-        if let End::Child(child) = &chain.end { Some(child).filter(|child| child.is_busy) } else { None }
+        let (Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. })) = self else {
+            return None;
+        };
+        if let End::Child(child) = &chain.end {
+            Some(child).filter(|child| child.is_busy)
+        } else {
+            None
+        }
     }
 
     /// The threads and tasks that the finding lists besides its chain or cycle.
     fn unordered(&self) -> &[Party] {
         match self {
-            Self::Cycle(Cycle { waiters: parties, .. })
-            | Self::Chain(Chain { end: End::AnyOf(parties), .. })
-            | Self::Request(Request { chain: Chain { end: End::AnyOf(parties), .. }, .. })
-            | Self::Call(Call { chain: Chain { end: End::AnyOf(parties), .. }, .. }) => &parties[..],
+            Self::Cycle(Cycle {
+                waiters: parties, ..
+            })
+            | Self::Chain(Chain {
+                end: End::AnyOf(parties),
+                ..
+            })
+            | Self::Request(Request {
+                chain:
+                    Chain {
+                        end: End::AnyOf(parties),
+                        ..
+                    },
+                ..
+            })
+            | Self::Call(Call {
+                chain:
+                    Chain {
+                        end: End::AnyOf(parties),
+                        ..
+                    },
+                ..
+            }) => &parties[..],
             _ => &[],
         }
     }
 
     /// Whether the finding includes this thread or task, or an equivalent one.
     pub(super) fn shows(&self, party: &Party) -> bool {
-        self.parties().iter().chain(self.unordered()).any(|it| it.is_alike(party))
+        self.parties()
+            .iter()
+            .chain(self.unordered())
+            .any(|it| it.is_alike(party))
     }
 
     /// Returns the finding without its list of a lock's possible holders, if the `earlier` findings show all of those.
     pub(crate) fn without_repeated_holders(&self, earlier: &[&Self]) -> Self {
         let mut finding = self.clone();
-        if let Self::Chain(chain) | Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. }) = &mut finding
+        if let Self::Chain(chain)
+        | Self::Request(Request { chain, .. })
+        | Self::Call(Call { chain, .. }) = &mut finding
             && let End::AnyOf(holders) = &chain.end
-            && holders.iter().all(|holder| earlier.iter().any(|it| it.shows(holder)))
+            && holders
+                .iter()
+                .all(|holder| earlier.iter().any(|it| it.shows(holder)))
         {
             chain.end = End::Unknown;
         }
@@ -160,13 +197,24 @@ impl Finding {
 
     /// The finding's source locations, each with its node. The most important location comes first.
     pub fn sites(&self) -> Vec<(&NodeId, &Location)> {
-        let of_parties = self.parties().iter().filter_map(|party| Some((&party.node, party.trace.location()?)));
+        let of_parties = self
+            .parties()
+            .iter()
+            .filter_map(|party| Some((&party.node, party.trace.location()?)));
         match self {
-            Self::Exit(exit) => exit.location.iter().map(|location| (&exit.node, location)).collect(),
+            Self::Exit(exit) => exit
+                .location
+                .iter()
+                .map(|location| (&exit.node, location))
+                .collect(),
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
-            Self::Call(call) | Self::Absent(.., Some(call)) => {
-                call.place.location.iter().map(|it| (&call.node, it)).chain(of_parties.skip(1)).collect()
-            }
+            Self::Call(call) | Self::Absent(.., Some(call)) => call
+                .place
+                .location
+                .iter()
+                .map(|it| (&call.node, it))
+                .chain(of_parties.skip(1))
+                .collect(),
             // The end of a request's wait chain is the most informative part, so list it first.
             Self::Request(_) => of_parties.rev().collect(),
             _ => of_parties.collect(),
@@ -178,14 +226,22 @@ impl Finding {
         let own: Vec<&Location> = match self {
             Self::Exit(exit) => exit.location.iter().collect(),
             Self::Panic(panic) => panic.raised_at.iter().chain([&panic.location]).collect(),
-            Self::Call(Call { place, .. }) | Self::Absent(.., Some(Call { place, .. })) | Self::Test(place) => {
-                place.locations.iter().collect()
-            }
+            Self::Call(Call { place, .. })
+            | Self::Absent(.., Some(Call { place, .. }))
+            | Self::Test(place) => place.locations.iter().collect(),
             _ => Vec::new(),
         };
-        let mut all: Vec<_> = own.into_iter().map(|location| (self.node(), location)).collect();
+        let mut all: Vec<_> = own
+            .into_iter()
+            .map(|location| (self.node(), location))
+            .collect();
         for Party { node, trace, .. } in self.parties().iter().chain(self.unordered()) {
-            all.extend(trace.frames.iter().filter_map(|frame| Some((Some(node), frame.location.as_ref()?))));
+            all.extend(
+                trace
+                    .frames
+                    .iter()
+                    .filter_map(|frame| Some((Some(node), frame.location.as_ref()?))),
+            );
         }
         all
     }

@@ -82,17 +82,48 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
-    pub fn of(Scene { nodes, output, bands, claims, connections, message, until }: Scene<'_>) -> Self {
+    pub fn of(
+        Scene {
+            nodes,
+            output,
+            bands,
+            claims,
+            connections,
+            message,
+            until,
+        }: Scene<'_>,
+    ) -> Self {
         let mut faults = faults::all(nodes, output, bands, until);
-        let closed = nodes.iter().flat_map(|node| node.closed_ports().map(|port| (node.id.clone(), port.clone())));
-        let mut of_clocks = bands.iter().filter_map(|band| band.escapes.clone()).peekable();
+        let closed = nodes.iter().flat_map(|node| {
+            node.closed_ports()
+                .map(|port| (node.id.clone(), port.clone()))
+        });
+        let mut of_clocks = bands
+            .iter()
+            .filter_map(|band| band.escapes.clone())
+            .peekable();
         Self {
-            escapes: of_clocks.peek().is_some().then(|| of_clocks.flatten().collect()),
+            escapes: of_clocks
+                .peek()
+                .is_some()
+                .then(|| of_clocks.flatten().collect()),
             pressures: pressures(nodes),
-            absent: nodes.iter().filter_map(|node| Some((node.id.clone(), node.absence.clone()?))).collect(),
+            absent: nodes
+                .iter()
+                .filter_map(|node| Some((node.id.clone(), node.absence.clone()?)))
+                .collect(),
             closed: closed.collect(),
             sessions: Vec::new(),
-            logs: LogFacts::of(Sessions { nodes, claims, connections }, output, &faults, until),
+            logs: LogFacts::of(
+                Sessions {
+                    nodes,
+                    claims,
+                    connections,
+                },
+                output,
+                &faults,
+                until,
+            ),
             faults: faults.split_off(faults.len().saturating_sub(FAULTS)),
             addresses: addresses::find(message, nodes),
         }
@@ -100,22 +131,41 @@ impl NodeFacts {
 
     /// Whether a fact says more than the test's own failure, and so may come before it.
     pub(crate) fn stand_out(&self) -> bool {
-        let Self { pressures, absent, closed, sessions, logs, .. } = self;
+        let Self {
+            pressures,
+            absent,
+            closed,
+            sessions,
+            logs,
+            ..
+        } = self;
         !(pressures.is_empty() && absent.is_empty() && closed.is_empty() && sessions.is_empty())
-            || self.escapes.as_ref().is_some_and(|escapes| !escapes.is_empty())
-            || logs.shown.iter().any(|fact| fact.kind <= Kind::PeriodicError)
+            || self
+                .escapes
+                .as_ref()
+                .is_some_and(|escapes| !escapes.is_empty())
+            || logs
+                .shown
+                .iter()
+                .any(|fact| fact.kind <= Kind::PeriodicError)
     }
 
     /// The first node that has run out of file descriptors, or has reached one of its own memory limits.
     pub(crate) fn has_exhausted(&self) -> Option<&NodeId> {
-        self.pressures.iter().find(|(pressure, _)| pressure.is_at_limit())?.1.first()
+        self.pressures
+            .iter()
+            .find(|(pressure, _)| pressure.is_at_limit())?
+            .1
+            .first()
     }
 }
 
 fn pressures(nodes: &[Standing]) -> Vec<(Pressure, Vec<NodeId>)> {
     let mut all: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
     for Standing { id, limits, .. } in nodes {
-        let Some(pressure) = limits.as_ref().and_then(Pressure::of) else { continue };
+        let Some(pressure) = limits.as_ref().and_then(Pressure::of) else {
+            continue;
+        };
         match all.iter_mut().find(|(other, _)| *other == pressure) {
             Some((_, nodes)) => nodes.push(id.clone()),
             None => all.push((pressure, vec![id.clone()])),

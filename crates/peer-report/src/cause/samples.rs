@@ -11,16 +11,36 @@ use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
 use crate::facts::place::Place;
 
 fn line(line: u32) -> Location {
-    Location { file: "kv.rs".into(), line, column: None }
+    Location {
+        file: "kv.rs".into(),
+        line,
+        column: None,
+    }
 }
 
 pub(crate) fn party(node: &str, at: u32, state: Activity) -> Party {
-    let trace = Trace { callee: None, frames: vec![UserFrame { function: String::new(), location: Some(line(at)) }] };
-    Party { node: NodeId::named(node), is_thread: false, trace, state, computed: None, link: None }
+    let trace = Trace {
+        callee: None,
+        frames: vec![UserFrame {
+            function: String::new(),
+            location: Some(line(at)),
+        }],
+    };
+    Party {
+        node: NodeId::named(node),
+        is_thread: false,
+        trace,
+        state,
+        computed: None,
+        link: None,
+    }
 }
 
 pub(crate) fn chain(node: &str, at: u32, state: Activity) -> Chain {
-    Chain { parties: vec![party(node, at, state)], end: End::Unknown }
+    Chain {
+        parties: vec![party(node, at, state)],
+        end: End::Unknown,
+    }
 }
 
 pub(crate) fn request(node: &str, chain: Chain) -> Request {
@@ -38,11 +58,21 @@ pub(crate) fn request(node: &str, chain: Chain) -> Request {
 
 pub(crate) fn cycle(node: &str, at: u32, way_out: Option<WayOut>) -> Cycle {
     let members = vec![party(node, at, Activity::Waits(Some(WaitKind::Lock)))];
-    Cycle { members, waiters: Vec::new(), way_out, holds_up_request: false, age: None }
+    Cycle {
+        members,
+        waiters: Vec::new(),
+        way_out,
+        holds_up_request: false,
+        age: None,
+    }
 }
 
 pub(crate) fn panic(node: &str, at: u32, seconds: u64, role: Role) -> Panic {
-    let (node, before, message) = (NodeId::named(node), Duration::from_secs(seconds), String::new());
+    let (node, before, message) = (
+        NodeId::named(node),
+        Duration::from_secs(seconds),
+        String::new(),
+    );
     Panic {
         node,
         location: line(at),
@@ -70,16 +100,36 @@ pub(crate) fn crash(node: &str, at: u32) -> Exit {
 }
 
 pub(crate) fn time_out(hang: Hang) -> Evidence {
-    Evidence { symptom: Symptom { has_waited: true, ..Symptom::default() }, hang, ..Evidence::default() }
+    Evidence {
+        symptom: Symptom {
+            has_waited: true,
+            ..Symptom::default()
+        },
+        hang,
+        ..Evidence::default()
+    }
 }
 
 pub(crate) fn long_poll() -> Hang {
-    Hang { requests: vec![request("a", chain("a", 70, Activity::Waits(Some(WaitKind::Message))))], ..Hang::default() }
+    Hang {
+        requests: vec![request(
+            "a",
+            chain("a", 70, Activity::Waits(Some(WaitKind::Message))),
+        )],
+        ..Hang::default()
+    }
 }
 
 /// A call of `get` that has timed out.
 pub(crate) fn call(node: &str, at: u32) -> Call {
     let chain = chain(node, at, Activity::Waits(None));
     let place = Place::of(&chain.parties[0].trace);
-    Call { node: NodeId::named(node), function: "get".to_owned(), place, chain, is_awaited: true, is_named: true }
+    Call {
+        node: NodeId::named(node),
+        function: "get".to_owned(),
+        place,
+        chain,
+        is_awaited: true,
+        is_named: true,
+    }
 }

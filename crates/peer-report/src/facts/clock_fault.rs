@@ -48,14 +48,26 @@ impl fmt::Display for ClockFault {
             Self::SetBack(by) => write!(f, "set_back_clock {}", in_one_unit(by)),
             Self::Skip(by) => write!(f, "skip_clock {}", in_one_unit(by)),
             Self::Drift(rate) => write!(f, "drift_clock {rate}"),
-            Self::Strobe { by, period } => write!(f, "strobe_clock {} every {}", in_one_unit(by), in_one_unit(period)),
+            Self::Strobe { by, period } => write!(
+                f,
+                "strobe_clock {} every {}",
+                in_one_unit(by),
+                in_one_unit(period)
+            ),
         }
     }
 }
 
 /// Shows a duration exactly, in days, hours or minutes if it is a whole number of them.
 pub fn in_one_unit(time: Duration) -> String {
-    let is_whole = |unit| time.subsec_nanos() == 0 && time.as_secs() >= unit && time.as_secs().is_multiple_of(unit);
-    let unit = [(24 * 60 * 60, "d"), (60 * 60, "h"), (60, "min")].into_iter().find(|(unit, _)| is_whole(*unit));
-    unit.map_or_else(|| format!("{time:?}"), |(unit, name)| format!("{}{name}", time.as_secs() / unit))
+    let is_whole = |unit| {
+        time.subsec_nanos() == 0 && time.as_secs() >= unit && time.as_secs().is_multiple_of(unit)
+    };
+    let unit = [(24 * 60 * 60, "d"), (60 * 60, "h"), (60, "min")]
+        .into_iter()
+        .find(|(unit, _)| is_whole(*unit));
+    unit.map_or_else(
+        || format!("{time:?}"),
+        |(unit, name)| format!("{}{name}", time.as_secs() / unit),
+    )
 }

@@ -58,29 +58,71 @@ pub struct Description {
 impl Description {
     /// Returns the peer's full name, preceded by its label if it has one.
     pub fn title(&self) -> String {
-        self.id.label.as_ref().map_or_else(|| self.node.clone(), |label| format!("{label} {}", self.node))
+        self.id.label.as_ref().map_or_else(
+            || self.node.clone(),
+            |label| format!("{label} {}", self.node),
+        )
     }
 
     /// Returns the peer's state and what it is doing, in one line.
     pub fn doing(&self) -> String {
-        let barriers = self.barriers.iter().map(|barrier| format!("; at barrier {barrier}"));
+        let barriers = self
+            .barriers
+            .iter()
+            .map(|barrier| format!("; at barrier {barrier}"));
         let calls = self.calls.iter().map(|call| format!("; in call {call}"));
-        let last_err = self.last_err.iter().map(|call| format!("; last `Err`: {call}"));
+        let last_err = self
+            .last_err
+            .iter()
+            .map(|call| format!("; last `Err`: {call}"));
         let network = self.network.iter().map(|hint| format!("; {hint}"));
-        self.state.clone() + &barriers.chain(calls).chain(last_err).chain(network).collect::<String>()
+        self.state.clone()
+            + &barriers
+                .chain(calls)
+                .chain(last_err)
+                .chain(network)
+                .collect::<String>()
     }
 
     /// Returns the description without the peer's output. For a running peer, the command line is omitted too.
     pub fn head(&self) -> String {
-        let Self { process, state, command_line, options, calls, last_err, barriers, .. } = self;
-        let barriers = barriers.iter().map(|barrier| format!("  at barrier:   {barrier}\n"));
+        let Self {
+            process,
+            state,
+            command_line,
+            options,
+            calls,
+            last_err,
+            barriers,
+            ..
+        } = self;
+        let barriers = barriers
+            .iter()
+            .map(|barrier| format!("  at barrier:   {barrier}\n"));
         let calls = calls.iter().map(|call| format!("  in call:      {call}\n"));
-        let last_err = last_err.iter().map(|call| format!("  last `Err`:   {call}\n"));
+        let last_err = last_err
+            .iter()
+            .map(|call| format!("  last `Err`:   {call}\n"));
         let doing: String = barriers.chain(calls).chain(last_err).collect();
-        let options = if options == "{}" { String::new() } else { format!("  options:      {options}\n") };
-        let command = if self.is_running { String::new() } else { format!("  command line: {command_line}\n") };
-        let network = self.network.as_ref().map(|hint| format!("  network:      {hint}\n")).unwrap_or_default();
-        format!("{} ({process}): {state}\n{doing}{command}{options}{network}", self.title())
+        let options = if options == "{}" {
+            String::new()
+        } else {
+            format!("  options:      {options}\n")
+        };
+        let command = if self.is_running {
+            String::new()
+        } else {
+            format!("  command line: {command_line}\n")
+        };
+        let network = self
+            .network
+            .as_ref()
+            .map(|hint| format!("  network:      {hint}\n"))
+            .unwrap_or_default();
+        format!(
+            "{} ({process}): {state}\n{doing}{command}{options}{network}",
+            self.title()
+        )
     }
 }
 
@@ -91,6 +133,8 @@ impl fmt::Display for Description {
             return Ok(());
         }
         f.write_str("  last output:\n")?;
-        self.output.lines().try_for_each(|line| writeln!(f, "    | {line}"))
+        self.output
+            .lines()
+            .try_for_each(|line| writeln!(f, "    | {line}"))
     }
 }

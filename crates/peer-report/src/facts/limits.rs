@@ -12,7 +12,10 @@ pub struct Usage {
 impl Usage {
     /// How much of the limit is used, rounded down.
     pub fn percent(self) -> u64 {
-        self.used.saturating_mul(100).checked_div(self.limit).unwrap_or(100)
+        self.used
+            .saturating_mul(100)
+            .checked_div(self.limit)
+            .unwrap_or(100)
     }
 }
 

@@ -39,7 +39,11 @@ impl Line {
 
     /// The number of lines that this one stands for.
     pub(crate) fn count(&self) -> usize {
-        if let LineKind::Gap(lines) = self.kind { lines } else { 1 }
+        if let LineKind::Gap(lines) = self.kind {
+            lines
+        } else {
+            1
+        }
     }
 
     pub fn bytes(&self) -> usize {
@@ -49,6 +53,10 @@ impl Line {
 
 impl fmt::Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.node.is_empty() { f.write_str(&self.text) } else { write!(f, "{} | {}", self.node, self.text) }
+        if self.node.is_empty() {
+            f.write_str(&self.text)
+        } else {
+            write!(f, "{} | {}", self.node, self.text)
+        }
     }
 }

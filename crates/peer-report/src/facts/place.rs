@@ -28,14 +28,28 @@ pub struct RunningFunction {
 
 impl Place {
     pub fn of(trace: &Trace) -> Self {
-        let locations = trace.frames.iter().filter_map(|frame| frame.location.clone()).collect();
-        Self { innermost: trace.place(), path: trace.path(), location: trace.location().cloned(), locations }
+        let locations = trace
+            .frames
+            .iter()
+            .filter_map(|frame| frame.location.clone())
+            .collect();
+        Self {
+            innermost: trace.place(),
+            path: trace.path(),
+            location: trace.location().cloned(),
+            locations,
+        }
     }
 
     /// Decodes a node's reply. Version 1 of the node protocol has a place as text, and so has Erlang.
     pub fn of_reply(path: String) -> Self {
         let innermost = path.lines().next().unwrap_or_default().to_owned();
         let location = places::all(&innermost).next();
-        Self { innermost, location, locations: places::all(&path).collect(), path }
+        Self {
+            innermost,
+            location,
+            locations: places::all(&path).collect(),
+            path,
+        }
     }
 }

@@ -23,14 +23,25 @@ pub struct Replay {
 impl Replay {
     /// The line below the command.
     pub fn note(&self) -> Option<String> {
-        let shrink = self.can_shrink.then_some("to shrink the schedule, also set PEER_SHRINK=10m");
-        Some(Vec::from_iter(self.rate.as_deref().into_iter().chain(shrink)).join("; ")).filter(|it| !it.is_empty())
+        let shrink = self
+            .can_shrink
+            .then_some("to shrink the schedule, also set PEER_SHRINK=10m");
+        Some(Vec::from_iter(self.rate.as_deref().into_iter().chain(shrink)).join("; "))
+            .filter(|it| !it.is_empty())
     }
 
     /// The replay instructions that the report prints.
     pub fn text(&self, bundle: &Path) -> String {
         let path = bundle.join(self.file).display().to_string();
-        let note = self.note().map(|note| format!("\n{note}")).unwrap_or_default();
-        format!("replay: {}={} {}{note}", self.variable, shlex::try_quote(&path).unwrap_or_default(), self.command)
+        let note = self
+            .note()
+            .map(|note| format!("\n{note}"))
+            .unwrap_or_default();
+        format!(
+            "replay: {}={} {}{note}",
+            self.variable,
+            shlex::try_quote(&path).unwrap_or_default(),
+            self.command
+        )
     }
 }

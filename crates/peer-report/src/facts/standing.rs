@@ -65,13 +65,21 @@ impl Standing {
     /// The declared ports, and then the others on which the node listens.
     pub(crate) fn all_ports(&self) -> impl Iterator<Item = Port> {
         let listeners = self.limits.iter().flat_map(|limits| &limits.listeners);
-        self.ports.iter().cloned().chain(listeners.map(|listener| Port { number: listener.port, name: None }))
+        self.ports
+            .iter()
+            .cloned()
+            .chain(listeners.map(|listener| Port {
+                number: listener.port,
+                name: None,
+            }))
     }
 
     /// The declared ports of a running node on which nothing listens.
     pub(crate) fn closed_ports(&self) -> impl Iterator<Item = &Port> {
         let limits = self.limits.as_ref().filter(|_| self.absence.is_none());
         let open = limits.and_then(|limits| limits.open_ports.as_ref());
-        self.ports.iter().filter(move |port| open.is_some_and(|open| !open.contains(&port.number)))
+        self.ports
+            .iter()
+            .filter(move |port| open.is_some_and(|open| !open.contains(&port.number)))
     }
 }

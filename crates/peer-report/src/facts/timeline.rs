@@ -55,9 +55,22 @@ pub enum TestActivity {
     /// This many lines before `at` were dropped.
     Dropped { at: Duration, lines: usize },
     /// The attempts `first` to `last` of one call of `eventually` had the same result: success, or this `failure`.
-    Attempts { at: Duration, took: Duration, location: Location, first: u32, last: u32, failure: Option<String> },
+    Attempts {
+        at: Duration,
+        took: Duration,
+        location: Location,
+        first: u32,
+        last: u32,
+        failure: Option<String>,
+    },
     /// The test had a TCP connection to a node. `unanswered` is the time of its last request, if that got no answer.
-    Connection { at: Duration, took: Duration, node: NodeId, port: u16, unanswered: Option<Duration> },
+    Connection {
+        at: Duration,
+        took: Duration,
+        node: NodeId,
+        port: u16,
+        unanswered: Option<Duration>,
+    },
 }
 
 /// An injected fault that lasted for a period of time, such as a partition.

@@ -27,19 +27,38 @@ impl Cutter {
     /// Returns what remains of the next line.
     pub fn cut(&mut self, line: &str) -> Option<String> {
         let (text, function) = (line.trim(), self.function.take());
-        let frame = text.split_once(": ").and_then(|(number, name)| Some((number.parse::<u32>().ok()?, name)));
+        let frame = text
+            .split_once(": ")
+            .and_then(|(number, name)| Some((number.parse::<u32>().ok()?, name)));
         if text.ends_with(':') && text.to_ascii_lowercase().contains("backtrace") {
-            *self = Self { next: Some(0), indent: indentation(line), ..Self::default() };
-        } else if let Some((number, name)) = frame
-            .filter(|(number, _)| self.next.is_some_and(|next| (next..next.saturating_add(SKIPPED)).contains(number)))
-        {
+            *self = Self {
+                next: Some(0),
+                indent: indentation(line),
+                ..Self::default()
+            };
+        } else if let Some((number, name)) = frame.filter(|(number, _)| {
+            self.next
+                .is_some_and(|next| (next..next.saturating_add(SKIPPED)).contains(number))
+        }) {
             (self.next, self.function) = (Some(number.saturating_add(1)), Some(name.to_owned()));
             return None;
         } else if let Some((function, file)) = function.zip(text.strip_prefix("at ")) {
-            let frame = StackFrame::at(function, Location::parse(file.trim_start_matches("./"))?, "");
+            let frame = StackFrame::at(
+                function,
+                Location::parse(file.trim_start_matches("./"))?,
+                "",
+            );
             self.kept += usize::from(frame.is_of_user());
-            let location = frame.location.as_ref().filter(|_| frame.is_of_user() && self.kept <= FRAMES)?;
-            return Some(format!("{:1$}  at {location} (`{2}`)", "", self.indent, short_name(&frame.function)));
+            let location = frame
+                .location
+                .as_ref()
+                .filter(|_| frame.is_of_user() && self.kept <= FRAMES)?;
+            return Some(format!(
+                "{:1$}  at {location} (`{2}`)",
+                "",
+                self.indent,
+                short_name(&frame.function)
+            ));
         } else if text.starts_with("note: ") && text.contains("RUST_BACKTRACE=") {
             return None;
         }
@@ -53,7 +72,10 @@ pub(crate) fn indentation(line: &str) -> usize {
 
 pub fn cut(text: &str) -> String {
     let mut cutter = Cutter::default();
-    text.lines().filter_map(|line| cutter.cut(line)).collect::<Vec<_>>().join("\n")
+    text.lines()
+        .filter_map(|line| cutter.cut(line))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[cfg(test)]
@@ -70,7 +92,12 @@ mod tests {
 
     #[test]
     fn a_recursion_is_cut_short() {
-        let frames: String = (0..500).map(|number| format!("\n{number}: kv::walk\n at src/kv.rs:1:2")).collect();
-        assert_eq!(cut(&format!("stack backtrace:{frames}")).lines().count(), 1 + FRAMES);
+        let frames: String = (0..500)
+            .map(|number| format!("\n{number}: kv::walk\n at src/kv.rs:1:2"))
+            .collect();
+        assert_eq!(
+            cut(&format!("stack backtrace:{frames}")).lines().count(),
+            1 + FRAMES
+        );
     }
 }

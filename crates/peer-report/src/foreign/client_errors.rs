@@ -31,11 +31,16 @@ pub fn mentions_timeout(text: &str) -> bool {
     // Ignore the values that a failed assertion prints, unless they are errors. Also ignore identifiers such as
     // `election_timeout`.
     let is_value = |line: &&str| {
-        ["left: ", "right: "].iter().any(|side| line.trim_start().starts_with(side)) && !line.contains("err(")
+        ["left: ", "right: "]
+            .iter()
+            .any(|side| line.trim_start().starts_with(side))
+            && !line.contains("err(")
     };
     text.lines().filter(|line| !is_value(line)).any(|line| {
         let mut found = TIMEOUTS.iter().flat_map(|words| line.match_indices(words));
-        found.any(|(at, words)| !line[..at].ends_with(['_', '.']) && completes(words, &line[at + words.len()..]))
+        found.any(|(at, words)| {
+            !line[..at].ends_with(['_', '.']) && completes(words, &line[at + words.len()..])
+        })
     })
 }
 
@@ -44,13 +49,28 @@ pub fn mentions_timeout(text: &str) -> bool {
 fn completes(words: &str, rest: &str) -> bool {
     let unit = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
     match words {
-        " within " if ["second", "minute", "time limit", "attempts", "tries"].iter().any(|it| rest.contains(it)) => {
+        " within "
+            if ["second", "minute", "time limit", "attempts", "tries"]
+                .iter()
+                .any(|it| rest.contains(it)) =>
+        {
             true
         }
-        " within " => unit.len() < rest.len() && unit.trim_start().starts_with(['s', 'm', 'h', 'µ']),
+        " within " => {
+            unit.len() < rest.len() && unit.trim_start().starts_with(['s', 'm', 'h', 'µ'])
+        }
         " in " | " after " => {
-            let unit = unit.trim_start().split(|c: char| !c.is_alphabetic()).next().filter(|_| unit.len() < rest.len());
-            unit.is_some_and(|unit| ["s", "ms", "sec", "secs", "second", "seconds", "min", "minutes"].contains(&unit))
+            let unit = unit
+                .trim_start()
+                .split(|c: char| !c.is_alphabetic())
+                .next()
+                .filter(|_| unit.len() < rest.len());
+            unit.is_some_and(|unit| {
+                [
+                    "s", "ms", "sec", "secs", "second", "seconds", "min", "minutes",
+                ]
+                .contains(&unit)
+            })
         }
         " in time" => !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'),
         _ => !rest.starts_with('_'),
@@ -63,9 +83,12 @@ mod tests {
 
     #[test]
     fn time_outs_of_clients_are_recognised() {
-        for text in
-            ["a reply: Elapsed(())", "timeout: global", "code: DeadlineExceeded", "failed\n  left: Err(TimedOut)"]
-        {
+        for text in [
+            "a reply: Elapsed(())",
+            "timeout: global",
+            "code: DeadlineExceeded",
+            "failed\n  left: Err(TimedOut)",
+        ] {
             assert!(mentions_timeout(text), "{text}");
         }
         for text in [
@@ -88,7 +111,11 @@ mod tests {
         ] {
             assert!(!mentions_timeout(text), "{text}");
         }
-        for text in ["election_timeout > 5", "config.timeout == 5", "failed\n  left: Config { timeout: 5 }"] {
+        for text in [
+            "election_timeout > 5",
+            "config.timeout == 5",
+            "failed\n  left: Config { timeout: 5 }",
+        ] {
             assert!(!mentions_timeout(text), "{text}");
         }
     }

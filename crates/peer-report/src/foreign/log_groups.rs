@@ -32,16 +32,30 @@ pub fn sort<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Sorted> {
     let sorted = |line| {
         write_shape(line, &mut shape);
         shapes.get(&shape).copied().unwrap_or_else(|| {
-            let (Logged { level, message, is_heading }, next) = (Logged::of(line), patterns.len());
+            let (
+                Logged {
+                    level,
+                    message,
+                    is_heading,
+                },
+                next,
+            ) = (Logged::of(line), patterns.len());
             let group = *patterns.entry((level, pattern(&message))).or_insert(next);
-            *shapes.entry(shape.clone()).or_insert(Sorted { level, is_heading, group })
+            *shapes.entry(shape.clone()).or_insert(Sorted {
+                level,
+                is_heading,
+                group,
+            })
         })
     };
     let mut all: Vec<Sorted> = lines.map(sorted).collect();
     let mut in_order = vec![(Level::Info, ""); patterns.len()];
-    patterns.iter().for_each(|((level, pattern), at)| in_order[*at] = (*level, pattern));
+    patterns
+        .iter()
+        .for_each(|((level, pattern), at)| in_order[*at] = (*level, pattern));
     let merged = merge(&in_order);
-    all.iter_mut().for_each(|line| line.group = merged[line.group]);
+    all.iter_mut()
+        .for_each(|line| line.group = merged[line.group]);
     all
 }
 
@@ -50,7 +64,10 @@ pub fn sort<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Sorted> {
 fn write_shape(line: &str, shape: &mut Vec<u8>) {
     let bytes = &line.as_bytes()[..line.len().min(READ)];
     shape.clear();
-    let (mut copied, mut at) = (0, usize::from(bytes.first().is_some_and(u8::is_ascii_alphabetic)));
+    let (mut copied, mut at) = (
+        0,
+        usize::from(bytes.first().is_some_and(u8::is_ascii_alphabetic)),
+    );
     while at < bytes.len() {
         let (start, mut has_digit) = (at, false);
         while at < bytes.len() && matches!(bytes[at], b'0'..=b'9' | b'a'..=b'f') {
@@ -69,22 +86,39 @@ fn write_shape(line: &str, shape: &mut Vec<u8>) {
 
 /// Returns for each pattern the index of the pattern that stands for its group.
 fn merge(patterns: &[(Level, &str)]) -> Vec<usize> {
-    let (mut leaves, mut sizes) = (HashMap::<_, Vec<(usize, Vec<&str>)>>::new(), vec![0; patterns.len()]);
+    let (mut leaves, mut sizes) = (
+        HashMap::<_, Vec<(usize, Vec<&str>)>>::new(),
+        vec![0; patterns.len()],
+    );
     let mut firsts = Vec::new();
     for (at, (level, pattern)) in patterns.iter().enumerate() {
         let words: Vec<&str> = pattern.split(' ').collect();
         let leaf = leaves.entry((*level, words.len(), words[0])).or_default();
         let is_similar = |other: &[&str]| {
-            other.iter().zip(&words).filter(|(a, b)| a != b).nth(words.len() / WORDS_PER_DIFFERENCE).is_none()
+            other
+                .iter()
+                .zip(&words)
+                .filter(|(a, b)| a != b)
+                .nth(words.len() / WORDS_PER_DIFFERENCE)
+                .is_none()
         };
-        let first = leaf.iter().rev().take(COMPARED).find(|(_, other)| is_similar(other)).map_or(at, |it| it.0);
+        let first = leaf
+            .iter()
+            .rev()
+            .take(COMPARED)
+            .find(|(_, other)| is_similar(other))
+            .map_or(at, |it| it.0);
         if first == at {
             leaf.push((at, words));
         }
         sizes[first] += 1;
         firsts.push(first);
     }
-    firsts.into_iter().enumerate().map(|(at, first)| if sizes[first] < VARIANTS { at } else { first }).collect()
+    firsts
+        .into_iter()
+        .enumerate()
+        .map(|(at, first)| if sizes[first] < VARIANTS { at } else { first })
+        .collect()
 }
 
 #[cfg(test)]
@@ -92,18 +126,29 @@ mod tests {
     use super::*;
 
     fn groups(lines: &[&str]) -> Vec<usize> {
-        sort(lines.iter().copied()).iter().map(|line| line.group).collect()
+        sort(lines.iter().copied())
+            .iter()
+            .map(|line| line.group)
+            .collect()
     }
 
     #[test]
     fn numbers_and_ids_do_not_matter_but_the_level_does() {
-        let lines = ["1:02:03 WARN lost 10.0.0.1 6f1c-9a", "WARN lost [::1] 00d1", "ERROR lost 10.0.0.1 6f1c-9a"];
+        let lines = [
+            "1:02:03 WARN lost 10.0.0.1 6f1c-9a",
+            "WARN lost [::1] 00d1",
+            "ERROR lost 10.0.0.1 6f1c-9a",
+        ];
         assert_eq!(groups(&lines), [0, 0, 1]);
-        for pair in
-            [[r#"{"level":30,"msg":"a"}"#, r#"{"level":50,"msg":"a"}"#], ["D1226 1 a.cc:7] a", "E1226 1 a.cc:7] a"]]
-        {
+        for pair in [
+            [r#"{"level":30,"msg":"a"}"#, r#"{"level":50,"msg":"a"}"#],
+            ["D1226 1 a.cc:7] a", "E1226 1 a.cc:7] a"],
+        ] {
             assert_eq!(
-                sort(pair.into_iter()).iter().map(|it| it.level).collect::<Vec<_>>(),
+                sort(pair.into_iter())
+                    .iter()
+                    .map(|it| it.level)
+                    .collect::<Vec<_>>(),
                 [Level::Info, Level::Error]
             );
         }
@@ -113,7 +158,13 @@ mod tests {
     fn a_word_is_a_value_only_if_it_varies_much() {
         let lines = ["ann", "bo", "cy", "di"].map(|name| format!("WARN the client {name} is slow"));
         let lines = lines.each_ref().map(String::as_str);
-        assert_eq!((groups(&lines), groups(&lines[..3])), (vec![0; 4], vec![0, 1, 2]));
-        assert_eq!(groups(&[&lines[..], &["WARN the disk has no room"]].concat())[4], 4);
+        assert_eq!(
+            (groups(&lines), groups(&lines[..3])),
+            (vec![0; 4], vec![0, 1, 2])
+        );
+        assert_eq!(
+            groups(&[&lines[..], &["WARN the disk has no room"]].concat())[4],
+            4
+        );
     }
 }

@@ -58,14 +58,28 @@ impl Logged {
             (message, None) | ("", Some(message)) => message.to_owned(),
             (message, Some(error)) => format!("{message}: {error}"),
         };
-        let is_heading = level > Level::Info && (message.starts_with(wording::TRACEBACK) || logged(&line).is_some());
-        Self { level, message, is_heading }
+        let is_heading = level > Level::Info
+            && (message.starts_with(wording::TRACEBACK) || logged(&line).is_some());
+        Self {
+            level,
+            message,
+            is_heading,
+        }
     }
 }
 
 /// Returns the level of a line of JSON or logfmt, and its message followed by its other fields.
 pub fn structured(line: &str) -> Option<(String, String)> {
-    formats::structured(&plain(line)).map(|(level, text)| (level, if line.len() > READ { text + " .." } else { text }))
+    formats::structured(&plain(line)).map(|(level, text)| {
+        (
+            level,
+            if line.len() > READ {
+                text + " .."
+            } else {
+                text
+            },
+        )
+    })
 }
 
 /// Whether a line has a level, and so does not continue the line before it.
@@ -77,12 +91,21 @@ pub fn begins_record(line: &str) -> bool {
 /// A key for grouping similar messages. It omits all words that contain a digit, such as times, addresses, ports and
 /// ids.
 pub fn pattern(message: &str) -> String {
-    let words = message.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| !word.is_empty());
-    words.filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect::<Vec<_>>().join(" ")
+    let words = message
+        .split(|c: char| !c.is_alphanumeric() && c != '-')
+        .filter(|word| !word.is_empty());
+    words
+        .filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn level(entry: &LogEntry<'_>) -> Level {
-    let is_grave = || std::iter::once(entry.message).chain(entry.error).any(wording::is_grave);
+    let is_grave = || {
+        std::iter::once(entry.message)
+            .chain(entry.error)
+            .any(wording::is_grave)
+    };
     match entry.level {
         Some(Written::Error) => Level::Error,
         Some(Written::Info) => Level::Info,
@@ -97,5 +120,9 @@ fn level(entry: &LogEntry<'_>) -> Level {
 
 fn plain(line: &str) -> Cow<'_, str> {
     let line = truncate::start(line, READ);
-    if line.contains('\x1b') { anstream::adapter::strip_str(line).to_string().into() } else { line.into() }
+    if line.contains('\x1b') {
+        anstream::adapter::strip_str(line).to_string().into()
+    } else {
+        line.into()
+    }
 }

@@ -13,7 +13,10 @@ pub fn logged(line: &str) -> Option<(String, Option<&str>)> {
         return Some((format!("{file}:{}", field(line, "panic.line")?), message));
     }
     if let Some(at) = field(line, "panic.location") {
-        return Some((location(at)?.1.to_owned(), field(line, "panic.payload").or(Some(""))));
+        return Some((
+            location(at)?.1.to_owned(),
+            field(line, "panic.payload").or(Some("")),
+        ));
     }
     let (before, at, after) = location(line.split_once("panicked at ")?.1)?;
     let message = match after.strip_prefix(":\\n") {
@@ -27,9 +30,16 @@ pub fn logged(line: &str) -> Option<(String, Option<&str>)> {
 
 /// Splits a text around its first `file.rs:line` or `file.rs:line:column`.
 fn location(text: &str) -> Option<(&str, &str, &str)> {
-    let (before, after) =
-        text.split_once(".rs:").filter(|(_, after)| after.starts_with(|c: char| c.is_ascii_digit()))?;
-    let numbers = after.split(|c: char| !c.is_ascii_digit() && c != ':').next()?.trim_end_matches(':');
-    let (start, end) = (before.rfind(' ').map_or(0, |space| space + 1), text.len() - after.len() + numbers.len());
+    let (before, after) = text
+        .split_once(".rs:")
+        .filter(|(_, after)| after.starts_with(|c: char| c.is_ascii_digit()))?;
+    let numbers = after
+        .split(|c: char| !c.is_ascii_digit() && c != ':')
+        .next()?
+        .trim_end_matches(':');
+    let (start, end) = (
+        before.rfind(' ').map_or(0, |space| space + 1),
+        text.len() - after.len() + numbers.len(),
+    );
     Some((&text[..start], &text[start..end], &text[end..]))
 }

@@ -17,18 +17,31 @@ const MINUTE: u128 = 60_000;
 pub fn backdate(lines: &mut [Line], since: SystemTime) {
     let mut next = HashMap::new();
     for line in lines.iter_mut().rev() {
-        let written = line.at.saturating_sub(delay(&line.text, since + line.at).unwrap_or_default());
-        line.at = *next.entry(line.node.clone()).and_modify(|at| *at = written.min(*at)).or_insert(written);
+        let written = line
+            .at
+            .saturating_sub(delay(&line.text, since + line.at).unwrap_or_default());
+        line.at = *next
+            .entry(line.node.clone())
+            .and_modify(|at| *at = written.min(*at))
+            .or_insert(written);
     }
 }
 
 /// How long a line that begins with `DATE hh:mm:ss.fff` has at least waited. Only the seconds count, so the time zone does
 /// not matter.
 pub fn delay(line: &str, read_at: SystemTime) -> Option<Duration> {
-    let (seconds, fraction) =
-        line.get("2026-12-31 23:59".len()..)?.strip_prefix(':')?.get(..6)?.split_once(['.', ','])?;
+    let (seconds, fraction) = line
+        .get("2026-12-31 23:59".len()..)?
+        .strip_prefix(':')?
+        .get(..6)?
+        .split_once(['.', ','])?;
     let written = seconds.parse::<u128>().ok()? * 1000 + fraction.parse::<u128>().ok()? + 1;
-    let delay = read_at.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis().checked_sub(written)? % MINUTE;
+    let delay = read_at
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .ok()?
+        .as_millis()
+        .checked_sub(written)?
+        % MINUTE;
     Some(Duration::from_millis(delay.try_into().ok()?)).filter(|delay| *delay <= LONGEST)
 }
 
@@ -39,7 +52,11 @@ mod tests {
 
     #[test]
     fn a_line_moves_back_to_its_timestamp_and_stays_in_order() {
-        let texts = ["no time", "2026-12-31 23:59:59.899 CET ERROR", "2026-12-31T23:59:30.000Z of another clock"];
+        let texts = [
+            "no time",
+            "2026-12-31 23:59:59.899 CET ERROR",
+            "2026-12-31T23:59:30.000Z of another clock",
+        ];
         let at = Duration::from_millis(60_200);
         let mut lines = texts.map(|text| Line {
             at,
@@ -48,7 +65,13 @@ mod tests {
             is_shown: false,
             kind: LineKind::Output,
         });
-        backdate(&mut lines, SystemTime::UNIX_EPOCH + Duration::from_secs(600));
-        assert_eq!(lines.map(|line| line.at.as_millis()), [59_900, 59_900, 60_200]);
+        backdate(
+            &mut lines,
+            SystemTime::UNIX_EPOCH + Duration::from_secs(600),
+        );
+        assert_eq!(
+            lines.map(|line| line.at.as_millis()),
+            [59_900, 59_900, 60_200]
+        );
     }
 }

@@ -56,7 +56,10 @@ pub(crate) fn line(value: &impl Serialize) -> String {
     let mut buffer = vec![0; ROOM];
     loop {
         match serde_json_core::to_slice(value, &mut buffer) {
-            Ok(length) => return String::from_utf8_lossy(&buffer[..length]).replace("##[", "##\\u005b") + "\n",
+            Ok(length) => {
+                return String::from_utf8_lossy(&buffer[..length]).replace("##[", "##\\u005b")
+                    + "\n";
+            }
             Err(Error::BufferFull) => buffer.resize(buffer.len() * 2, 0),
             Err(error) => unreachable!("texts, numbers and lists can be written as JSON: {error}"),
         }
@@ -66,7 +69,9 @@ pub(crate) fn line(value: &impl Serialize) -> String {
 impl Serialize for Object<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let mut map = to.serialize_map(Some(self.0.len()))?;
-        self.0.iter().try_for_each(|(field, value)| map.serialize_entry(field, value))?;
+        self.0
+            .iter()
+            .try_for_each(|(field, value)| map.serialize_entry(field, value))?;
         map.end()
     }
 }

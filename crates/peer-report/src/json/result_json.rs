@@ -45,36 +45,67 @@ fn attempt<'a>(earlier: &'a Earlier<'_>) -> Object<'a> {
         .with_some("bundle", directory(earlier.attempt.bundle.page.as_deref()))
         .with(
             "output",
-            earlier.attempt.output.iter().filter(|line| !line.is_shown).map(output_line).collect::<Vec<_>>(),
+            earlier
+                .attempt
+                .output
+                .iter()
+                .filter(|line| !line.is_shown)
+                .map(output_line)
+                .collect::<Vec<_>>(),
         )
 }
 
 /// The JSON object for a result.
 pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
-    let Rendered { report, last, details, .. } = result;
+    let Rendered {
+        report,
+        last,
+        details,
+        ..
+    } = result;
     let (event, verdict) = words(&report.verdict);
-    let time_limit = matches!(report.verdict, TestVerdict::TimedOut(_)).then(|| "time limit exceeded".to_owned());
+    let time_limit = matches!(report.verdict, TestVerdict::TimedOut(_))
+        .then(|| "time limit exceeded".to_owned());
     let earlier: Vec<_> = result.earlier.iter().map(attempt).collect();
-    Object::event(if report.test().is_some() { "test" } else { "hook" }, event)
-        .with("name", report.name.as_str())
-        .with("exec_time", last.took.as_secs_f64())
-        .with("verdict", verdict)
-        .with("attempt", report.attempt)
-        .with("round", report.round)
-        .with("rounds", report.rounds)
-        .with_some("reason", time_limit.or_else(|| skip_reason(&report.verdict)))
-        .with_some("cause", result.cause.as_deref())
-        .with_some("earlier", (!earlier.is_empty()).then_some(earlier))
-        .with("comments", &*details.comments)
-        .with_some("barriers", some(&details.barriers))
-        .with_some("directory", directory(last.directory.as_deref()))
-        .with_some("bundle", directory(last.bundle.page.as_deref()))
-        .with_some("rerun", details.rerun)
-        .with("abandoned", !last.blocked.is_empty())
-        .with("nodes", last.nodes.all().map(node_then).collect::<Vec<_>>())
-        .with("output", details.lines().map(output_line).collect::<Vec<_>>())
-        // `stdout` is the field in which libtest puts the text report.
-        .with_some("stdout", report.verdict.fails().then(|| result.failure(Palette::Plain)))
+    Object::event(
+        if report.test().is_some() {
+            "test"
+        } else {
+            "hook"
+        },
+        event,
+    )
+    .with("name", report.name.as_str())
+    .with("exec_time", last.took.as_secs_f64())
+    .with("verdict", verdict)
+    .with("attempt", report.attempt)
+    .with("round", report.round)
+    .with("rounds", report.rounds)
+    .with_some(
+        "reason",
+        time_limit.or_else(|| skip_reason(&report.verdict)),
+    )
+    .with_some("cause", result.cause.as_deref())
+    .with_some("earlier", (!earlier.is_empty()).then_some(earlier))
+    .with("comments", &*details.comments)
+    .with_some("barriers", some(&details.barriers))
+    .with_some("directory", directory(last.directory.as_deref()))
+    .with_some("bundle", directory(last.bundle.page.as_deref()))
+    .with_some("rerun", details.rerun)
+    .with("abandoned", !last.blocked.is_empty())
+    .with("nodes", last.nodes.all().map(node_then).collect::<Vec<_>>())
+    .with(
+        "output",
+        details.lines().map(output_line).collect::<Vec<_>>(),
+    )
+    // `stdout` is the field in which libtest puts the text report.
+    .with_some(
+        "stdout",
+        report
+            .verdict
+            .fails()
+            .then(|| result.failure(Palette::Plain)),
+    )
 }
 
 /// Returns two names for a verdict: libtest's event name, and the value of our `verdict` field.

@@ -1,12 +1,18 @@
 //! The page of a campaign: its findings, its warnings, which faults met which roles and events, and the rare events.
 
 use super::html::{FILE, STYLE, escaped};
-use crate::campaign::{Campaign, CampaignFinding, Meeting, REGRESSION_FILE, SHRUNK_FILE, Seen, State, clock, counted};
+use crate::campaign::{
+    Campaign, CampaignFinding, Meeting, REGRESSION_FILE, SHRUNK_FILE, Seen, State, clock, counted,
+};
 
 pub fn of_campaign(campaign: &Campaign) -> String {
     let (took, limit) = (clock(campaign.took), clock(campaign.limit));
-    let unlisted =
-        (campaign.unlisted > 0).then(|| format!("<p>{} had further causes.\n", counted(campaign.unlisted, "failure")));
+    let unlisted = (campaign.unlisted > 0).then(|| {
+        format!(
+            "<p>{} had further causes.\n",
+            counted(campaign.unlisted, "failure")
+        )
+    });
     let warnings = campaign
         .warnings
         .iter()
@@ -19,16 +25,32 @@ pub fn of_campaign(campaign: &Campaign) -> String {
         include_str!("campaign.html"),
         test = escaped(&campaign.test),
         style = STYLE,
-        class = if campaign.findings.is_empty() { "passed" } else { "failed" },
+        class = if campaign.findings.is_empty() {
+            "passed"
+        } else {
+            "failed"
+        },
         brief = campaign.brief(),
         time = match campaign.state {
             State::Running => format!("unfinished after {took} of {limit}"),
             State::Over => took,
             State::Stopped => format!("stopped after {took} of {limit}"),
         },
-        totals = format!("{}, {}", counted(campaign.faults, "fault"), counted(campaign.operations, "operation")),
+        totals = format!(
+            "{}, {}",
+            counted(campaign.faults, "fault"),
+            counted(campaign.operations, "operation")
+        ),
         seed = campaign.seed,
-        findings = section("Findings", campaign.findings.iter().map(finding).chain(unlisted).collect()),
+        findings = section(
+            "Findings",
+            campaign
+                .findings
+                .iter()
+                .map(finding)
+                .chain(unlisted)
+                .collect()
+        ),
         warnings = section("Warnings", warnings.collect()),
         events = events.into_iter().map(event).collect::<String>(),
         meetings = meetings.into_iter().map(meeting).collect::<String>(),
@@ -36,15 +58,37 @@ pub fn of_campaign(campaign: &Campaign) -> String {
 }
 
 fn section(heading: &str, body: String) -> String {
-    if body.is_empty() { body } else { format!("<h2>{heading}</h2>\n{body}") }
+    if body.is_empty() {
+        body
+    } else {
+        format!("<h2>{heading}</h2>\n{body}")
+    }
 }
 
-fn finding(finding @ CampaignFinding { headline, count, round, after, is_shrinking, .. }: &CampaignFinding) -> String {
+fn finding(
+    finding @ CampaignFinding {
+        headline,
+        count,
+        round,
+        after,
+        is_shrinking,
+        ..
+    }: &CampaignFinding,
+) -> String {
     // The path needs no escaping: the names of bundles contain no characters that are special in a URL.
-    let link =
-        |file, text| finding.directory().map(|it| format!("<a href=\"{it}/{file}\">{text}</a>")).unwrap_or_default();
+    let link = |file, text| {
+        finding
+            .directory()
+            .map(|it| format!("<a href=\"{it}/{file}\">{text}</a>"))
+            .unwrap_or_default()
+    };
     let shrunk = finding.settled().map_or_else(
-        || format!("<p class=\"dim\">not shrunk{}", if *is_shrinking { " yet" } else { "" }),
+        || {
+            format!(
+                "<p class=\"dim\">not shrunk{}",
+                if *is_shrinking { " yet" } else { "" }
+            )
+        },
         |it| {
             format!(
                 "<p class=\"row\"><span>{}</span>{}{}<pre>{}</pre>",
@@ -65,14 +109,28 @@ fn finding(finding @ CampaignFinding { headline, count, round, after, is_shrinki
     )
 }
 
-fn meeting(Meeting { fault, role, event, count, rounds, failed }: &Meeting) -> String {
+fn meeting(
+    Meeting {
+        fault,
+        role,
+        event,
+        count,
+        rounds,
+        failed,
+    }: &Meeting,
+) -> String {
     let [fault, role, event] = [fault, role, event].map(|text| escaped(text));
     let class = if *failed > 0 { "failed" } else { "dim" };
-    format!("<tr><td>{fault}<td>{role}<td><code>{event}</code><td>{count}<td>{rounds}<td class=\"{class}\">{failed}\n")
+    format!(
+        "<tr><td>{fault}<td>{role}<td><code>{event}</code><td>{count}<td>{rounds}<td class=\"{class}\">{failed}\n"
+    )
 }
 
 fn event((event, Seen { count, rounds }): (&String, &Seen)) -> String {
-    format!("<tr><td><code>{}</code><td>{count}<td>{rounds}\n", escaped(event))
+    format!(
+        "<tr><td><code>{}</code><td>{count}<td>{rounds}\n",
+        escaped(event)
+    )
 }
 
 #[cfg(test)]
@@ -83,7 +141,10 @@ mod tests {
     #[test]
     fn the_texts_of_a_test_stay_text() {
         let text = || "<script>".to_owned();
-        let shrunk = Some(Shrunk { schedule: text(), ..Shrunk::default() });
+        let shrunk = Some(Shrunk {
+            schedule: text(),
+            ..Shrunk::default()
+        });
         let page = of_campaign(&Campaign {
             test: text(),
             findings: vec![CampaignFinding {
@@ -92,12 +153,26 @@ mod tests {
                 bundle: Some("/run/a-2/index.html".into()),
                 ..CampaignFinding::default()
             }],
-            meetings: vec![Meeting { fault: text(), role: text(), event: text(), ..Meeting::default() }],
+            meetings: vec![Meeting {
+                fault: text(),
+                role: text(),
+                event: text(),
+                ..Meeting::default()
+            }],
             events: [(text(), Seen::default())].into(),
             warnings: vec![(text(), 1)],
             ..Campaign::default()
         });
-        assert_eq!((page.matches("<script>").count(), page.matches("&lt;script>").count()), (0, 9));
-        assert!(page.contains("href=\"../a-2/index.html\"") && page.contains("href=\"../a-2/shrunk.txt\""));
+        assert_eq!(
+            (
+                page.matches("<script>").count(),
+                page.matches("&lt;script>").count()
+            ),
+            (0, 9)
+        );
+        assert!(
+            page.contains("href=\"../a-2/index.html\"")
+                && page.contains("href=\"../a-2/shrunk.txt\"")
+        );
     }
 }

@@ -26,36 +26,71 @@ const LAST_WORDS: usize = 200;
 
 /// Returns the last lines up to the failure, with the last error record of the first `dead` node that has one.
 pub(super) fn of_end(all: &[Line], failed_at: Option<Duration>, dead: &[&str]) -> Vec<Line> {
-    merged(output(all.iter(), failed_at), dead.iter().find_map(|node| last_error(all, node)).unwrap_or_default())
+    merged(
+        output(all.iter(), failed_at),
+        dead.iter()
+            .find_map(|node| last_error(all, node))
+            .unwrap_or_default(),
+    )
 }
 
 /// Returns the last faults of a period, with its errors and warnings, or else with the last lines up to its end.
 pub(super) fn of_period(all: &[Line], period: &RangeInclusive<Duration>) -> Vec<Line> {
     let within = Vec::from_iter(all.iter().filter(|line| period.contains(&line.at)));
     let levels = log_groups::sort(within.iter().map(|line| &*line.text));
-    let mut lines = output(within.iter().zip(levels).filter(|(_, it)| it.level > Level::Info).map(|it| *it.0), None);
+    let mut lines = output(
+        within
+            .iter()
+            .zip(levels)
+            .filter(|(_, it)| it.level > Level::Info)
+            .map(|it| *it.0),
+        None,
+    );
     if lines.is_empty() {
         lines = output(all.iter().filter(|line| line.at <= *period.end()), None);
     }
-    merged(lines, within.into_iter().rev().filter(|line| line.kind == LineKind::Fault).take(ADDED).collect())
+    merged(
+        lines,
+        within
+            .into_iter()
+            .rev()
+            .filter(|line| line.kind == LineKind::Fault)
+            .take(ADDED)
+            .collect(),
+    )
 }
 
 fn merged(mut lines: Vec<Line>, mut added: Vec<&Line>) -> Vec<Line> {
-    added.retain(|new| !lines.iter().any(|line| (line.at, &line.node) == (new.at, &new.node)));
-    lines.extend(added.into_iter().map(|line| Line { text: readable(&sanitize::text(&line.text)), ..line.clone() }));
+    added.retain(|new| {
+        !lines
+            .iter()
+            .any(|line| (line.at, &line.node) == (new.at, &new.node))
+    });
+    lines.extend(added.into_iter().map(|line| Line {
+        text: readable(&sanitize::text(&line.text)),
+        ..line.clone()
+    }));
     sort::by_key(&mut lines, |line| line.at);
     lines
 }
 
 /// Returns the first lines of the last error that a node has logged. A report shows a panic elsewhere.
 fn last_error<'a>(all: &'a [Line], node: &str) -> Option<Vec<&'a Line>> {
-    let own = all.iter().filter(|it| it.node == node && it.kind == LineKind::Output && !it.text.trim().is_empty());
+    let own = all
+        .iter()
+        .filter(|it| it.node == node && it.kind == LineKind::Output && !it.text.trim().is_empty());
     let mut own = Vec::from_iter(own.rev().take(LAST_WORDS));
     own.reverse();
     let is_error = |line: &&Line| Logged::of(&line.text).level == Level::Error;
-    let last = own.iter().rposition(is_error).filter(|at| !Logged::of(&own[*at].text).is_heading)?;
+    let last = own
+        .iter()
+        .rposition(is_error)
+        .filter(|at| !Logged::of(&own[*at].text).is_heading)?;
     // A line without a level may continue a record.
-    let first = own[..=last].iter().rposition(|line| begins_record(&line.text)).filter(|at| is_error(&own[*at]));
+    let first = own[..=last]
+        .iter()
+        .rposition(|line| begins_record(&line.text))
+        .filter(|at| is_error(&own[*at]));
     let (first, rest) = own[first.unwrap_or(last)..].split_first()?;
     Some(
         [first]
@@ -85,26 +120,56 @@ fn output<'a>(all: impl Iterator<Item = &'a Line>, failed_at: Option<Duration>) 
     }
     let mut cutters = HashMap::<&str, Cutter>::new();
     let cut = |whole: &&'a Line| {
-        let text = cutters.entry(&whole.node).or_default().cut(&sanitize::text(&whole.text))?;
-        (!text.trim().is_empty()).then(|| Line { text, node: whole.node.clone(), ..**whole })
+        let text = cutters
+            .entry(&whole.node)
+            .or_default()
+            .cut(&sanitize::text(&whole.text))?;
+        (!text.trim().is_empty()).then(|| Line {
+            text,
+            node: whole.node.clone(),
+            ..**whole
+        })
     };
-    let mut lines: Vec<Line> = all[all.len().saturating_sub(SEARCHED)..].iter().filter_map(cut).collect();
+    let mut lines: Vec<Line> = all[all.len().saturating_sub(SEARCHED)..]
+        .iter()
+        .filter_map(cut)
+        .collect();
     let groups = log_groups::sort(lines.iter().map(|line| &*line.text));
-    let (mut folded, is_short) = (Vec::<(usize, Line, Vec<String>)>::new(), lines.len() <= LINES);
+    let (mut folded, is_short) = (
+        Vec::<(usize, Line, Vec<String>)>::new(),
+        lines.len() <= LINES,
+    );
     while let Some(newest) = lines.pop() {
         let (group, is_full) = (groups[lines.len()].group, folded.len() == LINES);
-        match folded.iter_mut().find(|(other, line, _)| *other == group && line.kind == newest.kind && !is_short) {
+        match folded
+            .iter_mut()
+            .find(|(other, line, _)| *other == group && line.kind == newest.kind && !is_short)
+        {
             Some((.., similar)) => similar.push(newest.node),
             None if is_full => break,
             None => folded.push((group, newest, Vec::new())),
         }
     }
-    let bound = if lines.is_empty() && all.len() > SEARCHED { " or more" } else { "" };
+    let bound = if lines.is_empty() && all.len() > SEARCHED {
+        " or more"
+    } else {
+        ""
+    };
     let counted = |(_, last, similar): (usize, Line, Vec<String>)| {
-        let whose = if similar.iter().all(|node| *node == last.node) { "" } else { ", also of other nodes" };
-        let more =
-            if similar.is_empty() { String::new() } else { format!("  [+{}{bound} similar{whose}]", similar.len()) };
-        Line { text: readable(&last.text) + &more, ..last }
+        let whose = if similar.iter().all(|node| *node == last.node) {
+            ""
+        } else {
+            ", also of other nodes"
+        };
+        let more = if similar.is_empty() {
+            String::new()
+        } else {
+            format!("  [+{}{bound} similar{whose}]", similar.len())
+        };
+        Line {
+            text: readable(&last.text) + &more,
+            ..last
+        }
     };
     folded.into_iter().rev().map(counted).collect()
 }
@@ -114,20 +179,37 @@ mod tests {
     use super::*;
 
     fn shown(lines: &[(&str, String)], failed_at: u64) -> Vec<String> {
-        let named = |(line, (node, _)): (Line, &(&str, String))| Line { node: (*node).to_owned(), ..line };
-        let lines = Vec::from_iter(of_node(lines.iter().map(|it| &*it.1)).into_iter().zip(lines).map(named));
-        output(lines.iter(), Some(Duration::from_secs(failed_at))).iter().map(ToString::to_string).collect()
+        let named = |(line, (node, _)): (Line, &(&str, String))| Line {
+            node: (*node).to_owned(),
+            ..line
+        };
+        let lines = Vec::from_iter(
+            of_node(lines.iter().map(|it| &*it.1))
+                .into_iter()
+                .zip(lines)
+                .map(named),
+        );
+        output(lines.iter(), Some(Duration::from_secs(failed_at)))
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
     fn a_storm_is_one_line_and_what_follows_the_failure_is_left_out() {
         let mut lines = vec![("a", "2026-12-30T10:00:00.1Z  INFO elected".to_owned())];
-        lines.extend(
-            (0..100).flat_map(|at| [("a", format!("WARN retry {at}")), (["a", "b"][at % 2], "tick".to_owned())]),
-        );
+        lines.extend((0..100).flat_map(|at| {
+            [
+                ("a", format!("WARN retry {at}")),
+                (["a", "b"][at % 2], "tick".to_owned()),
+            ]
+        }));
         lines.push(("b", "stopping".to_owned()));
-        let expected =
-            ["a | INFO elected", "a | WARN retry 99  [+99 similar]", "b | tick  [+99 similar, also of other nodes]"];
+        let expected = [
+            "a | INFO elected",
+            "a | WARN retry 99  [+99 similar]",
+            "b | tick  [+99 similar, also of other nodes]",
+        ];
         assert_eq!(shown(&lines, 200), expected);
     }
 
@@ -140,9 +222,19 @@ mod tests {
 
     #[test]
     fn a_short_output_is_whole_and_a_long_one_keeps_its_end() {
-        assert_eq!(shown(&[("a", "put 1".to_owned()), ("a", "put 2".to_owned())], 9), ["a | put 1", "a | put 2"]);
-        let lines: Vec<_> = ('a'..='z').map(|letter| ("a", letter.to_string())).collect();
-        assert_eq!(shown(&lines, 99), ('s'..='z').map(|letter| format!("a | {letter}")).collect::<Vec<_>>());
+        assert_eq!(
+            shown(&[("a", "put 1".to_owned()), ("a", "put 2".to_owned())], 9),
+            ["a | put 1", "a | put 2"]
+        );
+        let lines: Vec<_> = ('a'..='z')
+            .map(|letter| ("a", letter.to_string()))
+            .collect();
+        assert_eq!(
+            shown(&lines, 99),
+            ('s'..='z')
+                .map(|letter| format!("a | {letter}"))
+                .collect::<Vec<_>>()
+        );
     }
 
     fn of_node<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<Line> {
@@ -151,7 +243,11 @@ mod tests {
             node: "a".to_owned(),
             text: text.to_owned(),
             is_shown: true,
-            kind: if text == "killed" { LineKind::Fault } else { LineKind::Output },
+            kind: if text == "killed" {
+                LineKind::Fault
+            } else {
+                LineKind::Output
+            },
         };
         (0..).zip(texts).map(line).collect()
     }
@@ -169,15 +265,32 @@ mod tests {
         ];
         let later = "10:00:01.000 [notice] exited,a,b,c,d,e,f,g,h".split(',');
         let lines = of_node(["ERROR old"].into_iter().chain(record).chain(later));
-        let expected = ["[error] GenServer Shop terminating", record[1], record[2], "a"];
+        let expected = [
+            "[error] GenServer Shop terminating",
+            record[1],
+            record[2],
+            "a",
+        ];
         assert_eq!(texts(of_end(&lines, None, &["a"]))[..4], expected);
         assert_eq!(texts(of_end(&lines, None, &[]))[0], "a");
     }
 
     #[test]
     fn a_period_shows_its_own_faults_and_warnings() {
-        let lines = of_node(["WARN early", "killed", "WARN rolled back", "INFO tick", "killed", "WARN late"]);
-        let of = |from, to| texts(of_period(&lines, &(Duration::from_secs(from)..=Duration::from_secs(to))));
+        let lines = of_node([
+            "WARN early",
+            "killed",
+            "WARN rolled back",
+            "INFO tick",
+            "killed",
+            "WARN late",
+        ]);
+        let of = |from, to| {
+            texts(of_period(
+                &lines,
+                &(Duration::from_secs(from)..=Duration::from_secs(to)),
+            ))
+        };
         assert_eq!(of(1, 3), ["killed", "WARN rolled back"]);
         assert_eq!(of(3, 3).last().unwrap(), "INFO tick");
     }

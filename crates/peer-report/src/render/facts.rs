@@ -18,20 +18,53 @@ const ESCAPES: usize = 3;
 
 /// Renders the facts, the most telling first. Returns no lines if all nodes are healthy.
 pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
-    let (shown, others) = facts.pressures.split_at(PRESSURES.min(facts.pressures.len()));
-    let mut lines: Vec<String> = shown.iter().map(|(found, nodes)| pressure(found, nodes)).collect();
-    let others: Vec<NodeId> = others.iter().flat_map(|(_, nodes)| nodes).cloned().collect();
+    let (shown, others) = facts
+        .pressures
+        .split_at(PRESSURES.min(facts.pressures.len()));
+    let mut lines: Vec<String> = shown
+        .iter()
+        .map(|(found, nodes)| pressure(found, nodes))
+        .collect();
+    let others: Vec<NodeId> = others
+        .iter()
+        .flat_map(|(_, nodes)| nodes)
+        .cloned()
+        .collect();
     if !others.is_empty() {
         let verb = if others.len() == 1 { "is" } else { "are" };
-        lines.push(format!("{} {verb} also near a resource limit, or slow to accept connections", subject(&others)));
+        lines.push(format!(
+            "{} {verb} also near a resource limit, or slow to accept connections",
+            subject(&others)
+        ));
     }
-    let (locked, sessions): (Vec<_>, Vec<_>) =
-        facts.sessions.iter().partition(|it| Work::of(&it.title) == Work::WaitsForLock);
+    let (locked, sessions): (Vec<_>, Vec<_>) = facts
+        .sessions
+        .iter()
+        .partition(|it| Work::of(&it.title) == Work::WaitsForLock);
     let session = |it| format!("a connection leads to {}", child(it));
-    let (new, logs) = facts.logs.shown.split_at(facts.logs.shown.partition_point(|fact| fact.kind == Kind::New));
-    lines.extend(locked.into_iter().map(session).chain(new.iter().map(logged)));
-    lines.extend(absent(&facts.absent).into_iter().chain(closed(&facts.closed)));
-    lines.extend(sessions.into_iter().map(session).chain(logs.iter().map(logged)));
+    let (new, logs) = facts.logs.shown.split_at(
+        facts
+            .logs
+            .shown
+            .partition_point(|fact| fact.kind == Kind::New),
+    );
+    lines.extend(
+        locked
+            .into_iter()
+            .map(session)
+            .chain(new.iter().map(logged)),
+    );
+    lines.extend(
+        absent(&facts.absent)
+            .into_iter()
+            .chain(closed(&facts.closed)),
+    );
+    lines.extend(
+        sessions
+            .into_iter()
+            .map(session)
+            .chain(logs.iter().map(logged)),
+    );
     lines.extend(facts.escapes.iter().flatten().take(ESCAPES).cloned());
     if facts.logs.left_out > 0 {
         lines.push(format!(
@@ -40,21 +73,46 @@ pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
         ));
     }
     if !facts.faults.is_empty() {
-        lines
-            .push(format!("the test's last faults: {}", facts.faults.iter().map(fault).collect::<Vec<_>>().join("; ")));
+        lines.push(format!(
+            "the test's last faults: {}",
+            facts
+                .faults
+                .iter()
+                .map(fault)
+                .collect::<Vec<_>>()
+                .join("; ")
+        ));
     }
     if facts.escapes.is_some() {
-        lines.push("file times stay real when a clock changes, and only a skip moves `Instant` and sleeps".to_owned());
+        lines.push(
+            "file times stay real when a clock changes, and only a skip moves `Instant` and sleeps"
+                .to_owned(),
+        );
     }
-    lines.extend(facts.addresses.iter().map(|it| format!("in the failure, {}", address(it))));
+    lines.extend(
+        facts
+            .addresses
+            .iter()
+            .map(|it| format!("in the failure, {}", address(it))),
+    );
     lines
 }
 
 fn absent(nodes: &[(NodeId, String)]) -> Option<String> {
     let is_first = |at: &usize| nodes[..*at].iter().all(|(_, why)| *why != nodes[*at].1);
     let reasons = (0..nodes.len()).filter(is_first).map(|at| {
-        let all = Vec::from_iter(nodes.iter().filter(|(_, why)| *why == nodes[at].1).map(|(node, _)| node));
-        format!("{} {} {}", list(&all), if all.len() == 1 { "is" } else { "are" }, nodes[at].1)
+        let all = Vec::from_iter(
+            nodes
+                .iter()
+                .filter(|(_, why)| *why == nodes[at].1)
+                .map(|(node, _)| node),
+        );
+        format!(
+            "{} {} {}",
+            list(&all),
+            if all.len() == 1 { "is" } else { "are" },
+            nodes[at].1
+        )
     });
     (!nodes.is_empty()).then(|| Vec::from_iter(reasons).join("; "))
 }
@@ -64,43 +122,101 @@ fn closed(ports: &[(NodeId, Port)]) -> Option<String> {
         Some(name) => format!("the port {name:?} ({number}) of {node}"),
         None => format!("the port {number} of {node}"),
     };
-    (!ports.is_empty()).then(|| format!("nothing listens on {}", list(&ports.iter().map(port).collect::<Vec<_>>())))
+    (!ports.is_empty()).then(|| {
+        format!(
+            "nothing listens on {}",
+            list(&ports.iter().map(port).collect::<Vec<_>>())
+        )
+    })
 }
 
 fn fault(Fault { node, text, at, .. }: &Fault) -> String {
-    let node = node.as_ref().map(|node| format!("{node} ")).unwrap_or_default();
+    let node = node
+        .as_ref()
+        .map(|node| format!("{node} "))
+        .unwrap_or_default();
     format!("{node}{text} at {}", seconds(*at))
 }
 
-fn address(Address { text, node, port_name, .. }: &Address) -> String {
-    port_name.as_ref().map_or_else(|| format!("{text} is {node}"), |name| format!("{text} is {name:?} of {node}"))
+fn address(
+    Address {
+        text,
+        node,
+        port_name,
+        ..
+    }: &Address,
+) -> String {
+    port_name.as_ref().map_or_else(
+        || format!("{text} is {node}"),
+        |name| format!("{text} is {name:?} of {node}"),
+    )
 }
 
 fn pressure(pressure: &Pressure, nodes: &[NodeId]) -> String {
-    let descriptors = pressure.descriptors.map(|Usage { used, limit }| format!("{used} of {limit} descriptors open"));
-    let memory = pressure.memory.map(|(kind, Usage { used, limit })| match kind {
-        MemoryLimit::AddressSpace => format!("{used} of {limit} MiB of address space in use"),
-        MemoryLimit::Data => format!("{used} of {limit} MiB of data memory in use"),
-        MemoryLimit::ControlGroup => format!("a control group with {used} of {limit} MiB of memory in use"),
+    let descriptors = pressure
+        .descriptors
+        .map(|Usage { used, limit }| format!("{used} of {limit} descriptors open"));
+    let memory = pressure
+        .memory
+        .map(|(kind, Usage { used, limit })| match kind {
+            MemoryLimit::AddressSpace => format!("{used} of {limit} MiB of address space in use"),
+            MemoryLimit::Data => format!("{used} of {limit} MiB of data memory in use"),
+            MemoryLimit::ControlGroup => {
+                format!("a control group with {used} of {limit} MiB of memory in use")
+            }
+        });
+    let unaccepted = (pressure.unaccepted > 0).then(|| {
+        format!(
+            "{} that it has not accepted",
+            counted(pressure.unaccepted, "connection")
+        )
     });
-    let unaccepted = (pressure.unaccepted > 0)
-        .then(|| format!("{} that it has not accepted", counted(pressure.unaccepted, "connection")));
-    let parts: Vec<String> = [descriptors, memory, unaccepted].into_iter().flatten().collect();
+    let parts: Vec<String> = [descriptors, memory, unaccepted]
+        .into_iter()
+        .flatten()
+        .collect();
     let each = if nodes.len() == 1 { "" } else { ": each" };
     format!("{}{each} has {}", subject(nodes), parts.join(", and "))
 }
 
-fn logged(LogFact { kind, level, text, nodes, count, first, follows, addresses }: &LogFact) -> String {
-    let verb = if *level == Level::Error { "logged" } else { "warned" };
-    let times = if *count == 1 { String::new() } else { format!(" {count} times, first") };
+fn logged(
+    LogFact {
+        kind,
+        level,
+        text,
+        nodes,
+        count,
+        first,
+        follows,
+        addresses,
+    }: &LogFact,
+) -> String {
+    let verb = if *level == Level::Error {
+        "logged"
+    } else {
+        "warned"
+    };
+    let times = if *count == 1 {
+        String::new()
+    } else {
+        format!(" {count} times, first")
+    };
     let mark = match kind {
         Kind::OfAnyTest => Some(", perhaps for another test".to_owned()),
         Kind::Deviant => Some(", during the set-up".to_owned()),
         _ => follows.map(|at| format!(", after the test's fault at {}", seconds(at))),
     };
-    let owners: String = addresses.iter().map(|it| format!(" [{}]", address(it))).collect();
+    let owners: String = addresses
+        .iter()
+        .map(|it| format!(" [{}]", address(it)))
+        .collect();
     let (mark, text) = (mark.unwrap_or_default(), sanitize::text(text));
-    format!("{} {verb}{times} at {}{mark}: {}{owners}", subject(nodes), seconds(*first), sanitize::for_job(&text))
+    format!(
+        "{} {verb}{times} at {}{mark}: {}{owners}",
+        subject(nodes),
+        seconds(*first),
+        sanitize::for_job(&text)
+    )
 }
 
 /// Names the first node, and counts the others.
@@ -131,20 +247,38 @@ mod tests {
     use crate::facts::standing::Standing;
 
     fn nodes() -> Vec<NodeId> {
-        (0..8).map(|at| NodeId { name: format!("n{at}").into(), label: Some(format!("nodes[{at}]").into()) }).collect()
+        (0..8)
+            .map(|at| NodeId {
+                name: format!("n{at}").into(),
+                label: Some(format!("nodes[{at}]").into()),
+            })
+            .collect()
     }
 
     fn of_limits(limits: impl IntoIterator<Item = Limits>) -> NodeFacts {
-        let node = |(id, limits)| Standing { limits: Some(limits), ..Standing::of(id) };
+        let node = |(id, limits)| Standing {
+            limits: Some(limits),
+            ..Standing::of(id)
+        };
         NodeFacts::of(Scene {
-            nodes: &nodes().into_iter().zip(limits).map(node).collect::<Vec<_>>(),
+            nodes: &nodes()
+                .into_iter()
+                .zip(limits)
+                .map(node)
+                .collect::<Vec<_>>(),
             ..Scene::default()
         })
     }
 
     fn of_output(output: &[(u64, &str, &str)]) -> NodeFacts {
         of_scene(
-            &nodes().into_iter().map(|id| Standing { role: String::new(), ..Standing::of(id) }).collect::<Vec<_>>(),
+            &nodes()
+                .into_iter()
+                .map(|id| Standing {
+                    role: String::new(),
+                    ..Standing::of(id)
+                })
+                .collect::<Vec<_>>(),
             output,
             "",
         )
@@ -163,11 +297,20 @@ mod tests {
             },
         };
         let output = &output.iter().map(line).collect::<Vec<_>>();
-        NodeFacts::of(Scene { nodes, output, message, until: Duration::from_secs(9), ..Scene::default() })
+        NodeFacts::of(Scene {
+            nodes,
+            output,
+            message,
+            until: Duration::from_secs(9),
+            ..Scene::default()
+        })
     }
 
     fn sockets(used: u64, unaccepted: u64) -> Limits {
-        let listeners = vec![Listener { port: 7000, unaccepted }];
+        let listeners = vec![Listener {
+            port: 7000,
+            unaccepted,
+        }];
         Limits {
             descriptors: Some(Usage { used, limit: 96 }),
             listeners,
@@ -177,43 +320,82 @@ mod tests {
     }
 
     fn memory(kind: MemoryLimit, used: u64) -> Limits {
-        Limits { memory: vec![(kind, Usage { used: used << 20, limit: 200 << 20 })], ..Limits::default() }
+        Limits {
+            memory: vec![(
+                kind,
+                Usage {
+                    used: used << 20,
+                    limit: 200 << 20,
+                },
+            )],
+            ..Limits::default()
+        }
     }
 
     #[test]
     fn healthy_nodes_have_no_facts() {
-        let facts = of_limits([sockets(86, 0), memory(MemoryLimit::Data, 179), Limits::default()]);
+        let facts = of_limits([
+            sockets(86, 0),
+            memory(MemoryLimit::Data, 179),
+            Limits::default(),
+        ]);
         assert!(facts == NodeFacts::default());
         let facts = of_output(&[
             (1, "n0", "INFO kv: 0 errors"),
-            (2, "n0", "[peer] cannot resume it: Broken pipe (os error 32)"),
+            (
+                2,
+                "n0",
+                "[peer] cannot resume it: Broken pipe (os error 32)",
+            ),
             (3, "", "ERROR the test has logged this"),
             (10, "n0", "ERROR after the failure"),
         ]);
-        assert!(facts == NodeFacts::default() && lines(&facts).is_empty() && facts.has_exhausted().is_none());
+        assert!(
+            facts == NodeFacts::default()
+                && lines(&facts).is_empty()
+                && facts.has_exhausted().is_none()
+        );
     }
 
     #[test]
     fn a_node_at_its_limit_comes_first_and_equal_findings_are_counted() {
-        let facts = of_limits([sockets(9, 1), sockets(96, 12), sockets(90, 0), sockets(90, 0), sockets(90, 0)]);
+        let facts = of_limits([
+            sockets(9, 1),
+            sockets(96, 12),
+            sockets(90, 0),
+            sockets(90, 0),
+            sockets(90, 0),
+        ]);
         let expected = [
             "`nodes[1]` has 96 of 96 descriptors open, and 12 connections that it has not accepted",
             "`nodes[0]` has 1 connection that it has not accepted",
             "`nodes[2]` and 2 more nodes: each has 90 of 96 descriptors open",
         ];
-        assert_eq!((lines(&facts), facts.has_exhausted()), (expected.map(String::from).into(), Some(&nodes()[1])));
+        assert_eq!(
+            (lines(&facts), facts.has_exhausted()),
+            (expected.map(String::from).into(), Some(&nodes()[1]))
+        );
         assert_eq!(of_limits([sockets(95, 12)]).has_exhausted(), None);
     }
 
     #[test]
     fn a_full_control_group_singles_out_no_node() {
-        let facts = of_limits([memory(MemoryLimit::ControlGroup, 200), memory(MemoryLimit::AddressSpace, 199)]);
+        let facts = of_limits([
+            memory(MemoryLimit::ControlGroup, 200),
+            memory(MemoryLimit::AddressSpace, 199),
+        ]);
         let expected = [
             "`nodes[1]` has 199 of 200 MiB of address space in use",
             "`nodes[0]` has a control group with 200 of 200 MiB of memory in use",
         ];
-        assert_eq!((lines(&facts), facts.has_exhausted()), (expected.map(String::from).into(), Some(&nodes()[1])));
-        assert_eq!(of_limits([memory(MemoryLimit::ControlGroup, 200)]).has_exhausted(), None);
+        assert_eq!(
+            (lines(&facts), facts.has_exhausted()),
+            (expected.map(String::from).into(), Some(&nodes()[1]))
+        );
+        assert_eq!(
+            of_limits([memory(MemoryLimit::ControlGroup, 200)]).has_exhausted(),
+            None
+        );
     }
 
     #[test]
@@ -221,7 +403,8 @@ mod tests {
         let lines = lines(&of_limits((1..=8).map(|unaccepted| sockets(9, unaccepted))));
         assert_eq!(
             lines[3..],
-            [subject(&nodes()[3..]) + " are also near a resource limit, or slow to accept connections"]
+            [subject(&nodes()[3..])
+                + " are also near a resource limit, or slow to accept connections"]
         );
     }
 
@@ -233,8 +416,13 @@ mod tests {
             (6, "n0", "2026-12-26T13:20:06Z ERROR lost 127.0.0.1:7000"),
             (1, "n1", "2026-12-26T13:20:01Z ERROR lost 127.0.0.1:7001"),
         ]);
-        let [lost, slow] = &facts.logs.shown[..] else { panic!("{facts:?}") };
-        assert_eq!((&*lost.text, lost.count, lost.first.as_secs()), ("lost 127.0.0.1:7001", 3, 1));
+        let [lost, slow] = &facts.logs.shown[..] else {
+            panic!("{facts:?}")
+        };
+        assert_eq!(
+            (&*lost.text, lost.count, lost.first.as_secs()),
+            ("lost 127.0.0.1:7001", 3, 1)
+        );
         assert_eq!(lost.nodes, [1, 2, 0].map(|at| nodes()[at].clone()));
         assert_eq!(lines(&facts), [logged(lost), logged(slow)]);
         assert!(logged(slow).contains("the disk is ") && !logged(slow).contains('\x07'));
@@ -242,11 +430,22 @@ mod tests {
 
     #[test]
     fn the_state_of_the_nodes_and_the_faults_are_named() {
-        let node =
-            |(id, number)| Standing { ports: vec![Port { number, name: Some("rpc".into()) }], ..Standing::of(id) };
-        let mut nodes: Vec<_> = nodes().into_iter().zip([7000, 28907, 28908, 28909]).map(node).collect();
+        let node = |(id, number)| Standing {
+            ports: vec![Port {
+                number,
+                name: Some("rpc".into()),
+            }],
+            ..Standing::of(id)
+        };
+        let mut nodes: Vec<_> = nodes()
+            .into_iter()
+            .zip([7000, 28907, 28908, 28909])
+            .map(node)
+            .collect();
         (nodes[0].limits, nodes[3].limits) = (Some(sockets(9, 0)), Some(sockets(9, 0)));
-        nodes[1..3].iter_mut().for_each(|node| node.absence = Some("down: killed".to_owned()));
+        nodes[1..3]
+            .iter_mut()
+            .for_each(|node| node.absence = Some("down: killed".to_owned()));
         nodes[2].stops.push(Duration::from_secs(4));
         let output = [
             (1, "n3", "WARN slow"),
@@ -263,12 +462,22 @@ mod tests {
             "the test's last faults: `nodes[1]` killed by `kill` at 2.000s; `nodes[2]` stopped at 4.000s",
             "in the failure, 127.0.0.1:28909 is \"rpc\" of `nodes[3]`",
         ];
-        assert_eq!(lines(&of_scene(&nodes, &output, "127.0.0.1:28909: refused")), expected);
+        assert_eq!(
+            lines(&of_scene(&nodes, &output, "127.0.0.1:28909: refused")),
+            expected
+        );
     }
 
     #[test]
     fn a_long_message_is_shortened() {
-        let lines = lines(&of_output(&[(1, "n0", &format!("ERROR {}", "é".repeat(9000)))]));
-        assert!(lines.len() == 1 && lines[0].ends_with(&format!(" {0} .. {0}", "é".repeat(50))), "{lines:?}");
+        let lines = lines(&of_output(&[(
+            1,
+            "n0",
+            &format!("ERROR {}", "é".repeat(9000)),
+        )]));
+        assert!(
+            lines.len() == 1 && lines[0].ends_with(&format!(" {0} .. {0}", "é".repeat(50))),
+            "{lines:?}"
+        );
     }
 }

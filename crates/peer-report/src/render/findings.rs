@@ -33,22 +33,40 @@ pub(crate) fn block(cause: &FirstCause) -> String {
     }
     for path in &cause.paths {
         // If the request or call is waiting at a point that a proof already shows, do not repeat the source lines.
-        let is_shown = |party| cause.proofs.iter().flat_map(|it| it.finding.parties()).any(|it| it.is_alike(party));
+        let is_shown = |party| {
+            cause
+                .proofs
+                .iter()
+                .flat_map(|it| it.finding.parties())
+                .any(|it| it.is_alike(party))
+        };
         parts.push(match (&path.finding, path.finding.parties()) {
-            (Finding::Request(request), [only]) if is_shown(only) => format!("{} because of this", unanswered(request)),
+            (Finding::Request(request), [only]) if is_shown(only) => {
+                format!("{} because of this", unanswered(request))
+            }
             (Finding::Call(call), [only]) if is_shown(only) => runs(call).lines().take(1).collect(),
             _ => counted(&after(&proofs, path), false),
         });
     }
     let mut facts = all_facts(cause);
     if begins_with_fact(cause) {
-        parts.insert(0, format!("{UNPROVEN}: {}", std::mem::take(&mut facts).join("\n  ")));
+        parts.insert(
+            0,
+            format!("{UNPROVEN}: {}", std::mem::take(&mut facts).join("\n  ")),
+        );
     }
-    let candidates = cause.candidates.iter().map(|candidate| counted(candidate, true));
-    let mut sections = [("facts about the nodes", facts), ("candidates", candidates.collect())]
-        .into_iter()
-        .filter(|(_, all)| !all.is_empty());
-    let section = |(title, all): (&str, Vec<String>)| format!("{title}:\n{}", indent(&all.join("\n")));
+    let candidates = cause
+        .candidates
+        .iter()
+        .map(|candidate| counted(candidate, true));
+    let mut sections = [
+        ("facts about the nodes", facts),
+        ("candidates", candidates.collect()),
+    ]
+    .into_iter()
+    .filter(|(_, all)| !all.is_empty());
+    let section =
+        |(title, all): (&str, Vec<String>)| format!("{title}:\n{}", indent(&all.join("\n")));
     // Say that the cause is unknown if there is no finding. Also say so if the first finding is an unanswered request,
     // because a reader could mistake that request for the cause. A finding that only gives the source location of a
     // call or of the test needs no such warning.
@@ -73,18 +91,37 @@ pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
         return Some(format!("{UNPROVEN}: {}", all_facts(cause).first()?));
     }
     let line = match cause.head()? {
-        Finding::Request(Request { node, chain: Chain { end: End::Child(child), .. }, .. }) if child.is_busy => {
+        Finding::Request(Request {
+            node,
+            chain: Chain {
+                end: End::Child(child),
+                ..
+            },
+            ..
+        }) if child.is_busy => {
             format!("a request to {node} waited for {}", waits::child(child))
         }
-        Finding::Request(Request { node, chain: Chain { parties, end: End::Unaccepted(_) }, .. })
-            if parties.is_empty() =>
-        {
+        Finding::Request(Request {
+            node,
+            chain:
+                Chain {
+                    parties,
+                    end: End::Unaccepted(_),
+                },
+            ..
+        }) if parties.is_empty() => {
             format!("{node} did not accept the connection of a request")
         }
         Finding::Cycle(cycle) => waits::cycle_in_one_line(cycle),
         Finding::Request(Request { node, chain, .. }) => match chain.parties.last() {
-            Some(last) if last.node == *node => format!("a request to {node} waited {}", last.trace.place()),
-            Some(last) => format!("a request to {node} waited on {} {}", last.node, last.trace.place()),
+            Some(last) if last.node == *node => {
+                format!("a request to {node} waited {}", last.trace.place())
+            }
+            Some(last) => format!(
+                "a request to {node} waited on {} {}",
+                last.node,
+                last.trace.place()
+            ),
             None => format!("a request to {node} got no answer"),
         },
         head => text(head, false).lines().take(1).collect(),
@@ -119,7 +156,10 @@ pub(crate) fn bystander(bystander: &Counted) -> String {
 
 /// Renders the first fact about the nodes, unless [`summary`] shows it.
 pub(crate) fn first_fact(cause: &FirstCause) -> Option<String> {
-    all_facts(cause).into_iter().next().filter(|_| has_notable_fact(cause) && !begins_with_fact(cause))
+    all_facts(cause)
+        .into_iter()
+        .next()
+        .filter(|_| has_notable_fact(cause) && !begins_with_fact(cause))
 }
 
 fn has_notable_fact(cause: &FirstCause) -> bool {
@@ -131,17 +171,33 @@ fn begins_with_fact(cause: &FirstCause) -> bool {
     let is_vague = match cause.head() {
         None | Some(Finding::Test(_)) => true,
         Some(head) if head.child().is_some() => false,
-        Some(Finding::Request(Request { chain, is_answered, .. })) if *is_answered || chain.parties.is_empty() => {
-            cause.facts.logs.shown.iter().any(|fact| fact.kind == Kind::New) || !cause.facts.sessions.is_empty()
+        Some(Finding::Request(Request {
+            chain, is_answered, ..
+        })) if *is_answered || chain.parties.is_empty() => {
+            cause
+                .facts
+                .logs
+                .shown
+                .iter()
+                .any(|fact| fact.kind == Kind::New)
+                || !cause.facts.sessions.is_empty()
         }
-        Some(_) => cause.facts.sessions.iter().any(|it| Work::of(&it.title) == Work::WaitsForLock),
+        Some(_) => cause
+            .facts
+            .sessions
+            .iter()
+            .any(|it| Work::of(&it.title) == Work::WaitsForLock),
     };
     is_vague && has_notable_fact(cause) || cause.facts.has_exhausted().is_some()
 }
 
 fn all_facts(cause: &FirstCause) -> Vec<String> {
     let mut all = facts::lines(&cause.facts);
-    let at = if cause.facts.stand_out() { all.len() } else { 0 };
+    let at = if cause.facts.stand_out() {
+        all.len()
+    } else {
+        0
+    };
     all.splice(at..at, cause.missing.iter().map(missing));
     all
 }
@@ -149,20 +205,33 @@ fn all_facts(cause: &FirstCause) -> Vec<String> {
 fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
     let mut text = text(finding, with_time);
     if !others.is_empty() {
-        let lead = if matches!(finding, Finding::Request(_)) { "equal requests went to" } else { "and" };
-        let _ = write!(text, "\n  {lead} {}: {}", more_nodes(others), waits::list(others));
+        let lead = if matches!(finding, Finding::Request(_)) {
+            "equal requests went to"
+        } else {
+            "and"
+        };
+        let _ = write!(
+            text,
+            "\n  {lead} {}: {}",
+            more_nodes(others),
+            waits::list(others)
+        );
     }
     text
 }
 
 fn text(finding: &Finding, with_time: bool) -> String {
     let before = finding.before().filter(|_| with_time);
-    let when = before.map(|before| format!(" ({} before the failure)", tenths(before))).unwrap_or_default();
+    let when = before
+        .map(|before| format!(" ({} before the failure)", tenths(before)))
+        .unwrap_or_default();
     match finding {
         Finding::Exit(exit) => format!("{} {}{when}", exit.node, exit.what),
         Finding::Panic(it) => panic(it, &when),
         Finding::LostError(lost) => lost_error(lost) + &when,
-        Finding::Stopped(node) => format!("{node} is suspended: a signal such as SIGSTOP has stopped it"),
+        Finding::Stopped(node) => {
+            format!("{node} is suspended: a signal such as SIGSTOP has stopped it")
+        }
         Finding::Cycle(cycle) => waits::cycle(cycle),
         Finding::Chain(chain) => waits::chain(chain),
         Finding::Request(request) => match (waits::steps(&request.chain, 0), request.age) {
@@ -178,65 +247,153 @@ fn text(finding: &Finding, with_time: bool) -> String {
         },
         Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),
         Finding::Absent(node, barrier, call) => {
-            let place = call.as_ref().map(|Call { function, place, chain, .. }| {
-                format!(": it still runs `{function}`, {}{}", place.path, waits::steps(chain, 1))
-            });
-            format!("{node} did not arrive at the barrier `{barrier}`{}", place.unwrap_or_default())
+            let place = call.as_ref().map(
+                |Call {
+                     function,
+                     place,
+                     chain,
+                     ..
+                 }| {
+                    format!(
+                        ": it still runs `{function}`, {}{}",
+                        place.path,
+                        waits::steps(chain, 1)
+                    )
+                },
+            );
+            format!(
+                "{node} did not arrive at the barrier `{barrier}`{}",
+                place.unwrap_or_default()
+            )
         }
         Finding::Test(place) => format!("the test was still waiting {}", place.path),
     }
 }
 
-fn panic(Panic { node, location, message, status, raised_at, lacks_backtrace, .. }: &Panic, when: &str) -> String {
-    let status = status.as_ref().map(|status| format!(" ({status})")).unwrap_or_default();
+fn panic(
+    Panic {
+        node,
+        location,
+        message,
+        status,
+        raised_at,
+        lacks_backtrace,
+        ..
+    }: &Panic,
+    when: &str,
+) -> String {
+    let status = status
+        .as_ref()
+        .map(|status| format!(" ({status})"))
+        .unwrap_or_default();
     let line = format!("{node} panicked at {location}: {message}{status}{when}");
     match raised_at {
         Some(library) => format!("{line}\n  raised at {library}"),
-        None if *lacks_backtrace => format!("{line}\n  help: set `RUST_BACKTRACE=1` to see the line of your code"),
+        None if *lacks_backtrace => {
+            format!("{line}\n  help: set `RUST_BACKTRACE=1` to see the line of your code")
+        }
         None => line,
     }
 }
 
-fn lost_error(LostError { node, text, is_certain, .. }: &LostError) -> String {
+fn lost_error(
+    LostError {
+        node,
+        text,
+        is_certain,
+        ..
+    }: &LostError,
+) -> String {
     match node {
-        Some(node) if *is_certain => format!("{node} had an error that the test never received: {text}"),
+        Some(node) if *is_certain => {
+            format!("{node} had an error that the test never received: {text}")
+        }
         Some(node) => format!("{node} had an error that went to a spawned task: {text}"),
         None => format!("a message of the test was lost: {text}"),
     }
 }
 
-fn unanswered(Request { node, port, port_name, waited, ended, is_answered, chain, .. }: &Request) -> String {
-    let port = port_name.as_ref().map_or_else(|| port.to_string(), |name| format!("{port}, {name:?}"));
-    let until = ended.map(|ended| format!(", until {} before the failure", tenths(ended))).unwrap_or_default();
+fn unanswered(
+    Request {
+        node,
+        port,
+        port_name,
+        waited,
+        ended,
+        is_answered,
+        chain,
+        ..
+    }: &Request,
+) -> String {
+    let port = port_name
+        .as_ref()
+        .map_or_else(|| port.to_string(), |name| format!("{port}, {name:?}"));
+    let until = ended
+        .map(|ended| format!(", until {} before the failure", tenths(ended)))
+        .unwrap_or_default();
     let line = match waited {
         Some(waited) if *is_answered => {
-            format!("a request to {node} (port {port}) was slow: it took more than {}", tenths(*waited))
+            format!(
+                "a request to {node} (port {port}) was slow: it took more than {}",
+                tenths(*waited)
+            )
         }
-        Some(waited) => format!("a request to {node} (port {port}) had no answer for {}{until}", tenths(*waited)),
+        Some(waited) => format!(
+            "a request to {node} (port {port}) had no answer for {}{until}",
+            tenths(*waited)
+        ),
         None => format!("a client of {node} (port {port}) may not have received an answer"),
     };
     match &chain.end {
-        End::Child(child) if child.is_busy => format!("{line}, behind `{}` in {}", child.title, child.node),
+        End::Child(child) if child.is_busy => {
+            format!("{line}, behind `{}` in {}", child.title, child.node)
+        }
         _ => line,
     }
 }
 
-fn runs(Call { node, function, place, .. }: &Call) -> String {
+fn runs(
+    Call {
+        node,
+        function,
+        place,
+        ..
+    }: &Call,
+) -> String {
     format!("{node} still runs `{function}`, {}", place.path)
 }
 
-fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String {
+fn missing(
+    Missing {
+        node,
+        counts: [own, usual],
+        example,
+    }: &Missing,
+) -> String {
     // Describe the task by its outermost named function, preferring one other than `main`. If the task is a closure or
     // an async block, the function that it calls describes it better than the function that spawned it.
-    let mut frames = example.trace.frames.iter().rev().filter(|frame| !frame.function.is_empty());
-    let function = frames.clone().find(|it| it.function != "main").or(frames.next());
-    let function = function.map(|it| format!(" in `{}`", it.function)).unwrap_or_default();
+    let mut frames = example
+        .trace
+        .frames
+        .iter()
+        .rev()
+        .filter(|frame| !frame.function.is_empty());
+    let function = frames
+        .clone()
+        .find(|it| it.function != "main")
+        .or(frames.next());
+    let function = function
+        .map(|it| format!(" in `{}`", it.function))
+        .unwrap_or_default();
     let (kind, place) = (example.kind(), example.trace.place());
     let has = match own {
         0 => format!("lacks a {kind}{function} that all other nodes have"),
         _ => format!("has only {own} of the {usual} {kind}s{function} that every other node has"),
     };
-    format!("{node} {has}: either that work has ended, or the node has another role; on {} it is {place}", example.node)
+    format!(
+        "{node} {has}: either that work has ended, or the node has another role; on {} it is {place}",
+        example.node
+    )
 }
 
 fn indent(text: &str) -> String {

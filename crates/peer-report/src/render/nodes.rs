@@ -40,7 +40,11 @@ pub struct Details<'a> {
 impl<'a> Details<'a> {
     /// The details of an attempt, without comments and without the marks of a failure.
     pub fn of(attempt: &'a Attempt) -> Self {
-        let barriers = attempt.barriers.iter().map(|barrier| attempt.labels.apply(barrier)).collect();
+        let barriers = attempt
+            .barriers
+            .iter()
+            .map(|barrier| attempt.labels.apply(barrier))
+            .collect();
         Self {
             attempt,
             comments: Vec::new(),
@@ -56,32 +60,64 @@ impl<'a> Details<'a> {
     /// The output that the report shows.
     pub fn lines(&self) -> impl Iterator<Item = &'a Line> + use<'a> {
         let repeats = self.repeats || self.is_brief;
-        self.output.iter().filter(move |line| repeats || !line.is_shown)
+        self.output
+            .iter()
+            .filter(move |line| repeats || !line.is_shown)
     }
 
     /// The note on the lines before `output`, which do not fit into a bundle.
     pub(crate) fn left_out(&self) -> Option<String> {
-        let lines: usize = self.attempt.output.iter().rev().skip(self.output.len()).map(Line::count).sum();
+        let lines: usize = self
+            .attempt
+            .output
+            .iter()
+            .rev()
+            .skip(self.output.len())
+            .map(Line::count)
+            .sum();
         (lines > 0).then(|| format!("[peer] the first {lines} lines are left out"))
     }
 
     pub fn text(&self, palette: Palette) -> String {
-        let note = self.attempt.bundle.rerun_note.as_ref().map(|note| format!("  {note}\n")).unwrap_or_default();
-        let rerun = self.rerun.map(|command| format!("rerun: {command}\n{note}"));
-        let last: String = self.paths().filter(|_| self.is_brief).chain(rerun).collect();
-        self.facts(palette) + &self.timeline(palette) + if last.is_empty() { "" } else { "\n" } + &last
+        let note = self
+            .attempt
+            .bundle
+            .rerun_note
+            .as_ref()
+            .map(|note| format!("  {note}\n"))
+            .unwrap_or_default();
+        let rerun = self
+            .rerun
+            .map(|command| format!("rerun: {command}\n{note}"));
+        let last: String = self
+            .paths()
+            .filter(|_| self.is_brief)
+            .chain(rerun)
+            .collect();
+        self.facts(palette)
+            + &self.timeline(palette)
+            + if last.is_empty() { "" } else { "\n" }
+            + &last
     }
 
     /// The lines that name the directory and the bundle.
     fn paths(&self) -> impl Iterator<Item = String> {
-        let paths = [("directory", &self.attempt.directory), ("bundle", &self.attempt.bundle.page)];
-        paths.into_iter().filter_map(|(what, path)| Some(format!("its {what}: {}\n", path.as_ref()?.display())))
+        let paths = [
+            ("directory", &self.attempt.directory),
+            ("bundle", &self.attempt.bundle.page),
+        ];
+        paths
+            .into_iter()
+            .filter_map(|(what, path)| Some(format!("its {what}: {}\n", path.as_ref()?.display())))
     }
 
     /// The short name of each node, for the node column of the output.
     pub(crate) fn short_names(&self) -> ShortNames<'_> {
         let nodes = self.attempt.nodes.all().map(|(node, _)| &*node.id.name);
-        ShortNames::of(nodes.chain(self.lines().map(|line| line.node.as_str())), &self.attempt.labels)
+        ShortNames::of(
+            nodes.chain(self.lines().map(|line| line.node.as_str())),
+            &self.attempt.labels,
+        )
     }
 
     /// Renders everything but the timeline.
@@ -101,30 +137,53 @@ impl<'a> Details<'a> {
         }
         self.band_list(&mut text);
         self.node_list(&self.attempt.nodes.own, "", palette, &mut text);
-        self.node_list(&self.attempt.nodes.of_groups, " of its groups", palette, &mut text);
-        self.node_list(&self.attempt.nodes.shared, " shared with other tests", palette, &mut text);
+        self.node_list(
+            &self.attempt.nodes.of_groups,
+            " of its groups",
+            palette,
+            &mut text,
+        );
+        self.node_list(
+            &self.attempt.nodes.shared,
+            " shared with other tests",
+            palette,
+            &mut text,
+        );
         text
     }
 
     fn band_list(&self, text: &mut String) {
         let most = if self.is_brief { BRIEF_BANDS } else { BANDS };
-        let (mut bands, all) = (Vec::from_iter(&self.attempt.bands), self.attempt.bands.len());
+        let (mut bands, all) = (
+            Vec::from_iter(&self.attempt.bands),
+            self.attempt.bands.len(),
+        );
         let period = self.attempt.period_of_violation().filter(|_| all > most);
         if let Some(period) = &period {
             bands.retain(|band| band.at <= *period.end());
             // A fault may take effect later, so the last one before the period stays, too.
-            let last = bands.iter().map(|band| band.at + band.took).filter(|end| end < period.start()).max();
+            let last = bands
+                .iter()
+                .map(|band| band.at + band.took)
+                .filter(|end| end < period.start())
+                .max();
             bands.retain(|band| Some(band.at + band.took) >= last);
         }
         let bands = &bands[bands.len().saturating_sub(most)..];
         let _ = match bands.len() {
             0 => return,
             count if count == all => writeln!(text, "\nfaults:"),
-            count if period.is_some() => writeln!(text, "\n{count} of {all} faults, before the wrong reply:"),
+            count if period.is_some() => {
+                writeln!(text, "\n{count} of {all} faults, before the wrong reply:")
+            }
             count => writeln!(text, "\nthe last {count} of {all} faults:"),
         };
         for band in bands {
-            let end = if band.is_healed { seconds(band.at + band.took) } else { "the end".to_owned() };
+            let end = if band.is_healed {
+                seconds(band.at + band.took)
+            } else {
+                "the end".to_owned()
+            };
             let _ = writeln!(text, "{:>9} to {end:<8} {}", seconds(band.at), band.text);
         }
     }
@@ -137,16 +196,24 @@ impl<'a> Details<'a> {
         let _ = write!(text, "\n{} node{plural}{whose}:", nodes.len());
         let names = self.short_names();
         // The options of the nodes that have started may show what is wrong with one that has not.
-        let is_failed_start = matches!(self.attempt.problem.as_ref().map(Problem::innermost), Some(Problem::Boot(_)))
-            || nodes.iter().any(|node| !node.has_started);
+        let is_failed_start = matches!(
+            self.attempt.problem.as_ref().map(Problem::innermost),
+            Some(Problem::Boot(_))
+        ) || nodes.iter().any(|node| !node.has_started);
         if self.is_brief && !is_failed_start {
             return brief_list(nodes, &names, palette, text);
         }
         text.push('\n');
         for node in nodes {
             // Show the last output of a node that is down, unless the timeline already contains that node's output.
-            let has_lines = self.lines().any(|line| local(&line.node) == local(&node.node));
-            let whole = if has_lines || node.is_running { node.head() } else { node.to_string() };
+            let has_lines = self
+                .lines()
+                .any(|line| local(&line.node) == local(&node.node));
+            let whole = if has_lines || node.is_running {
+                node.head()
+            } else {
+                node.to_string()
+            };
             let title = node.title();
             text.push_str(&names.paint(&node.id.name, &title, palette));
             text.push_str(whole.strip_prefix(&title).unwrap_or(&whole));
@@ -155,9 +222,20 @@ impl<'a> Details<'a> {
 
     /// The names of the nodes that went down by themselves.
     fn dead_nodes(&self) -> Vec<&str> {
-        let exits = self.attempt.evidence.iter().flat_map(|evidence| &evidence.exits).map(|exit| &*exit.node.name);
-        let crashed = self.attempt.nodes.all().filter(|(node, _)| node.crash.is_some());
-        exits.chain(crashed.map(|(node, _)| &*node.id.name)).collect()
+        let exits = self
+            .attempt
+            .evidence
+            .iter()
+            .flat_map(|evidence| &evidence.exits)
+            .map(|exit| &*exit.node.name);
+        let crashed = self
+            .attempt
+            .nodes
+            .all()
+            .filter(|(node, _)| node.crash.is_some());
+        exits
+            .chain(crashed.map(|(node, _)| &*node.id.name))
+            .collect()
     }
 
     /// Renders the output of all nodes.
@@ -167,14 +245,27 @@ impl<'a> Details<'a> {
         }
         let names = self.short_names();
         let of_nodes = self.lines().any(|line| !line.node.is_empty());
-        let mut text = format!("\noutput of {}", if of_nodes { "all nodes" } else { "the test itself" });
+        let mut text = format!(
+            "\noutput of {}",
+            if of_nodes {
+                "all nodes"
+            } else {
+                "the test itself"
+            }
+        );
         let period = self.attempt.period_of_violation().filter(|_| self.is_brief);
         let folded = match &period {
             Some(period) => digest::of_period(self.output, period),
-            None if self.is_brief => digest::of_end(self.output, self.failed_at, &self.dead_nodes()),
+            None if self.is_brief => {
+                digest::of_end(self.output, self.failed_at, &self.dead_nodes())
+            }
             None => Vec::new(),
         };
-        let lines: Vec<&Line> = if self.is_brief { folded.iter().collect() } else { self.lines().collect() };
+        let lines: Vec<&Line> = if self.is_brief {
+            folded.iter().collect()
+        } else {
+            self.lines().collect()
+        };
         // Whether the lines of the teardown are known yet depends on the runner.
         let _ = match self
             .lines()
@@ -184,19 +275,34 @@ impl<'a> Details<'a> {
         {
             _ if lines.is_empty() => return String::new(),
             all if !self.is_brief || all <= lines.len() => writeln!(text, ":"),
-            all => writeln!(text, ", shortened from {all} lines (PEER_FULL_REPORT=1 prints more):"),
+            all => writeln!(
+                text,
+                ", shortened from {all} lines (PEER_FULL_REPORT=1 prints more):"
+            ),
         };
         let time = |at| palette.dim(format_args!("{:>9}", seconds(at)));
-        let what = if period.is_some() { "---- the wrong reply ----" } else { "---- the failure ----" };
+        let what = if period.is_some() {
+            "---- the wrong reply ----"
+        } else {
+            "---- the failure ----"
+        };
         let mark = |at| format!("{} {}\n", time(at), palette.bad(what));
-        text.extend(self.left_out().map(|note| format!("{} {note}\n", time(Duration::ZERO))));
+        text.extend(
+            self.left_out()
+                .map(|note| format!("{} {note}\n", time(Duration::ZERO))),
+        );
         let mut failed_at = period.map(|period| *period.end()).or(self.failed_at);
         for line in lines {
             text.extend(failed_at.take_if(|at| *at < line.at).map(mark));
             let said = painted(line, palette);
             let _ = match &*line.node {
                 "" => writeln!(text, "{} {said}", time(line.at)),
-                node => writeln!(text, "{} {}| {said}", time(line.at), names.column(node, palette)),
+                node => writeln!(
+                    text,
+                    "{} {}| {said}",
+                    time(line.at),
+                    names.column(node, palette)
+                ),
             };
         }
         text.extend(failed_at.map(mark));
@@ -208,9 +314,19 @@ impl<'a> Details<'a> {
 fn brief_list(nodes: &[Description], names: &ShortNames<'_>, palette: Palette, text: &mut String) {
     let is_notable = |node: &&Description| nodes.len() <= BRIEF_NODES || node.doing() != "running";
     let listed: Vec<_> = nodes.iter().filter(is_notable).take(BRIEF_NODES).collect();
-    let name = |node: &Description| names.paint(&node.id.name, node.id.label.as_deref().unwrap_or(&node.node), palette);
+    let name = |node: &Description| {
+        names.paint(
+            &node.id.name,
+            node.id.label.as_deref().unwrap_or(&node.node),
+            palette,
+        )
+    };
     if nodes.len() <= BRIEF_NODES && nodes.iter().all(|node| node.doing() == "running") {
-        let _ = writeln!(text, " {} (running)", Vec::from_iter(nodes.iter().map(name)).join(", "));
+        let _ = writeln!(
+            text,
+            " {} (running)",
+            Vec::from_iter(nodes.iter().map(name)).join(", ")
+        );
         return;
     }
     text.push('\n');
@@ -226,7 +342,9 @@ fn brief_list(nodes: &[Description], names: &ShortNames<'_>, palette: Palette, t
 
 /// Colors errors and warnings, unless a line already has its own colors.
 fn painted(line: &Line, palette: Palette) -> Cow<'_, str> {
-    let is_plain = palette == Palette::Colored && line.kind == LineKind::Output && !line.text.contains('\u{1b}');
+    let is_plain = palette == Palette::Colored
+        && line.kind == LineKind::Output
+        && !line.text.contains('\u{1b}');
     match is_plain.then(|| Logged::of(&line.text).level) {
         Some(Level::Error) => palette.bad(&line.text).into(),
         Some(Level::Warning) => palette.doubtful(&line.text).into(),

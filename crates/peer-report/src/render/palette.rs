@@ -75,7 +75,9 @@ impl Palette {
     pub fn verdict(self, verdict: &TestVerdict, text: impl Display) -> String {
         match verdict {
             TestVerdict::Passed => self.good(text),
-            TestVerdict::Flaky { .. } | TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => self.doubtful(text),
+            TestVerdict::Flaky { .. } | TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => {
+                self.doubtful(text)
+            }
             _ => self.bad(text),
         }
     }

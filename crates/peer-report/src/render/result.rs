@@ -59,12 +59,26 @@ pub struct Earlier<'a> {
 impl Earlier<'_> {
     /// Renders the attempt's cause, directory, bundle and output.
     pub fn text(&self) -> String {
-        let Attempt { directory, bundle, .. } = self.attempt;
-        let directory = directory.as_ref().map(|directory| format!("\n  its directory: {}", directory.display()));
-        let bundle = bundle.page.as_ref().map(|page| format!("\n  its bundle: {}", page.display()));
-        let output = if self.is_brief { String::new() } else { Details::of(self.attempt).timeline(Palette::Plain) };
+        let Attempt {
+            directory, bundle, ..
+        } = self.attempt;
+        let directory = directory
+            .as_ref()
+            .map(|directory| format!("\n  its directory: {}", directory.display()));
+        let bundle = bundle
+            .page
+            .as_ref()
+            .map(|page| format!("\n  its bundle: {}", page.display()));
+        let output = if self.is_brief {
+            String::new()
+        } else {
+            Details::of(self.attempt).timeline(Palette::Plain)
+        };
         let output = output.trim().lines().map(|line| format!("\n  {line}"));
-        self.cause.clone() + &directory.unwrap_or_default() + &bundle.unwrap_or_default() + &output.collect::<String>()
+        self.cause.clone()
+            + &directory.unwrap_or_default()
+            + &bundle.unwrap_or_default()
+            + &output.collect::<String>()
     }
 }
 
@@ -77,12 +91,20 @@ impl<'a> Rendered<'a> {
     pub fn new(report: &'a Report, may_shorten: bool) -> Self {
         let is_brief = |attempt: &Attempt| may_shorten && attempt.bundle.page.is_some();
         let (last, before) = report.attempts.split_last().unwrap_or((&NOT_RUN, &[]));
-        let earlier: Vec<Earlier<'a>> =
-            before.iter().map(|attempt| earlier(report, attempt, is_brief(attempt))).collect();
-        let decisive = report.decisive().filter(|attempt| report.verdict.fails() || attempt.problem.is_some());
-        let cause = decisive.filter(|_| !report.verdict.is_ok()).map(|attempt| (cause(report, attempt), attempt));
+        let earlier: Vec<Earlier<'a>> = before
+            .iter()
+            .map(|attempt| earlier(report, attempt, is_brief(attempt)))
+            .collect();
+        let decisive = report
+            .decisive()
+            .filter(|attempt| report.verdict.fails() || attempt.problem.is_some());
+        let cause = decisive
+            .filter(|_| !report.verdict.is_ok())
+            .map(|attempt| (cause(report, attempt), attempt));
         let text = match &cause {
-            Some((cause, attempt)) => Some(paragraph(cause, attempt, is_brief(attempt)) + &alone(report)),
+            Some((cause, attempt)) => {
+                Some(paragraph(cause, attempt, is_brief(attempt)) + &alone(report))
+            }
             None => earlier.first().map(Earlier::text),
         };
         let headline = cause.map_or_else(
@@ -90,17 +112,36 @@ impl<'a> Rendered<'a> {
             |(cause, attempt)| attempt.labels.apply(&cause.headline()),
         );
         let diagnosis = last.diagnosis();
-        let mut details = Details { is_brief: is_brief(last), ..details(report, last, &diagnosis) };
+        let mut details = Details {
+            is_brief: is_brief(last),
+            ..details(report, last, &diagnosis)
+        };
         if details.is_brief {
-            details.comments.iter_mut().for_each(|comment| *comment = backtraces::cut(comment));
+            details
+                .comments
+                .iter_mut()
+                .for_each(|comment| *comment = backtraces::cut(comment));
         }
-        Self { report, last, diagnosis, cause: text, headline, earlier, details }
+        Self {
+            report,
+            last,
+            diagnosis,
+            cause: text,
+            headline,
+            earlier,
+            details,
+        }
     }
 
     /// Renders the cause, followed by the threads that are still blocked.
     pub fn cause_text(&self) -> String {
         let cause = self.cause.as_deref().unwrap_or_default();
-        self.last.blocked.iter().fold(format!("{cause}\n"), |text, by| text + "  " + &blocked(by) + "\n")
+        self.last
+            .blocked
+            .iter()
+            .fold(format!("{cause}\n"), |text, by| {
+                text + "  " + &blocked(by) + "\n"
+            })
     }
 
     /// The attempts before the last one, indented by `indent` spaces.
@@ -118,8 +159,15 @@ impl<'a> Rendered<'a> {
     pub fn failure(&self, palette: Palette) -> String {
         let attempt = (self.report.attempt > 1).then(|| format!("attempt {}", self.report.attempt));
         let which: Vec<String> = attempt.into_iter().chain(round(self.report)).collect();
-        let which = if which.is_empty() { String::new() } else { format!(" ({})", which.join(", ")) };
-        let mut text = format!("{}\n", palette.bold(format_args!("---- {}{which} ----", self.report.name)));
+        let which = if which.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", which.join(", "))
+        };
+        let mut text = format!(
+            "{}\n",
+            palette.bold(format_args!("---- {}{which} ----", self.report.name))
+        );
         text.push_str(&self.cause_text());
         if !self.earlier.is_empty() {
             let _ = write!(text, "\nearlier attempts:\n{}", self.earlier_text(2));
@@ -130,7 +178,10 @@ impl<'a> Rendered<'a> {
     /// The first fact about the nodes, if the headline lacks it.
     pub fn first_fact(&self) -> Option<String> {
         let bystander = || {
-            self.diagnosis.bystanders.first().and_then(|it| Some(findings::bystander(it).lines().next()?.to_owned()))
+            self.diagnosis
+                .bystanders
+                .first()
+                .and_then(|it| Some(findings::bystander(it).lines().next()?.to_owned()))
         };
         let fact = bystander().or_else(|| findings::first_fact(self.diagnosis.cause.as_ref()?))?;
         Some(self.last.labels.apply(&fact))
@@ -145,8 +196,14 @@ impl<'a> Rendered<'a> {
         match (site, head, problem) {
             (Some(site), ..) => Some(site.to_string()),
             (_, Some(Finding::Exit(exit)), _) => Some(exit.what.clone()),
-            (.., Problem::UnnoticedCrash(crashes)) => Some(crashes.first()?.location.as_ref()?.to_string()),
-            _ => Some(format!("{}: {}", problem.location()?, pattern(problem.message().lines().next()?))),
+            (.., Problem::UnnoticedCrash(crashes)) => {
+                Some(crashes.first()?.location.as_ref()?.to_string())
+            }
+            _ => Some(format!(
+                "{}: {}",
+                problem.location()?,
+                pattern(problem.message().lines().next()?)
+            )),
         }
     }
 
@@ -157,8 +214,15 @@ impl<'a> Rendered<'a> {
             // Nextest shows the last panic message as the failure reason. It includes an `Error:` line only if that
             // line directly precedes the panic message. So repeat the panic's first line after the headline.
             Some(Problem::Panicked(panic)) => attempt.diagnosis().cause.map(|_| {
-                let location = panic.location.as_ref().map(ToString::to_string).unwrap_or_default();
-                format!("{}\nthread '{}' panicked at {location}", self.headline, self.report.name)
+                let location = panic
+                    .location
+                    .as_ref()
+                    .map(ToString::to_string)
+                    .unwrap_or_default();
+                format!(
+                    "{}\nthread '{}' panicked at {location}",
+                    self.headline, self.report.name
+                )
             }),
             _ => Some(self.headline.clone()),
         }
@@ -168,7 +232,13 @@ impl<'a> Rendered<'a> {
 fn cause(report: &Report, attempt: &Attempt) -> Cause {
     let diagnosis = attempt.diagnosis();
     let hangs = diagnosis.cause.as_ref().is_some_and(FirstCause::is_hang);
-    let problem = attempt.problem.clone().map(|problem| if hangs { problem.without_timeout_hint() } else { problem });
+    let problem = attempt.problem.clone().map(|problem| {
+        if hangs {
+            problem.without_timeout_hint()
+        } else {
+            problem
+        }
+    });
     let cause = match (&report.unit, &problem) {
         (Unit::Test(test), problem) => Cause::of_test(report, test, problem.as_ref()),
         (Unit::PlainTest, Some(problem)) => Cause::of_plain_test(&report.name, problem),
@@ -176,7 +246,10 @@ fn cause(report: &Report, attempt: &Attempt) -> Cause {
         (_, None) => Cause::default(),
     };
     cause
-        .after(diagnosis, problem.and_then(|problem| problem.location().cloned()))
+        .after(
+            diagnosis,
+            problem.and_then(|problem| problem.location().cloned()),
+        )
         .with_histories(&attempt.invalid_histories)
 }
 
@@ -185,39 +258,90 @@ fn paragraph(cause: &Cause, attempt: &Attempt, is_brief: bool) -> String {
     if !is_brief {
         return attempt.labels.apply(&cause.to_string());
     }
-    let (text, first) = (attempt.labels.apply(&cause.clone().shortened().to_string()), attempt.diagnosis().cause);
+    let (text, first) = (
+        attempt.labels.apply(&cause.clone().shortened().to_string()),
+        attempt.diagnosis().cause,
+    );
     let mut locations = Vec::new();
     match first.as_ref().and_then(FirstCause::head) {
         Some(Finding::Test(place)) => locations.extend(place.location.clone()),
-        head => locations.extend(head.map(Finding::sites).unwrap_or_default().first().map(|it| it.1.clone())),
+        head => locations.extend(
+            head.map(Finding::sites)
+                .unwrap_or_default()
+                .first()
+                .map(|it| it.1.clone()),
+        ),
     }
     // The message of an error may name a line in a node, which says more than the line of its `?`.
-    let is_of_node = attempt.evidence.as_ref().is_some_and(|evidence| evidence.symptom.is_explained);
-    locations.extend(attempt.problem.iter().flat_map(Problem::locations).skip(usize::from(is_of_node)));
-    locations.extend(attempt.problem.iter().filter_map(Problem::location).cloned());
-    locations.iter().find_map(|it| shortened::with_source(&text, it, &attempt.bundle.sources)).unwrap_or(text)
+    let is_of_node = attempt
+        .evidence
+        .as_ref()
+        .is_some_and(|evidence| evidence.symptom.is_explained);
+    locations.extend(
+        attempt
+            .problem
+            .iter()
+            .flat_map(Problem::locations)
+            .skip(usize::from(is_of_node)),
+    );
+    locations.extend(
+        attempt
+            .problem
+            .iter()
+            .filter_map(Problem::location)
+            .cloned(),
+    );
+    locations
+        .iter()
+        .find_map(|it| shortened::with_source(&text, it, &attempt.bundle.sources))
+        .unwrap_or(text)
 }
 
 fn earlier<'a>(report: &Report, attempt: &'a Attempt, is_brief: bool) -> Earlier<'a> {
     let cause = cause(report, attempt);
-    let blocked = attempt.blocked.iter().map(|by| format!("\n  {}", blocked(by)));
+    let blocked = attempt
+        .blocked
+        .iter()
+        .map(|by| format!("\n  {}", blocked(by)));
     let headline = attempt.labels.apply(&cause.headline());
-    Earlier { attempt, headline, is_brief, cause: paragraph(&cause, attempt, is_brief) + &blocked.collect::<String>() }
+    Earlier {
+        attempt,
+        headline,
+        is_brief,
+        cause: paragraph(&cause, attempt, is_brief) + &blocked.collect::<String>(),
+    }
 }
 
 /// Collects the details of the last attempt. Any failures besides the main cause are added as comments.
 fn details<'a>(report: &'a Report, last: &'a Attempt, diagnosis: &Diagnosis) -> Details<'a> {
-    let later = last.later.iter().map(|(hook, problem)| Cause::of_hook(report, hook, problem).to_string());
+    let later = last
+        .later
+        .iter()
+        .map(|(hook, problem)| Cause::of_hook(report, hook, problem).to_string());
     let lost_skip = last.lost_skip.iter().map(|why| {
         format!("`peer::skip(\"{why}\")` had no effect in a spawned task or thread: call it in the test itself")
     });
     let fails = report.verdict.fails();
-    let skipped = last.problem.iter().filter(|problem| problem.is_skip() && fails);
-    let skipped = skipped.map(|problem| format!("attempt {} was skipped: {problem}", report.attempts.len()));
-    let comments = last.comments.iter().cloned().chain(diagnosis.asides.iter().map(findings::aside));
-    let comments = comments.chain(later).chain(lost_skip).chain(skipped).map(|comment| last.labels.apply(&comment));
+    let skipped = last
+        .problem
+        .iter()
+        .filter(|problem| problem.is_skip() && fails);
+    let skipped =
+        skipped.map(|problem| format!("attempt {} was skipped: {problem}", report.attempts.len()));
+    let comments = last
+        .comments
+        .iter()
+        .cloned()
+        .chain(diagnosis.asides.iter().map(findings::aside));
+    let comments = comments
+        .chain(later)
+        .chain(lost_skip)
+        .chain(skipped)
+        .map(|comment| last.labels.apply(&comment));
     Details {
-        comments: comments.chain(last.bundle.comments.iter().cloned()).collect(),
+        comments: comments
+            .chain(last.bundle.comments.iter().cloned())
+            .collect(),
         failed_at: last.failed_at.filter(|_| fails),
         rerun: report.rerun.as_deref(),
         ..Details::of(last)
@@ -239,9 +363,14 @@ fn alone(report: &Report) -> String {
 
 /// Describes an abandoned thread.
 pub fn blocked(Blocked { hook, after }: &Blocked) -> String {
-    let thread = hook.as_ref().map_or_else(|| "its thread".to_owned(), |hook| format!("the thread of `{hook}`"));
+    let thread = hook.as_ref().map_or_else(
+        || "its thread".to_owned(),
+        |hook| format!("the thread of `{hook}`"),
+    );
     let after = timeouts::display(*after);
-    format!("{thread} was still blocked after {after} and was abandoned: it can no longer start or call nodes")
+    format!(
+        "{thread} was still blocked after {after} and was abandoned: it can no longer start or call nodes"
+    )
 }
 
 /// The number of the round, if the test is repeated.
@@ -259,14 +388,15 @@ pub fn word(verdict: &TestVerdict) -> String {
         TestVerdict::Passed => "ok".to_owned(),
         TestVerdict::Flaky { attempt } => format!("ok (flaky: passed on attempt {attempt})"),
         TestVerdict::Failed => "FAILED".to_owned(),
-        TestVerdict::TimedOut(limit) => format!("FAILED (timed out after {})", timeouts::display(*limit)),
+        TestVerdict::TimedOut(limit) => {
+            format!("FAILED (timed out after {})", timeouts::display(*limit))
+        }
         TestVerdict::Infrastructure => "FAILED (infrastructure)".to_owned(),
         TestVerdict::Leaked => "FAILED (leaked)".to_owned(),
         TestVerdict::Crashed => "FAILED (crashed)".to_owned(),
         TestVerdict::Interrupted => "FAILED (interrupted)".to_owned(),
-        TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => {
-            skip_reason(verdict).map_or_else(|| "ignored".to_owned(), |why| format!("ignored, {why}"))
-        }
+        TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => skip_reason(verdict)
+            .map_or_else(|| "ignored".to_owned(), |why| format!("ignored, {why}")),
     }
 }
 
@@ -275,10 +405,16 @@ pub fn word(verdict: &TestVerdict) -> String {
 pub fn skip_reason(verdict: &TestVerdict) -> Option<String> {
     let why = match verdict {
         TestVerdict::Ignored(why) => why.clone(),
-        TestVerdict::Skipped(SkippedBy::Sequence(by)) => format!("`{by}` failed earlier in the sequence"),
+        TestVerdict::Skipped(SkippedBy::Sequence(by)) => {
+            format!("`{by}` failed earlier in the sequence")
+        }
         TestVerdict::Skipped(SkippedBy::Init(init)) => format!("`{init}` failed"),
         _ => return None,
     };
-    let lines: Vec<&str> = why.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty()).collect();
+    let lines: Vec<&str> = why
+        .split(['\n', '\r'])
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .collect();
     (!lines.is_empty()).then(|| lines.join("; "))
 }

@@ -16,11 +16,19 @@ impl<'a> ShortNames<'a> {
                 names.push(name);
             }
         }
-        Self(names.into_iter().map(|name| (name, labels.of(name).unwrap_or(name).to_owned())).collect())
+        Self(
+            names
+                .into_iter()
+                .map(|name| (name, labels.of(name).unwrap_or(name).to_owned()))
+                .collect(),
+        )
     }
 
     pub fn get<'n>(&'n self, node: &'n str) -> &'n str {
-        self.0.iter().find(|(name, _)| *name == node).map_or(node, |(_, short)| short)
+        self.0
+            .iter()
+            .find(|(name, _)| *name == node)
+            .map_or(node, |(_, short)| short)
     }
 
     /// Paints text in the color of its node.
@@ -35,7 +43,12 @@ impl<'a> ShortNames<'a> {
         if self.0.len() == 1 {
             return String::new();
         }
-        let width = self.0.iter().map(|(_, short)| short.chars().count()).max().unwrap_or_default();
+        let width = self
+            .0
+            .iter()
+            .map(|(_, short)| short.chars().count())
+            .max()
+            .unwrap_or_default();
         self.paint(node, &format!("{:<width$} ", self.get(node)), palette)
     }
 }

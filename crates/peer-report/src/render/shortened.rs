@@ -26,33 +26,51 @@ const LONGEST: usize = 200;
 /// Cuts the backtraces in a message to the user's frames, and leaves out the middle of a long message.
 pub(super) fn message(text: &str) -> String {
     let (text, [first, last]) = (backtraces::cut(text), MESSAGE);
-    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    let lines: Vec<&str> = text
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+        .collect();
     match lines.len().saturating_sub(first + last) {
         0 | 1 => lines.join("\n"),
         count => {
             let note = format!("[{count} more lines are in the bundle]");
-            [&lines[..first], &[&note], &lines[first + count..]].concat().join("\n")
+            [&lines[..first], &[&note], &lines[first + count..]]
+                .concat()
+                .join("\n")
         }
     }
 }
 
 /// Adds the code at `location` below the first line of `text` that names it.
 pub(super) fn with_source(text: &str, location: &Location, sources: &[Excerpt]) -> Option<String> {
-    let (excerpt, named) = (sources.iter().find(|it| it.location == *location)?, location.to_string());
-    let code = excerpt.text.lines().nth((location.line as usize).checked_sub(excerpt.first_line)?)?;
+    let (excerpt, named) = (
+        sources.iter().find(|it| it.location == *location)?,
+        location.to_string(),
+    );
+    let code = excerpt
+        .text
+        .lines()
+        .nth((location.line as usize).checked_sub(excerpt.first_line)?)?;
     let mut lines: Vec<&str> = text.lines().collect();
     let at = lines.iter().position(|line| line.contains(&named))?;
     let indent = backtraces::indentation(lines[at]);
     let code = format!("{:indent$}  {} | {}", "", location.line, line(code.trim()));
     // The message of a failure belongs to the colon before it.
-    let message = lines[at + 1..].iter().take_while(|line| lines[at].ends_with(':') && line.starts_with("  ")).count();
+    let message = lines[at + 1..]
+        .iter()
+        .take_while(|line| lines[at].ends_with(':') && line.starts_with("  "))
+        .count();
     lines.insert(at + 1 + message, &code);
     Some(lines.join("\n"))
 }
 
 pub(super) fn line(text: &str) -> String {
     let start = truncate::start(text, LONGEST);
-    if start.len() < text.len() { format!("{start} ..") } else { text.to_owned() }
+    if start.len() < text.len() {
+        format!("{start} ..")
+    } else {
+        text.to_owned()
+    }
 }
 
 #[cfg(test)]
@@ -61,7 +79,14 @@ mod tests {
 
     #[test]
     fn a_long_message_keeps_both_ends() {
-        let text = message(&(1..=100).map(|number| format!("{number}\n")).collect::<String>());
-        assert!(text.contains("\n24\n[68 more lines are in the bundle]\n93\n") && text.ends_with("100"), "{text}");
+        let text = message(
+            &(1..=100)
+                .map(|number| format!("{number}\n"))
+                .collect::<String>(),
+        );
+        assert!(
+            text.contains("\n24\n[68 more lines are in the bundle]\n93\n") && text.ends_with("100"),
+            "{text}"
+        );
     }
 }

@@ -12,9 +12,16 @@ const NAMES: usize = 5;
 
 /// Renders a wait chain: a thread or a task, followed by the threads and tasks that it waits for.
 pub(super) fn chain(chain: &Chain) -> String {
-    let Some(first) = chain.parties.first() else { return String::new() };
+    let Some(first) = chain.parties.first() else {
+        return String::new();
+    };
     let (kind, does) = (first.kind(), does(first));
-    format!("{} has a {kind} that {does}, {}{}", first.node, first.trace.path(), steps(chain, 1))
+    format!(
+        "{} has a {kind} that {does}, {}{}",
+        first.node,
+        first.trace.path(),
+        steps(chain, 1)
+    )
 }
 
 /// Renders the members of a wait chain from index `from` onwards, and then how the chain ends. Each line is preceded by
@@ -23,8 +30,14 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
     let mut text = String::new();
     for (at, party) in chain.parties.iter().enumerate().skip(from) {
         let (kind, does) = (party.kind(), does(party));
-        let is_next_node = chain.parties[..at].last().is_none_or(|before| before.node != party.node);
-        let who = if is_next_node { format!("a {kind} of {}", party.node) } else { format!("a {kind}") };
+        let is_next_node = chain.parties[..at]
+            .last()
+            .is_none_or(|before| before.node != party.node);
+        let who = if is_next_node {
+            format!("a {kind} of {}", party.node)
+        } else {
+            format!("a {kind}")
+        };
         let line = match party.link.filter(|link| at > 0 || *link == Link::Listener) {
             Some(link) => format!("{} {who} that {does}", lead(link)),
             None => format!("{who} {does}"),
@@ -33,16 +46,28 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
     }
     let _ = match &chain.end {
         End::Unknown
-            if chain.parties.last().is_some_and(|last| last.state == Activity::Waits(Some(WaitKind::Reply))) =>
+            if chain
+                .parties
+                .last()
+                .is_some_and(|last| last.state == Activity::Waits(Some(WaitKind::Reply))) =>
         {
-            write!(text, "\n  the chain is lost here: no thread or task was found that owes this reply")
+            write!(
+                text,
+                "\n  the chain is lost here: no thread or task was found that owes this reply"
+            )
         }
         End::Unknown | End::Cycle | End::Socket(_) => Ok(()),
         End::Child(it) => write!(text, "\n  the connection leads to {}", child(it)),
         End::Unseen(_) if chain.parties.is_empty() => Ok(()),
-        End::Loop => write!(text, "\n  the last thread or task waits for one of those above"),
+        End::Loop => write!(
+            text,
+            "\n  the last thread or task waits for one of those above"
+        ),
         End::Unaccepted(node) => write!(text, "\n  {node} has not accepted the connection"),
-        End::Unread(node) => write!(text, "\n  {node} has not read what was sent on the connection"),
+        End::Unread(node) => write!(
+            text,
+            "\n  {node} has not read what was sent on the connection"
+        ),
         End::Unseen(node) => write!(text, "\n  the connection leads to {node}"),
         End::NoPermit => {
             write!(text, "\n  no thread or task was found that holds a permit")
@@ -50,7 +75,11 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
         End::AnyOf(parties) => {
             text.push_str("\n  the lock's holder is unknown; these threads and tasks refer to the lock (unordered):");
             for party in parties {
-                add(&mut text, &format!("a {} that {}", party.kind(), party.state.words()), party);
+                add(
+                    &mut text,
+                    &format!("a {} that {}", party.kind(), party.state.words()),
+                    party,
+                );
             }
             Ok(())
         }
@@ -60,21 +89,38 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
 
 /// Says what a thread or a task was seen to do. A long computation cannot be told from an endless loop.
 fn does(party: &Party) -> String {
-    party.computed.map_or_else(|| party.state.words().to_owned(), |time| format!("has computed for {}", tenths(time)))
+    party.computed.map_or_else(
+        || party.state.words().to_owned(),
+        |time| format!("has computed for {}", tenths(time)),
+    )
 }
 
 /// Names the node of a child process, with the titles of its processes.
-pub(super) fn child(Child { node, title, others, .. }: &Child) -> String {
+pub(super) fn child(
+    Child {
+        node,
+        title,
+        others,
+        ..
+    }: &Child,
+) -> String {
     let others = Vec::from_iter(others.iter().map(|title| format!("`{title}`")));
     match &others[..] {
         [] => format!("{node}: `{title}`"),
         [other] => format!("{node}: `{title}`; another of its processes is {other}"),
-        _ => format!("{node}: `{title}`; others of its processes are {}", list(&others)),
+        _ => format!(
+            "{node}: `{title}`; others of its processes are {}",
+            list(&others)
+        ),
     }
 }
 
 fn add(text: &mut String, line: &str, party: &Party) {
-    let _ = write!(text, "\n  {line}, {}", party.trace.path().replace('\n', "\n  "));
+    let _ = write!(
+        text,
+        "\n  {line}, {}",
+        party.trace.path().replace('\n', "\n  ")
+    );
 }
 
 fn lead(link: Link) -> &'static str {
@@ -110,11 +156,19 @@ pub(super) fn cycle(cycle: &Cycle) -> String {
         let _ = write!(text, "\n  and {} more", cycle.members.len() - MEMBERS);
     }
     for waiter in &cycle.waiters {
-        let _ = write!(text, "\n  {} also waits for such a lock, {}", who(waiter), waiter.trace.place());
+        let _ = write!(
+            text,
+            "\n  {} also waits for such a lock, {}",
+            who(waiter),
+            waiter.trace.place()
+        );
     }
     if let Some(age) = cycle.age {
-        let _ =
-            write!(text, "\n  this is the state {} before the failure; it lasted until a client gave up", tenths(age));
+        let _ = write!(
+            text,
+            "\n  this is the state {} before the failure; it lasted until a client gave up",
+            tenths(age)
+        );
     }
     if cycle.way_out == Some(WayOut::Timer) {
         text.push_str("\n  a time-out in the server would end one of these waits");
@@ -124,25 +178,46 @@ pub(super) fn cycle(cycle: &Cycle) -> String {
 
 pub(super) fn cycle_in_one_line(cycle: &Cycle) -> String {
     let mut places: Vec<String> = Vec::new();
-    for location in cycle.members.iter().filter_map(|member| member.trace.location()).map(ToString::to_string) {
+    for location in cycle
+        .members
+        .iter()
+        .filter_map(|member| member.trace.location())
+        .map(ToString::to_string)
+    {
         if !places.contains(&location) {
             places.push(location);
         }
     }
-    if places.is_empty() { title(cycle) } else { format!("{}, at {}", title(cycle), list(&places)) }
+    if places.is_empty() {
+        title(cycle)
+    } else {
+        format!("{}, at {}", title(cycle), list(&places))
+    }
 }
 
 fn title(cycle: &Cycle) -> String {
     let nodes = nodes(cycle);
-    let ([first, others @ ..], [member, ..]) = (&nodes[..], &cycle.members[..]) else { return String::new() };
+    let ([first, others @ ..], [member, ..]) = (&nodes[..], &cycle.members[..]) else {
+        return String::new();
+    };
     let kind = member.kind();
-    let kinds =
-        if cycle.members.iter().all(|it| it.kind() == kind) { format!("{kind}s") } else { "threads and tasks".into() };
+    let kinds = if cycle.members.iter().all(|it| it.kind() == kind) {
+        format!("{kind}s")
+    } else {
+        "threads and tasks".into()
+    };
     // Use the cautious wording "may have" if the cycle might not be a deadlock. That is the case if something other
     // than a timer could end the cycle, and the cycle blocks no known request.
-    let what = if cycle.way_out == Some(WayOut::Other) && !cycle.holds_up_request { "may have" } else { "has" };
+    let what = if cycle.way_out == Some(WayOut::Other) && !cycle.holds_up_request {
+        "may have"
+    } else {
+        "has"
+    };
     match (others, cycle.members.len(), member.state) {
-        ([_, ..], ..) => format!("{first} {what} a deadlock with {}: their {kinds} wait for each other", list(others)),
+        ([_, ..], ..) => format!(
+            "{first} {what} a deadlock with {}: their {kinds} wait for each other",
+            list(others)
+        ),
         (_, 1, Activity::Waits(Some(WaitKind::Permit))) => {
             format!(
                 "{first} {what} a deadlock: the {kinds} that hold the permits of a semaphore wait for one more permit"

@@ -13,11 +13,21 @@ use crate::render::palette::Palette;
 use crate::render::result::Rendered;
 
 fn at(line: u32) -> Location {
-    Location { file: "src/kv.rs".to_owned(), line, column: Some(5) }
+    Location {
+        file: "src/kv.rs".to_owned(),
+        line,
+        column: Some(5),
+    }
 }
 
 fn line(node: &str, text: &str) -> Line {
-    Line { at: Duration::ZERO, node: node.to_owned(), text: text.to_owned(), is_shown: false, kind: LineKind::Output }
+    Line {
+        at: Duration::ZERO,
+        node: node.to_owned(),
+        text: text.to_owned(),
+        is_shown: false,
+        kind: LineKind::Output,
+    }
 }
 
 /// A plain test that failed a second after its node `a` had panicked.
@@ -35,7 +45,10 @@ fn failed() -> Report {
     };
     let attempt = Attempt {
         problem: Some(Problem::error("refused at tests/it.rs:3:9")),
-        evidence: Some(Evidence { panics: vec![panic], ..Evidence::default() }),
+        evidence: Some(Evidence {
+            panics: vec![panic],
+            ..Evidence::default()
+        }),
         output: vec![
             line("a", "thread 'main' panicked at src/kv.rs:7:5:"),
             line("a", "thread 'b' panicked at src/kv.rs:8:5:"),
@@ -60,82 +73,187 @@ fn failed() -> Report {
 fn every_format_is_made_from_the_report_alone() {
     let (report, cause) = (failed(), "`a` panicked at src/kv.rs:7:5: no leader");
     let result = Rendered::of(&report);
-    assert_eq!(result.headline, format!("{cause}; 1.000s later, test `elects` failed: refused at tests/it.rs:3:9"));
+    assert_eq!(
+        result.headline,
+        format!("{cause}; 1.000s later, test `elects` failed: refused at tests/it.rs:3:9")
+    );
     assert!(result_json::result(&result).line().contains(cause));
-    let run = Run { executable: "it".to_owned(), is_retried: false, nextest_attempt: None };
+    let run = Run {
+        executable: "it".to_owned(),
+        is_retried: false,
+        nextest_attempt: None,
+    };
     let texts = bundle_texts::of(&report, &run);
-    let names: Vec<_> = texts.iter().filter(|(_, text)| text.contains(cause)).map(|(name, _)| name).collect();
-    assert_eq!(names, ["report.txt", "summary.json", "timeline.jsonl", "index.html"]);
+    let names: Vec<_> = texts
+        .iter()
+        .filter(|(_, text)| text.contains(cause))
+        .map(|(name, _)| name)
+        .collect();
+    assert_eq!(
+        names,
+        ["report.txt", "summary.json", "timeline.jsonl", "index.html"]
+    );
     let kind = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["kind"].clone();
-    assert_eq!(texts[2].1.lines().map(kind).collect::<Vec<_>>(), ["panic", "output", "failure"]);
+    assert_eq!(
+        texts[2].1.lines().map(kind).collect::<Vec<_>>(),
+        ["panic", "output", "failure"]
+    );
 }
 
 #[test]
 fn a_report_is_serializable_with_typed_locations() {
     let value = serde_json::to_value(failed()).unwrap();
-    assert_eq!(value["attempts"][0]["evidence"]["panics"][0]["location"]["line"], 7);
+    assert_eq!(
+        value["attempts"][0]["evidence"]["panics"][0]["location"]["line"],
+        7
+    );
 }
 
 #[test]
 fn the_locations_of_the_cause_come_first() {
-    let locations: Vec<_> = failed().locations().iter().map(Location::to_string).collect();
+    let locations: Vec<_> = failed()
+        .locations()
+        .iter()
+        .map(Location::to_string)
+        .collect();
     assert_eq!(locations, ["src/kv.rs:7:5", "tests/it.rs:3:9"]);
 }
 
 #[test]
 fn an_invalid_history_is_not_explained_by_a_wait() {
-    let (symptom, place) =
-        (Symptom { has_waited: true, ..Symptom::default() }, Place::of_reply("at src/kv.rs:7:5".to_owned()));
+    let (symptom, place) = (
+        Symptom {
+            has_waited: true,
+            ..Symptom::default()
+        },
+        Place::of_reply("at src/kv.rs:7:5".to_owned()),
+    );
     let mut attempt = Attempt {
-        evidence: Some(Evidence { symptom, place: Some(place), ..Evidence::default() }),
+        evidence: Some(Evidence {
+            symptom,
+            place: Some(place),
+            ..Evidence::default()
+        }),
         ..Attempt::default()
     };
-    assert_eq!(attempt.diagnosis().cause.map(|cause| cause.class()), Some(Class::Path));
-    attempt.evidence.as_mut().unwrap().symptom.is_invalid_history = true;
+    assert_eq!(
+        attempt.diagnosis().cause.map(|cause| cause.class()),
+        Some(Class::Path)
+    );
+    attempt
+        .evidence
+        .as_mut()
+        .unwrap()
+        .symptom
+        .is_invalid_history = true;
     assert_eq!(attempt.diagnosis().cause, None);
 }
 
 #[test]
 fn only_a_backtrace_that_the_message_repeats_is_dropped() {
-    let backtrace = [("a", "of kv.rs:7:5:"), ("a", "  0: f"), ("b", "  at kv.rs:7:5"), ("a", "  at kv.rs:7:5")];
-    let others = [("a", "members:"), ("a", "  x"), ("a", "  y"), ("a", "of kv.rs:8:5:"), ("a", "  at kv.rs:7:5")];
-    let output = backtrace.iter().chain(&others).map(|(node, text)| line(node, text)).collect();
-    let problem = Some(Problem::error("panicked at kv.rs:7:5:\nmembers:\n  x\n  y\n0: f\n  at kv.rs:7:5"));
-    let mut attempt = Attempt { problem, output, ..Attempt::default() };
+    let backtrace = [
+        ("a", "of kv.rs:7:5:"),
+        ("a", "  0: f"),
+        ("b", "  at kv.rs:7:5"),
+        ("a", "  at kv.rs:7:5"),
+    ];
+    let others = [
+        ("a", "members:"),
+        ("a", "  x"),
+        ("a", "  y"),
+        ("a", "of kv.rs:8:5:"),
+        ("a", "  at kv.rs:7:5"),
+    ];
+    let output = backtrace
+        .iter()
+        .chain(&others)
+        .map(|(node, text)| line(node, text))
+        .collect();
+    let problem = Some(Problem::error(
+        "panicked at kv.rs:7:5:\nmembers:\n  x\n  y\n0: f\n  at kv.rs:7:5",
+    ));
+    let mut attempt = Attempt {
+        problem,
+        output,
+        ..Attempt::default()
+    };
     attempt.drop_repeated_output();
-    let kept: Vec<_> = attempt.output.iter().map(|line| (&*line.node, &*line.text)).collect();
+    let kept: Vec<_> = attempt
+        .output
+        .iter()
+        .map(|line| (&*line.node, &*line.text))
+        .collect();
     assert_eq!(kept, [&backtrace[2..3], &others].concat());
 }
 
 #[test]
 fn the_panic_in_a_forbidden_warning_is_a_reported_one() {
     let mut report = failed();
-    let problem = Problem::Warned { lines: Vec::new(), hint: String::new(), locations: vec![at(8)] };
-    report.attempts[0] = Attempt { problem: Some(problem), evidence: None, ..report.attempts[0].clone() };
+    let problem = Problem::Warned {
+        lines: Vec::new(),
+        hint: String::new(),
+        locations: vec![at(8)],
+    };
+    report.attempts[0] = Attempt {
+        problem: Some(problem),
+        evidence: None,
+        ..report.attempts[0].clone()
+    };
     assert_eq!(report.locations(), [at(8)]);
 }
 
 /// A plain test with this symptom that failed after 100 s. Its node `api` has logged these lines, each at its second.
 fn with_log(symptom: Symptom, lines: &[(u64, &str)]) -> Report {
-    let (mut report, mut evidence) = (failed(), Evidence { symptom, ..Evidence::default() });
+    let (mut report, mut evidence) = (
+        failed(),
+        Evidence {
+            symptom,
+            ..Evidence::default()
+        },
+    );
     let attempt = &mut report.attempts[0];
-    attempt.output =
-        lines.iter().map(|(at, text)| Line { at: Duration::from_secs(*at), ..line("api", text) }).collect();
+    attempt.output = lines
+        .iter()
+        .map(|(at, text)| Line {
+            at: Duration::from_secs(*at),
+            ..line("api", text)
+        })
+        .collect();
     let (nodes, until) = (
-        &[Standing { ready_at: Duration::from_secs(1), ..Standing::of(NodeId::named("api")) }],
+        &[Standing {
+            ready_at: Duration::from_secs(1),
+            ..Standing::of(NodeId::named("api"))
+        }],
         Duration::from_secs(100),
     );
-    evidence.add_facts(Scene { nodes, output: &attempt.output, until, ..Scene::default() });
+    evidence.add_facts(Scene {
+        nodes,
+        output: &attempt.output,
+        until,
+        ..Scene::default()
+    });
     (attempt.evidence, attempt.bundle.page) = (Some(evidence), Some("index.html".into()));
     report
 }
 
 #[test]
 fn the_first_fact_begins_the_report_and_its_headline() {
-    let report = with_log(Symptom::default(), &[(0, "WARN no TLS"), (7, "ERROR no column"), (8, "ERROR 500")]);
-    let (result, fact) = (Rendered::of(&report), "unproven: `api` logged at 7.000s: no column");
+    let report = with_log(
+        Symptom::default(),
+        &[(0, "WARN no TLS"), (7, "ERROR no column"), (8, "ERROR 500")],
+    );
+    let (result, fact) = (
+        Rendered::of(&report),
+        "unproven: `api` logged at 7.000s: no column",
+    );
     assert_eq!(result.cause_text().lines().next(), Some(fact));
-    assert!(result.headline.starts_with(&format!("{fact}; test `elects` failed")), "{}", result.headline);
+    assert!(
+        result
+            .headline
+            .starts_with(&format!("{fact}; test `elects` failed")),
+        "{}",
+        result.headline
+    );
 }
 
 #[test]
@@ -151,8 +269,18 @@ fn without_a_fact_that_stands_out_the_failure_comes_first() {
 
 #[test]
 fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
-    let lines = [(5, "WARN early"), (35, "WARN rolled back"), (90, "WARN late")];
-    let mut report = with_log(Symptom { is_invalid_history: true, ..Symptom::default() }, &lines);
+    let lines = [
+        (5, "WARN early"),
+        (35, "WARN rolled back"),
+        (90, "WARN late"),
+    ];
+    let mut report = with_log(
+        Symptom {
+            is_invalid_history: true,
+            ..Symptom::default()
+        },
+        &lines,
+    );
     let (attempt, time) = (&mut report.attempts[0], Duration::from_secs);
     let row = |(kind, at)| Span {
         kind,
@@ -174,19 +302,47 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
     };
     attempt.bands = (10..100).step_by(10).map(band).collect();
     let text = Rendered::new(&report, true).details.text(Palette::Plain);
-    let parts = ["cut 10", "cut 20", "cut 40", "cut 50", "early", "rolled back", "late"];
-    assert_eq!(Vec::from_iter(parts.into_iter().filter(|it| text.contains(it))), ["cut 20", "cut 40", "rolled back"]);
+    let parts = [
+        "cut 10",
+        "cut 20",
+        "cut 40",
+        "cut 50",
+        "early",
+        "rolled back",
+        "late",
+    ];
+    assert_eq!(
+        Vec::from_iter(parts.into_iter().filter(|it| text.contains(it))),
+        ["cut 20", "cut 40", "rolled back"]
+    );
 }
 
 #[test]
 fn a_bundle_counts_all_lines_that_it_leaves_out() {
     let mut report = failed();
-    let gap = Line { kind: LineKind::Gap(700), ..line("", "dropped") };
-    report.attempts[0].output = vec![gap, line("a", "old"), line(&"a".repeat(4 << 20), "large"), line("a", "new")];
-    let texts =
-        bundle_texts::of(&report, &Run { executable: "it".to_owned(), is_retried: false, nextest_attempt: None });
+    let gap = Line {
+        kind: LineKind::Gap(700),
+        ..line("", "dropped")
+    };
+    report.attempts[0].output = vec![
+        gap,
+        line("a", "old"),
+        line(&"a".repeat(4 << 20), "large"),
+        line("a", "new"),
+    ];
+    let texts = bundle_texts::of(
+        &report,
+        &Run {
+            executable: "it".to_owned(),
+            is_retried: false,
+            nextest_attempt: None,
+        },
+    );
     for file in ["report.txt", "timeline.jsonl"] {
         let (_, text) = texts.iter().find(|(name, _)| name == file).unwrap();
-        assert!(text.contains(" 702 lines") && text.contains("new"), "{text}");
+        assert!(
+            text.contains(" 702 lines") && text.contains("new"),
+            "{text}"
+        );
     }
 }

@@ -6,7 +6,10 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
 fn refused<T>() -> io::Result<T> {
-    Err(io::Error::new(io::ErrorKind::Unsupported, "`network` needs Linux with the GNU C library"))
+    Err(io::Error::new(
+        io::ErrorKind::Unsupported,
+        "`network` needs Linux with the GNU C library",
+    ))
 }
 
 pub(crate) fn redirect_process(

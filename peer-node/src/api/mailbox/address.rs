@@ -16,7 +16,11 @@ pub enum Target {
     Name(String),
     /// A specific mailbox, which may be in any process. `home` is the id of that process, and `table` is the id of the
     /// mailbox table of one of its scopes.
-    Address { home: u128, table: u64, name: String },
+    Address {
+        home: u128,
+        table: u64,
+        name: String,
+    },
     /// A process on an Erlang node, given as a pid or as a registered name with a node name.
     Term(Term),
 }
@@ -59,13 +63,19 @@ impl From<&str> for Recipient {
 
 impl From<String> for Recipient {
     fn from(name: String) -> Self {
-        Self(Destination { target: Target::Name(name), build: None })
+        Self(Destination {
+            target: Target::Name(name),
+            build: None,
+        })
     }
 }
 
 impl<T> From<&Address<T>> for Recipient {
     fn from(address: &Address<T>) -> Self {
-        Self(Destination { target: address.target(), build: Some(address.build) })
+        Self(Destination {
+            target: address.target(),
+            build: Some(address.build),
+        })
     }
 }
 
@@ -101,18 +111,30 @@ pub struct Address<T> {
 impl<T> Address<T> {
     #[doc(hidden)]
     pub fn target(&self) -> Target {
-        Target::Address { home: self.home, table: self.table, name: self.name.clone() }
+        Target::Address {
+            home: self.home,
+            table: self.table,
+            name: self.name.clone(),
+        }
     }
 }
 
 impl<T> Clone for Address<T> {
     fn clone(&self) -> Self {
-        Self { home: self.home, build: self.build, table: self.table, name: self.name.clone(), of: PhantomData }
+        Self {
+            home: self.home,
+            build: self.build,
+            table: self.table,
+            name: self.name.clone(),
+            of: PhantomData,
+        }
     }
 }
 
 impl<T> fmt::Debug for Address<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Address").field("mailbox", &self.name).finish_non_exhaustive()
+        f.debug_struct("Address")
+            .field("mailbox", &self.name)
+            .finish_non_exhaustive()
     }
 }

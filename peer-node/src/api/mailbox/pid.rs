@@ -13,9 +13,11 @@ impl Target {
     /// recipient is that mailbox.
     pub fn of(term: Term) -> Self {
         match &term {
-            Term::Pid(pid) if pid.creation == 0 => {
-                PIDS.lock().get(pid.id as usize).cloned().unwrap_or(Self::Term(term))
-            }
+            Term::Pid(pid) if pid.creation == 0 => PIDS
+                .lock()
+                .get(pid.id as usize)
+                .cloned()
+                .unwrap_or(Self::Term(term)),
             _ => Self::Term(term),
         }
     }
@@ -34,18 +36,29 @@ impl<T> Address<T> {
     pub fn pid(&self) -> Pid {
         let target = self.target();
         let mut pids = PIDS.lock();
-        let at = pids.iter().position(|known| *known == target).unwrap_or_else(|| {
-            pids.push(target);
-            pids.len() - 1
-        });
+        let at = pids
+            .iter()
+            .position(|known| *known == target)
+            .unwrap_or_else(|| {
+                pids.push(target);
+                pids.len() - 1
+            });
         let id = u32::try_from(at).unwrap_or(u32::MAX);
-        Pid { node: Atom::new("nonode@nohost"), id, serial: 0, creation: 0 }
+        Pid {
+            node: Atom::new("nonode@nohost"),
+            id,
+            serial: 0,
+            creation: 0,
+        }
     }
 }
 
 /// Makes a process on an Erlang node the recipient.
 impl From<Pid> for Recipient {
     fn from(pid: Pid) -> Self {
-        Self(Destination { target: Target::Term(Term::Pid(pid)), build: None })
+        Self(Destination {
+            target: Target::Term(Term::Pid(pid)),
+            build: None,
+        })
     }
 }

@@ -20,7 +20,14 @@ pub fn is_negative(bytes: &[u8]) -> bool {
     let mut input = Input(bytes);
     while !is_err(input.0) {
         match input.token() {
-            Ok(Token::Some | Token::Variant { index: 0, name: "Ok", has_value: true }) => {}
+            Ok(
+                Token::Some
+                | Token::Variant {
+                    index: 0,
+                    name: "Ok",
+                    has_value: true,
+                },
+            ) => {}
             token => return matches!(token, Ok(Token::Bool(false) | Token::None)),
         }
     }
@@ -29,7 +36,10 @@ pub fn is_negative(bytes: &[u8]) -> bool {
 
 /// Shows the value in one line, much as `Debug` would. A long value ends with `..`.
 pub fn describe(bytes: &[u8]) -> String {
-    let mut description = Description { input: Input(bytes), text: String::new() };
+    let mut description = Description {
+        input: Input(bytes),
+        text: String::new(),
+    };
     if description.value(0).is_none() || description.text.len() > MAX_LENGTH {
         return format!("{}..", truncate::start(&description.text, MAX_LENGTH));
     }
@@ -68,7 +78,11 @@ impl Description<'_> {
             Token::Seq(count) => return self.list("[", count, item, "]"),
             Token::Map(count) => return self.list("{", count, entry, "}"),
             Token::Struct { count, .. } => return self.list("{ ", count, field, " }"),
-            Token::Variant { name, has_value: true, .. } => return self.list(&format!("{name}("), 1, item, ")"),
+            Token::Variant {
+                name,
+                has_value: true,
+                ..
+            } => return self.list(&format!("{name}("), 1, item, ")"),
             Token::Variant { name, .. } => name.to_owned(),
             Token::Unit => "()".to_owned(),
             Token::None => "None".to_owned(),
@@ -79,13 +93,21 @@ impl Description<'_> {
             Token::F64(value) => format!("{value:?}"),
             Token::Char(value) => format!("{value:?}"),
             Token::Str(text) => format!("{:?}", truncate::start(text, 2 * MAX_LENGTH)),
-            Token::Bytes(bytes) | Token::ByteList(bytes) => format!("{:?}", &bytes[..bytes.len().min(MAX_LENGTH)]),
+            Token::Bytes(bytes) | Token::ByteList(bytes) => {
+                format!("{:?}", &bytes[..bytes.len().min(MAX_LENGTH)])
+            }
         };
         self.text.push_str(&scalar);
         Some(())
     }
 
-    fn list(&mut self, open: &str, count: usize, part: impl Fn(&mut Self) -> Option<()>, close: &str) -> Option<()> {
+    fn list(
+        &mut self,
+        open: &str,
+        count: usize,
+        part: impl Fn(&mut Self) -> Option<()>,
+        close: &str,
+    ) -> Option<()> {
         self.text.push_str(open);
         for position in 0..count {
             if self.text.len() > MAX_LENGTH {

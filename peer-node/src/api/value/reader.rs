@@ -47,7 +47,11 @@ pub(super) struct Doubts {
 }
 
 impl Doubts {
-    pub(super) const NONE: Self = Self { has_untyped_read: false, has_unknown_name: false, may_be_shifted: false };
+    pub(super) const NONE: Self = Self {
+        has_untyped_read: false,
+        has_unknown_name: false,
+        may_be_shifted: false,
+    };
 }
 
 pub(super) struct Reader<'de> {
@@ -83,7 +87,11 @@ impl<'de> Reader<'de> {
     }
 
     pub(super) fn finish(&self) -> Result<Doubts> {
-        if self.input.0.is_empty() { Ok(self.doubts) } else { Err(damaged()) }
+        if self.input.0.is_empty() {
+            Ok(self.doubts)
+        } else {
+            Err(damaged())
+        }
     }
 
     /// Returns the reader for another attempt, if an option has got a `Some(None)` whose content it does not read as
@@ -95,11 +103,17 @@ impl<'de> Reader<'de> {
         let refusing = self.refusing_option?;
         let mut flat_options = self.flat_options.clone();
         flat_options.push(refusing);
-        Some(Self { flat_options, ..Self::new(bytes, self.presentation) })
+        Some(Self {
+            flat_options,
+            ..Self::new(bytes, self.presentation)
+        })
     }
 
     fn is_json(&self) -> bool {
-        !matches!(self.presentation, Presentation::Exact | Presentation::ByPosition)
+        !matches!(
+            self.presentation,
+            Presentation::Exact | Presentation::ByPosition
+        )
     }
 
     fn is_by_position(&self) -> bool {
@@ -107,7 +121,9 @@ impl<'de> Reader<'de> {
     }
 
     fn next_with_some(&mut self) -> Result<Token<'de>> {
-        let Some(token) = self.pending else { return self.input.token() };
+        let Some(token) = self.pending else {
+            return self.input.token();
+        };
         self.pending = None;
         Ok(token)
     }
@@ -151,7 +167,11 @@ impl<'de> Reader<'de> {
             Token::Bytes(bytes) if self.is_json() => (Layout::Bytes(bytes), bytes.len()),
             Token::Map(count) => (Layout::Entries, count),
             Token::Struct { count, .. } => (Layout::Fields, count),
-            Token::Variant { name, has_value: true, .. } => (Layout::Variant(name), 1),
+            Token::Variant {
+                name,
+                has_value: true,
+                ..
+            } => (Layout::Variant(name), 1),
             _ if self.is_json() => return scalars::visit_as_json(token, visitor),
             _ => return scalars::visit(token, visitor),
         };
@@ -161,19 +181,28 @@ impl<'de> Reader<'de> {
     fn visit_untyped<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
         let token = match self.presentation {
             Presentation::Usual | Presentation::UsualWithoutSome => self.next()?,
-            Presentation::Json | Presentation::JsonWithoutSome => return self.deserialize_str(visitor),
+            Presentation::Json | Presentation::JsonWithoutSome => {
+                return self.deserialize_str(visitor);
+            }
             Presentation::Exact | Presentation::ByPosition => self.next_with_some()?,
         };
         self.visit(token, visitor)
     }
 
-    fn visit_sequence<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value> {
+    fn visit_sequence<V: Visitor<'de>>(
+        &mut self,
+        token: Token<'de>,
+        visitor: V,
+    ) -> Result<V::Value> {
         match token {
             Token::Bytes(bytes) | Token::ByteList(bytes) if byte_vec::is_visitor::<V>() => {
                 byte_vec::visit::<V, _>(bytes)
             }
             Token::Bytes(bytes) => self.visit(Token::ByteList(bytes), visitor),
-            Token::Struct { count, has_skips: false } if self.is_by_position() => {
+            Token::Struct {
+                count,
+                has_skips: false,
+            } if self.is_by_position() => {
                 Parts::new(self, Layout::FieldValues(&[]), count).visit(visitor)
             }
             _ => self.visit(token, visitor),
@@ -301,8 +330,16 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         self.deserialize_unit(visitor)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value> {
-        if name == RAW_JSON { self.deserialize_map(visitor) } else { visitor.visit_newtype_struct(self) }
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &str,
+        visitor: V,
+    ) -> Result<V::Value> {
+        if name == RAW_JSON {
+            self.deserialize_map(visitor)
+        } else {
+            visitor.visit_newtype_struct(self)
+        }
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -314,7 +351,12 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         self.deserialize_seq(visitor)
     }
 
-    fn deserialize_tuple_struct<V: Visitor<'de>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value> {
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        _: usize,
+        visitor: V,
+    ) -> Result<V::Value> {
         self.deserialize_seq(visitor)
     }
 
@@ -323,19 +365,33 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         self.visit(token, visitor)
     }
 
-    fn deserialize_struct<V: Visitor<'de>>(self, name: &str, fields: Names, visitor: V) -> Result<V::Value> {
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value> {
         match self.next()? {
             Token::Struct { count, has_skips } if self.is_by_position() => {
                 self.doubts.may_be_shifted |= self.input.is_tag_of(name);
                 let is_complete = !has_skips && count == fields.len();
-                let layout = if is_complete { Layout::FieldValues(fields) } else { Layout::RenamedFields(fields) };
+                let layout = if is_complete {
+                    Layout::FieldValues(fields)
+                } else {
+                    Layout::RenamedFields(fields)
+                };
                 Parts::new(self, layout, count).visit(visitor)
             }
             token => self.visit(token, visitor),
         }
     }
 
-    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, variants: Names, visitor: V) -> Result<V::Value> {
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &str,
+        variants: Names,
+        visitor: V,
+    ) -> Result<V::Value> {
         let token = self.next()?;
         match Variant::begin(self, token, variants)? {
             Some(variant) => visitor.visit_enum(variant),

@@ -22,7 +22,9 @@ use super::error::{Result, ValueError};
 pub const MAX_DEPTH: usize = 512;
 
 pub(super) fn too_deep() -> ValueError {
-    ValueError::new(format_args!("the value is nested more than {MAX_DEPTH} levels deep"))
+    ValueError::new(format_args!(
+        "the value is nested more than {MAX_DEPTH} levels deep"
+    ))
 }
 
 pub(super) mod tag {
@@ -100,7 +102,9 @@ pub(super) struct Input<'de>(pub(super) &'de [u8]);
 
 impl<'de> Input<'de> {
     pub(super) fn token(&mut self) -> Result<Token<'de>> {
-        let &[tag, ref rest @ ..] = self.0 else { return Err(damaged()) };
+        let &[tag, ref rest @ ..] = self.0 else {
+            return Err(damaged());
+        };
         self.0 = rest;
 
         Ok(match tag {
@@ -109,8 +113,14 @@ impl<'de> Input<'de> {
             tag::SOME => Token::Some,
             tag::FALSE => Token::Bool(false),
             tag::TRUE => Token::Bool(true),
-            tag::U8..=tag::U128 => Token::Unsigned { value: self.number()?, tag },
-            tag::I8..=tag::I128 => Token::Signed { value: from_zigzag(self.number()?), tag },
+            tag::U8..=tag::U128 => Token::Unsigned {
+                value: self.number()?,
+                tag,
+            },
+            tag::I8..=tag::I128 => Token::Signed {
+                value: from_zigzag(self.number()?),
+                tag,
+            },
             tag::F32 => Token::F32(f32::from_le_bytes(self.array()?)),
             tag::F64 => Token::F64(f64::from_le_bytes(self.array()?)),
             tag::CHAR => Token::Char(char::from_u32(narrow(self.number()?)?).ok_or_else(damaged)?),
@@ -119,11 +129,21 @@ impl<'de> Input<'de> {
             tag::BYTE_LIST => Token::ByteList(self.bytes()?),
             tag::SEQ => Token::Seq(self.count()?),
             tag::MAP => Token::Map(self.count()?),
-            tag::STRUCT => Token::Struct { count: self.count()?, has_skips: false },
-            tag::STRUCT_WITH_SKIPS => Token::Struct { count: self.count()?, has_skips: true },
+            tag::STRUCT => Token::Struct {
+                count: self.count()?,
+                has_skips: false,
+            },
+            tag::STRUCT_WITH_SKIPS => Token::Struct {
+                count: self.count()?,
+                has_skips: true,
+            },
             tag::UNIT_VARIANT | tag::VARIANT => {
                 let index = narrow(self.number()?)?;
-                Token::Variant { index, name: self.text()?, has_value: tag == tag::VARIANT }
+                Token::Variant {
+                    index,
+                    name: self.text()?,
+                    has_value: tag == tag::VARIANT,
+                }
             }
             _ => return Err(damaged()),
         })
@@ -141,7 +161,8 @@ impl<'de> Input<'de> {
 
     /// Whether the next field is the one that `#[serde(tag)]` adds to the struct `name`.
     pub(super) fn is_tag_of(mut self, name: &str) -> bool {
-        matches!(self.field(), Ok(Some(_))) && self.token().is_ok_and(|value| value == Token::Str(name))
+        matches!(self.field(), Ok(Some(_)))
+            && self.token().is_ok_and(|value| value == Token::Str(name))
     }
 
     /// Whether JSON would write the next value as `null`: it is `None` or `()`, inside any number of `Some`s.
@@ -172,11 +193,17 @@ impl<'de> Input<'de> {
     /// Each item takes at least one byte, so a damaged count cannot cause a large allocation.
     fn count(&mut self) -> Result<usize> {
         let count = u32::from_le_bytes(self.array()?) as usize;
-        if count <= self.0.len() { Ok(count) } else { Err(damaged()) }
+        if count <= self.0.len() {
+            Ok(count)
+        } else {
+            Err(damaged())
+        }
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        let Some((array, rest)) = self.0.split_first_chunk() else { return Err(damaged()) };
+        let Some((array, rest)) = self.0.split_first_chunk() else {
+            return Err(damaged());
+        };
         self.0 = rest;
         Ok(*array)
     }

@@ -51,7 +51,11 @@ impl<'out> Writer<'out> {
 
     fn descend(&mut self, levels: usize) -> Result<()> {
         self.depth += levels;
-        if self.depth > MAX_DEPTH { Err(too_deep()) } else { Ok(()) }
+        if self.depth > MAX_DEPTH {
+            Err(too_deep())
+        } else {
+            Ok(())
+        }
     }
 
     fn nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
@@ -66,7 +70,12 @@ impl<'out> Writer<'out> {
         self.descend(levels)?;
         let start = self.out.len();
         self.out.extend_from_slice(&[tag, 0, 0, 0, 0]);
-        Ok(Compound { writer: self, start, levels, count: 0 })
+        Ok(Compound {
+            writer: self,
+            start,
+            levels,
+            count: 0,
+        })
     }
 }
 
@@ -189,12 +198,24 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
         self.nested(value)
     }
 
-    fn serialize_tuple_variant(self, _: &str, index: u32, name: &str, _: usize) -> Result<Compound<'a, 'out>> {
+    fn serialize_tuple_variant(
+        self,
+        _: &str,
+        index: u32,
+        name: &str,
+        _: usize,
+    ) -> Result<Compound<'a, 'out>> {
         self.variant(tag::VARIANT, index, name);
         self.begin(tag::SEQ, 2)
     }
 
-    fn serialize_struct_variant(self, _: &str, index: u32, name: &str, _: usize) -> Result<Compound<'a, 'out>> {
+    fn serialize_struct_variant(
+        self,
+        _: &str,
+        index: u32,
+        name: &str,
+        _: usize,
+    ) -> Result<Compound<'a, 'out>> {
         self.variant(tag::VARIANT, index, name);
         self.begin(tag::STRUCT, 2)
     }
@@ -250,7 +271,10 @@ impl Compound<'_, '_> {
 
     fn finish(self) -> Result<()> {
         let Ok(count) = u32::try_from(self.count) else {
-            return Err(ValueError::new(format_args!("a collection has more than {} items", u32::MAX)));
+            return Err(ValueError::new(format_args!(
+                "a collection has more than {} items",
+                u32::MAX
+            )));
         };
         self.writer.out[self.start + 1..self.start + 5].copy_from_slice(&count.to_le_bytes());
         self.writer.depth -= self.levels;
@@ -286,7 +310,11 @@ macro_rules! write_fields {
             type Ok = ();
             type Error = ValueError;
 
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result<()> {
+            fn serialize_field<T: Serialize + ?Sized>(
+                &mut self,
+                name: &str,
+                value: &T,
+            ) -> Result<()> {
                 self.writer.name(name);
                 self.item(value)
             }

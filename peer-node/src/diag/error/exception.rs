@@ -109,7 +109,11 @@ impl fmt::Display for Exception {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.text {
             Some(text) => f.write_str(text),
-            None => write!(f, "exception {}: {}\nstack: {}", self.class, self.reason, self.stack),
+            None => write!(
+                f,
+                "exception {}: {}\nstack: {}",
+                self.class, self.reason, self.stack
+            ),
         }
     }
 }

@@ -35,10 +35,22 @@ impl Frames {
 }
 
 fn is_caught(frames: &[StackFrame]) -> bool {
-    let is_catch = |frame: &StackFrame| ["catch_unwind", "__rust_try"].iter().any(|part| frame.function.contains(part));
-    let Some(catch) = frames.iter().position(is_catch) else { return false };
-    let is_std = |file: &str| ["core", "std", "alloc"].iter().any(|part| file.contains(&format!("/library/{part}/")));
-    let caller = frames[catch..].iter().find(|frame| frame.location.as_ref().is_some_and(|it| !is_std(&it.file)));
+    let is_catch = |frame: &StackFrame| {
+        ["catch_unwind", "__rust_try"]
+            .iter()
+            .any(|part| frame.function.contains(part))
+    };
+    let Some(catch) = frames.iter().position(is_catch) else {
+        return false;
+    };
+    let is_std = |file: &str| {
+        ["core", "std", "alloc"]
+            .iter()
+            .any(|part| file.contains(&format!("/library/{part}/")))
+    };
+    let caller = frames[catch..]
+        .iter()
+        .find(|frame| frame.location.as_ref().is_some_and(|it| !is_std(&it.file)));
     caller.is_some_and(StackFrame::is_of_user)
 }
 
@@ -59,16 +71,33 @@ mod tests {
         let frames = |frames: &[(&str, &str)]| {
             let frame = |(function, location): &(&str, &str)| match *location {
                 "" => StackFrame::of_library((*function).to_owned()),
-                _ => StackFrame::at((*function).to_owned(), Location::parse(location).unwrap(), ""),
+                _ => StackFrame::at(
+                    (*function).to_owned(),
+                    Location::parse(location).unwrap(),
+                    "",
+                ),
             };
             frames.iter().map(frame).collect::<Vec<_>>()
         };
-        let [apply, serve] = [("kv::apply", "src/kv.rs:1:1"), ("kv::serve", "src/kv.rs:2:2")];
-        let catch =
-            [("std::panicking::catch_unwind::do_call", std), ("__rust_try", ""), ("std::panic::catch_unwind", std)];
-        let task = ("poll_future", "/registry/src/tokio-1.0.0/src/runtime/task/harness.rs:1:1");
-        assert!(is_caught(&frames(&[&[apply][..], &catch, &[serve], &catch, &[task]].concat())));
-        assert!(!is_caught(&frames(&[&[apply, serve][..], &catch, &[task, serve]].concat())));
+        let [apply, serve] = [
+            ("kv::apply", "src/kv.rs:1:1"),
+            ("kv::serve", "src/kv.rs:2:2"),
+        ];
+        let catch = [
+            ("std::panicking::catch_unwind::do_call", std),
+            ("__rust_try", ""),
+            ("std::panic::catch_unwind", std),
+        ];
+        let task = (
+            "poll_future",
+            "/registry/src/tokio-1.0.0/src/runtime/task/harness.rs:1:1",
+        );
+        assert!(is_caught(&frames(
+            &[&[apply][..], &catch, &[serve], &catch, &[task]].concat()
+        )));
+        assert!(!is_caught(&frames(
+            &[&[apply, serve][..], &catch, &[task, serve]].concat()
+        )));
         assert!(!is_caught(&frames(&[&[apply, serve][..], &catch].concat())));
         assert!(!is_caught(&frames(&[apply, serve])));
     }

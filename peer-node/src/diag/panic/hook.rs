@@ -58,7 +58,9 @@ pub(super) fn catch(message: &str) -> Option<Record> {
     let own = thread::current().id();
     let mut records = RECORDS.lock();
     let found = |record: &Record| record.message == message && !record.is_caught;
-    let of_own = records.iter().rposition(|record| record.thread == own && found(record));
+    let of_own = records
+        .iter()
+        .rposition(|record| record.thread == own && found(record));
     let at = of_own.or_else(|| records.iter().rposition(found))?;
     let record = &mut records[at];
     record.is_caught = true;
@@ -72,22 +74,37 @@ pub fn when_and_where(message: &str) -> Option<(SystemTime, String)> {
 
 /// Describes the most recent panic, with its source location and its message.
 pub fn last() -> Option<String> {
-    RECORDS.lock().back().map(|record| format!("panicked at {}: {}", record.location, record.message))
+    RECORDS
+        .lock()
+        .back()
+        .map(|record| format!("panicked at {}: {}", record.location, record.message))
 }
 
 /// The backtrace of the panic with this number, or an empty string if newer panics have evicted its record. If `number`
 /// is [`LIST`], returns a list of all recorded panics instead.
 pub fn backtrace(number: u64) -> String {
     if number == LIST {
-        return RECORDS.lock().iter().map(|it| Listed::line(it.number, it.at, &it.location, &it.message)).collect();
+        return RECORDS
+            .lock()
+            .iter()
+            .map(|it| Listed::line(it.number, it.at, &it.location, &it.message))
+            .collect();
     }
-    let frames = RECORDS.lock().iter().find(|record| record.number == number).map(|record| record.frames.clone());
+    let frames = RECORDS
+        .lock()
+        .iter()
+        .find(|record| record.number == number)
+        .map(|record| record.frames.clone());
     frames.map(|frames| frames.own()).unwrap_or_default()
 }
 
 /// Whether the user's code caught the most recent panic at `location`, and continued to run.
 pub fn is_caught(location: &str) -> bool {
-    let frames = RECORDS.lock().iter().rfind(|record| record.location == location).map(|record| record.frames.clone());
+    let frames = RECORDS
+        .lock()
+        .iter()
+        .rfind(|record| record.location == location)
+        .map(|record| record.frames.clone());
     frames.is_some_and(|frames| frames.is_caught())
 }
 
@@ -131,7 +148,11 @@ impl RecordingHook {
         // The `take_hook` above has restored the default hook, so a second `take_hook` returns the default hook for
         // comparison.
         let is_default = std::ptr::eq(&raw const *previous, &raw const *take_hook());
-        let hook = Self { output, previous, is_default };
+        let hook = Self {
+            output,
+            previous,
+            is_default,
+        };
         set_hook(Box::new(move |info| hook.panicked(info)));
     }
 
@@ -140,7 +161,9 @@ impl RecordingHook {
         // the backtrace may block, and the state could change meanwhile.
         failure::met();
         let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, true_time());
-        let location = info.location().map_or_else(|| UNKNOWN.to_owned(), ToString::to_string);
+        let location = info
+            .location()
+            .map_or_else(|| UNKNOWN.to_owned(), ToString::to_string);
         let message = payload::message(info.payload());
         let is_printed = self.is_default && matches!(self.output, PanicOutput::Print);
         let has_backtrace = is_printed && frames::asked().is_some();
@@ -152,10 +175,21 @@ impl RecordingHook {
         if is_printed {
             // Print the message first, because capturing the backtrace may block.
             let thread = thread::current();
-            print(&format!("thread '{}' panicked at {location}:\n{message}\n", thread.name().unwrap_or("<unnamed>")));
+            print(&format!(
+                "thread '{}' panicked at {location}:\n{message}\n",
+                thread.name().unwrap_or("<unnamed>")
+            ));
         }
         let frames = Frames::capture();
-        let record = Record { number, at, thread: thread::current().id(), message, location, frames, is_caught: false };
+        let record = Record {
+            number,
+            at,
+            thread: thread::current().id(),
+            message,
+            location,
+            frames,
+            is_caught: false,
+        };
         // In these cases the process aborts right after this hook, so no failure report can show the panic.
         let aborts = cfg!(panic = "abort") || ABORTING.contains(&&*record.message);
         let is_kept = matches!(self.output, PanicOutput::Capture(keep) if !aborts && keep(&record));
@@ -217,7 +251,10 @@ static PRINTED: Condvar = Condvar::new();
 /// the printing, so that the panicking thread can continue.
 fn print_backtrace(location: String, frames: Frames, aborts: bool) {
     let run = move || {
-        print(&format!("{BACKTRACE_OF}{location}:\n{}\n", frames.asked().unwrap_or_default()));
+        print(&format!(
+            "{BACKTRACE_OF}{location}:\n{}\n",
+            frames.asked().unwrap_or_default()
+        ));
         *PRINTING.lock() -= 1;
         PRINTED.notify_all();
     };

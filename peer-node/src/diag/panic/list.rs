@@ -25,7 +25,11 @@ pub struct Listed<'a> {
 
 impl<'a> Listed<'a> {
     pub(super) fn line(number: u64, at: SystemTime, location: &str, message: &str) -> String {
-        let [at, now] = [at, true_time()].map(|time| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros());
+        let [at, now] = [at, true_time()].map(|time| {
+            time.duration_since(UNIX_EPOCH)
+                .unwrap_or_default()
+                .as_micros()
+        });
         let message = truncate::start(message.lines().next().unwrap_or_default(), LONGEST);
         format!("{number}\t{at}\t{now}\t{location}\t{message}\n")
     }
@@ -34,10 +38,18 @@ impl<'a> Listed<'a> {
     pub fn parse(line: &'a str, asked: SystemTime) -> Option<Self> {
         let mut fields = line.splitn(5, '\t');
         let mut number = || fields.next()?.parse::<u64>().ok();
-        let (number, at, written) = (number()?, Duration::from_micros(number()?), Duration::from_micros(number()?));
+        let (number, at, written) = (
+            number()?,
+            Duration::from_micros(number()?),
+            Duration::from_micros(number()?),
+        );
         // `written` is the time at which the node wrote this line. It comes from the node's clock, which may differ
         // from the local clock. So clamp it to the period between the request and now.
-        let since = UNIX_EPOCH.checked_add(written)?.max(asked).elapsed().unwrap_or_default();
+        let since = UNIX_EPOCH
+            .checked_add(written)?
+            .max(asked)
+            .elapsed()
+            .unwrap_or_default();
         Some(Self {
             number,
             age: written.saturating_sub(at) + since,

@@ -76,15 +76,25 @@ impl RemotePanic {
     /// Creates a panic whose backtrace the node has already sent.
     #[doc(hidden)]
     pub fn with_backtrace(message: String, location: String, backtrace: String) -> Self {
-        Self { message, location, number: None, backtrace: Some(Arc::new(LazyLock::new(Box::new(|| backtrace)))) }
+        Self {
+            message,
+            location,
+            number: None,
+            backtrace: Some(Arc::new(LazyLock::new(Box::new(|| backtrace)))),
+        }
     }
 
     /// Makes the backtrace lazy: the first read calls `fetch` with the number of the panic's record in the node.
     #[doc(hidden)]
-    pub fn fetch_with(&mut self, fetch: impl FnOnce(u64) -> String + Send + 'static) -> Option<Weak<RemoteBacktrace>> {
+    pub fn fetch_with(
+        &mut self,
+        fetch: impl FnOnce(u64) -> String + Send + 'static,
+    ) -> Option<Weak<RemoteBacktrace>> {
         let number = self.number?;
         let fetch = AssertUnwindSafe(move || fetch(number));
-        let backtrace = self.backtrace.insert(Arc::new(LazyLock::new(Box::new(fetch))));
+        let backtrace = self
+            .backtrace
+            .insert(Arc::new(LazyLock::new(Box::new(fetch))));
         Some(Arc::downgrade(backtrace))
     }
 }
@@ -92,7 +102,8 @@ impl RemotePanic {
 /// Compares number, location and message, but not the backtrace.
 impl PartialEq for RemotePanic {
     fn eq(&self, other: &Self) -> bool {
-        (self.number, &self.location, &self.message) == (other.number, &other.location, &other.message)
+        (self.number, &self.location, &self.message)
+            == (other.number, &other.location, &other.message)
     }
 }
 
@@ -123,5 +134,13 @@ pub fn caught_at(payload: Box<dyn Any + Send>) -> (RemotePanic, SystemTime) {
         Some(record) => (record.location, Some(record.number), record.at),
         None => (UNKNOWN.to_owned(), None, true_time()),
     };
-    (RemotePanic { message, location, number, backtrace: None }, at)
+    (
+        RemotePanic {
+            message,
+            location,
+            number,
+            backtrace: None,
+        },
+        at,
+    )
 }

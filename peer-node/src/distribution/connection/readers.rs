@@ -52,8 +52,12 @@ struct Readers {
 pub(crate) async fn read(stream: Arc<TcpStream>, consumer: Consumer) -> io::Result<String> {
     let arrivals = Arrivals::new(&stream)?;
     let (ended, why) = oneshot::channel();
-    let readers =
-        Arc::new(Readers { stream, arrivals, consumer: Mutex::new(Some((consumer, ended))), busy: Mutex::new(()) });
+    let readers = Arc::new(Readers {
+        stream,
+        arrivals,
+        consumer: Mutex::new(Some((consumer, ended))),
+        busy: Mutex::new(()),
+    });
     for readers in [Arc::clone(&readers), readers] {
         threads::spawn_for_calls("peer-dist", move || readers.run())?;
     }
@@ -64,7 +68,9 @@ impl Readers {
     fn run(&self) {
         let mut chunk = vec![0; CHUNK];
         loop {
-            let Ok(is_ending) = self.arrivals.wait(&self.stream) else { continue };
+            let Ok(is_ending) = self.arrivals.wait(&self.stream) else {
+                continue;
+            };
             let busy = self.busy.try_lock();
             MAY_DEFER.set(busy.is_some());
             let read = self.consume(&mut chunk);

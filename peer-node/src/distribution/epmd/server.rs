@@ -42,7 +42,9 @@ static SHARED: Mutex<Weak<Server>> = Mutex::new(Weak::new());
 /// Makes the shared EPMD also listen on `ip`, because Erlang looks for a node's EPMD at the address of the node's host.
 /// Does nothing if `port` is not the port of the shared EPMD.
 pub(crate) async fn extend(port: u16, ip: IpAddr) -> io::Result<()> {
-    let Some(server) = SHARED.lock().upgrade().filter(|server| server.port == port) else { return Ok(()) };
+    let Some(server) = SHARED.lock().upgrade().filter(|server| server.port == port) else {
+        return Ok(());
+    };
     let mut addresses = server.addresses.lock().await;
     if !addresses.contains(&ip) {
         accept(&server, TcpListener::bind((ip, port)).await?);
@@ -69,13 +71,22 @@ pub(crate) async fn start() -> io::Result<Server> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let port = listener.local_addr()?.port();
     let addresses = vec![Ipv4Addr::LOCALHOST.into()].into();
-    let server = Server { port, names: Names::default(), addresses, stop: watch::channel(false).0 };
+    let server = Server {
+        port,
+        names: Names::default(),
+        addresses,
+        stop: watch::channel(false).0,
+    };
     accept(&server, listener);
     Ok(server)
 }
 
 fn accept(server: &Server, listener: TcpListener) {
-    let (port, names, stopped) = (server.port, Arc::clone(&server.names), server.stop.subscribe());
+    let (port, names, stopped) = (
+        server.port,
+        Arc::clone(&server.names),
+        server.stop.subscribe(),
+    );
     io_thread::spawn(async move {
         let mut until = stopped.clone();
         loop {
@@ -101,19 +112,30 @@ fn accept(server: &Server, listener: TcpListener) {
 }
 
 async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
-    let Some(request) = io_thread::within(Deadline::after(EPMD), socket::read(stream)).await else { return Ok(()) };
+    let Some(request) = io_thread::within(Deadline::after(EPMD), socket::read(stream)).await else {
+        return Ok(());
+    };
     let request = request?;
     match request.split_first() {
         Some((&REGISTER, registration)) => return register(stream, registration, names).await,
         Some((&FIND, name)) => {
-            let answer =
-                names.lock().get(name).map(|node| [&[FOUND, 0][..], &node.port.to_be_bytes(), &node.rest].concat());
+            let answer = names
+                .lock()
+                .get(name)
+                .map(|node| [&[FOUND, 0][..], &node.port.to_be_bytes(), &node.rest].concat());
             socket::write_all(stream, &answer.unwrap_or_else(|| vec![FOUND, 1])).await
         }
         Some((&LIST, _)) => {
             let mut answer = u32::from(port).to_be_bytes().to_vec();
             for (name, node) in &*names.lock() {
-                answer.extend(format!("name {} at port {}\n", String::from_utf8_lossy(name), node.port).bytes());
+                answer.extend(
+                    format!(
+                        "name {} at port {}\n",
+                        String::from_utf8_lossy(name),
+                        node.port
+                    )
+                    .bytes(),
+                );
             }
             socket::write_all(stream, &answer).await
         }
@@ -123,9 +145,14 @@ async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
 
 /// Registers a node name, and keeps it registered until the client closes the connection.
 async fn register(stream: &TcpStream, registration: &[u8], names: &Names) -> io::Result<()> {
-    let Some((name, node)) = parse_registration(registration) else { return Ok(()) };
+    let Some((name, node)) = parse_registration(registration) else {
+        return Ok(());
+    };
     let creation = handshake::creation();
-    let is_long = node.rest.get(2..4).is_some_and(|highest| highest >= &VERSION.to_be_bytes()[..]);
+    let is_long = node
+        .rest
+        .get(2..4)
+        .is_some_and(|highest| highest >= &VERSION.to_be_bytes()[..]);
     let is_free = {
         let mut names = names.lock();
         let is_free = !names.contains_key(&name);
@@ -156,7 +183,10 @@ fn parse_registration(registration: &[u8]) -> Option<(Vec<u8>, RegisteredNode)> 
     let name = name.get(..u16::from_be_bytes(*length).into())?;
     // Reject whitespace in names, because EPMD's name list has one line per name.
     let is_plain = !name.is_empty() && !name.iter().any(u8::is_ascii_whitespace);
-    let node = RegisteredNode { port: u16::from_be_bytes(*port), rest: rest.to_vec() };
+    let node = RegisteredNode {
+        port: u16::from_be_bytes(*port),
+        rest: rest.to_vec(),
+    };
     is_plain.then(|| (name.to_vec(), node))
 }
 
@@ -183,7 +213,9 @@ mod tests {
             assert!(epmd::register(address, "first", 1235).await?.is_some());
             Ok::<(), io::Error>(())
         };
-        peer_base::util::threads::block_on(io_thread::run(test)).unwrap().unwrap();
+        peer_base::util::threads::block_on(io_thread::run(test))
+            .unwrap()
+            .unwrap();
     }
 
     #[test]

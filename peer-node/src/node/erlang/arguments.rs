@@ -52,10 +52,18 @@ impl CommandLine {
     /// Parses the process arguments. Returns `None` if they do not start an OTP peer.
     pub(super) fn find(args: &[OsString]) -> Option<Self> {
         let text = |at: usize| args.get(at).and_then(|arg| arg.to_str());
-        let user = (1..args.len()).rev().find(|at| text(*at) == Some("-user") && text(at + 1) == Some("peer"))?;
+        let user = (1..args.len())
+            .rev()
+            .find(|at| text(*at) == Some("-user") && text(at + 1) == Some("peer"))?;
         let words_from = |first: usize| (first..).map_while(text).take_while(|word| !is_flag(word));
         let (flags, program, consumed) = Default::default();
-        let mut found = Self { flags, connect: Connect::StandardIo, control: None, args: program, consumed };
+        let mut found = Self {
+            flags,
+            connect: Connect::StandardIo,
+            control: None,
+            args: program,
+            consumed,
+        };
         let mut at = 1;
         while at < args.len() {
             let flag = text(at).unwrap_or_default();
@@ -82,7 +90,10 @@ impl CommandLine {
                     found.control = pid(value);
                     match port.filter(|_| found.control.is_none()) {
                         Some(port) => {
-                            found.connect = Connect::Tcp { addresses: addresses(value, port), heartbeat: false };
+                            found.connect = Connect::Tcp {
+                                addresses: addresses(value, port),
+                                heartbeat: false,
+                            };
                             2
                         }
                         None => 1,
@@ -98,8 +109,14 @@ impl CommandLine {
                 },
             };
             let end = (at + values + 1).min(args.len());
-            let values = args[at + 1..end].iter().map(|value| value.to_string_lossy().into_owned()).collect();
-            found.flags.push(Flag { name: flag.to_owned(), values });
+            let values = args[at + 1..end]
+                .iter()
+                .map(|value| value.to_string_lossy().into_owned())
+                .collect();
+            found.flags.push(Flag {
+                name: flag.to_owned(),
+                values,
+            });
             found.consumed.extend(at..end);
             at = end;
         }
@@ -109,7 +126,10 @@ impl CommandLine {
 
 /// Decodes a pid from a base64-encoded Erlang term.
 fn pid(text: &str) -> Option<Pid> {
-    Term::from_binary(&BASE64_STANDARD.decode(text).ok()?).ok()?.get().ok()
+    Term::from_binary(&BASE64_STANDARD.decode(text).ok()?)
+        .ok()?
+        .get()
+        .ok()
 }
 
 /// Parses the origin's comma-separated list of IP addresses, and adds `port` to each. Entries that are not valid IP
@@ -129,23 +149,38 @@ mod tests {
 
     #[test]
     fn the_arguments_of_erl_are_separated_from_those_of_the_program() {
-        let tcp =
-            "db -sname a@localhost -detached -noinput -user peer -origin 127.0.0.1,fe80:: 4000 -env A b --port 5 x";
+        let tcp = "db -sname a@localhost -detached -noinput -user peer -origin 127.0.0.1,fe80:: 4000 -env A b --port 5 x";
         let tcp = found(tcp).unwrap();
         assert_eq!(tcp.flags[0].values, ["a@localhost"]);
-        let addresses = vec!["127.0.0.1:4000".parse().unwrap(), "[fe80::]:4000".parse().unwrap()];
-        assert_eq!(tcp.connect, Connect::Tcp { addresses, heartbeat: false });
+        let addresses = vec![
+            "127.0.0.1:4000".parse().unwrap(),
+            "[fe80::]:4000".parse().unwrap(),
+        ];
+        assert_eq!(
+            tcp.connect,
+            Connect::Tcp {
+                addresses,
+                heartbeat: false
+            }
+        );
         assert_eq!(tcp.args, ["--port", "5", "x"]);
         assert_eq!(tcp.flags[5].values, ["A", "b"]);
         assert_eq!(tcp.consumed, (1..13).collect::<Vec<_>>());
         let standard_io = found("db -user peer -setcookie c").unwrap();
-        assert_eq!((standard_io.connect, standard_io.args.len()), (Connect::StandardIo, 0));
+        assert_eq!(
+            (standard_io.connect, standard_io.args.len()),
+            (Connect::StandardIo, 0)
+        );
         assert_eq!(standard_io.flags[1].values, ["c"]);
-        let lists =
-            found("db -user peer -pa a/ebin / b/ebin x -kernel a 1 b 2 y -setcookie c z -extra -name n").unwrap();
+        let lists = found(
+            "db -user peer -pa a/ebin / b/ebin x -kernel a 1 b 2 y -setcookie c z -extra -name n",
+        )
+        .unwrap();
         assert_eq!(lists.args, ["x", "y", "z", "-name", "n"]);
         // The value of `-origin` is `term_to_binary(self())` from a node `a@b`, in base64.
-        let dist = found("db -sname x -user peer -origin g1h3A2FAYgAAAAUAAAAAAAAAAQ== -setcookie c").unwrap();
+        let dist =
+            found("db -sname x -user peer -origin g1h3A2FAYgAAAAUAAAAAAAAAAQ== -setcookie c")
+                .unwrap();
         assert_eq!(dist.control.unwrap().to_string(), "<a@b.5.0>");
     }
 

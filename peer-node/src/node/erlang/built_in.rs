@@ -17,8 +17,18 @@ use crate::term::reader::Reader;
 use crate::term::{Atom, Charlist, Term, tag};
 
 /// The Erlang modules that contain the emulated functions.
-const MODULES: [&str; 10] =
-    ["application", "code", "cover", "erlang", "init", "io", "net_adm", "net_kernel", "os", "sys"];
+const MODULES: [&str; 10] = [
+    "application",
+    "code",
+    "cover",
+    "erlang",
+    "init",
+    "io",
+    "net_adm",
+    "net_kernel",
+    "os",
+    "sys",
+];
 
 /// The application environment, as entries of application, parameter name and value.
 static ENVIRONMENT: Mutex<Vec<(Term, Term, Term)>> = Mutex::new(Vec::new());
@@ -51,18 +61,27 @@ pub(super) fn built_in(
     function: &Function<'_>,
     arguments: &[u8],
 ) -> Option<Result<Term, Raised>> {
-    let Function::Named { module, name, .. } = function else { return None };
+    let Function::Named { module, name, .. } = function else {
+        return None;
+    };
     if !MODULES.contains(module) {
         return None; // The common case: a call to a Rust function.
     }
-    let Ok(Term::List(args)) = Term::decode(arguments) else { return None };
+    let Ok(Term::List(args)) = Term::decode(arguments) else {
+        return None;
+    };
     let badarg = || Err(refused(Refusal::BadArg, "", function, arguments));
-    if let Some(answer) = cluster(node).and_then(|cluster| cluster.member().about_nodes(module, name, &args)) {
-        return Some(Ok(Term::decode(&threads::block_on(answer)).unwrap_or_else(|_| atom("ok"))));
+    if let Some(answer) =
+        cluster(node).and_then(|cluster| cluster.member().about_nodes(module, name, &args))
+    {
+        return Some(Ok(
+            Term::decode(&threads::block_on(answer)).unwrap_or_else(|_| atom("ok"))
+        ));
     }
     Some(Ok(match (*module, *name, &args[..]) {
         ("erlang", "halt", []) | ("init", "stop", []) => end(node, *name == "halt", 0),
-        ("erlang", "halt", [Term::Integer(status), ..]) | ("init", "stop", [Term::Integer(status)]) => {
+        ("erlang", "halt", [Term::Integer(status), ..])
+        | ("init", "stop", [Term::Integer(status)]) => {
             end(node, *name == "halt", i32::try_from(*status).unwrap_or(1))
         }
         ("erlang", "halt", [slogan, ..]) => {
@@ -70,13 +89,19 @@ pub(super) fn built_in(
             end(node, true, 1)
         }
         ("erlang", "throw" | "exit" | "error", [reason]) => {
-            return Some(Err(exception::raised(name, reason.clone(), function, arguments)));
+            return Some(Err(exception::raised(
+                name,
+                reason.clone(),
+                function,
+                arguments,
+            )));
         }
         ("erlang", "node", []) => Term::Atom(Atom::new(node.name.clone())),
         ("erlang", "is_alive", []) => atom("false"),
         ("net_kernel", "start", [Term::List(options)]) => match options.first() {
             Some(Term::Atom(name)) => {
-                match become_distributed(node, name.as_str(), options.contains(&atom("longnames"))) {
+                match become_distributed(node, name.as_str(), options.contains(&atom("longnames")))
+                {
                     Ok(pid) => pair(atom("ok"), pid),
                     Err(why) => pair(atom("error"), string(&why.to_string())),
                 }
@@ -84,7 +109,10 @@ pub(super) fn built_in(
             _ => return Some(badarg()),
         },
         ("erlang", "nodes", [kinds]) => {
-            return Some(distribution::nodes(kinds, &Atom::new(node.name.clone()), Vec::new()).map_or_else(badarg, Ok));
+            return Some(
+                distribution::nodes(kinds, &Atom::new(node.name.clone()), Vec::new())
+                    .map_or_else(badarg, Ok),
+            );
         }
         ("erlang", "nodes", []) => Term::List(Vec::new()),
         ("erlang", "whereis", [_]) => atom("undefined"),
@@ -100,11 +128,17 @@ pub(super) fn built_in(
             _ => return Some(badarg()),
         },
         ("os", "getpid", []) => string(&std::process::id().to_string()),
-        ("os", "getenv", [name, default @ ..]) => match text(name).and_then(|name| std::env::var(name).ok()) {
-            Some(value) => string(&value),
-            None => default.first().cloned().unwrap_or_else(|| atom("false")),
-        },
-        ("code", "add_path" | "add_patha" | "add_pathz" | "is_sticky" | "unstick_mod" | "stick_mod", _) => atom("true"),
+        ("os", "getenv", [name, default @ ..]) => {
+            match text(name).and_then(|name| std::env::var(name).ok()) {
+                Some(value) => string(&value),
+                None => default.first().cloned().unwrap_or_else(|| atom("false")),
+            }
+        }
+        (
+            "code",
+            "add_path" | "add_patha" | "add_pathz" | "is_sticky" | "unstick_mod" | "stick_mod",
+            _,
+        ) => atom("true"),
         ("code", "add_paths" | "add_pathsa" | "add_pathsz", _) => atom("ok"),
         ("cover", "remote_start", _) => pair(atom("error"), atom("not_an_erlang_node")),
         ("application", "ensure_all_started", _) => pair(atom("ok"), Term::List(Vec::new())),
@@ -117,17 +151,29 @@ pub(super) fn built_in(
         }
         ("application", "get_env", [app, name, default @ ..]) => {
             let all = ENVIRONMENT.lock();
-            match all.iter().find(|(its_app, its_name, _)| (its_app, its_name) == (app, name)) {
+            match all
+                .iter()
+                .find(|(its_app, its_name, _)| (its_app, its_name) == (app, name))
+            {
                 Some((_, _, value)) if default.is_empty() => pair(atom("ok"), value.clone()),
                 Some((_, _, value)) => value.clone(),
-                None => default.first().cloned().unwrap_or_else(|| atom("undefined")),
+                None => default
+                    .first()
+                    .cloned()
+                    .unwrap_or_else(|| atom("undefined")),
             }
         }
         ("sys", "get_state", _) => atom("ok"),
         // Send the format string and the values in the I/O request, as an Erlang node does. The origin then formats the
         // text.
-        ("io", "format" | "fwrite", [format]) => return Some(Ok(print(node, format.clone(), Term::List(Vec::new())))),
-        ("io", "format" | "fwrite", [format, Term::List(values)] | [_, format, Term::List(values)]) => {
+        ("io", "format" | "fwrite", [format]) => {
+            return Some(Ok(print(node, format.clone(), Term::List(Vec::new()))));
+        }
+        (
+            "io",
+            "format" | "fwrite",
+            [format, Term::List(values)] | [_, format, Term::List(values)],
+        ) => {
             return Some(Ok(print(node, format.clone(), Term::List(values.clone()))));
         }
         _ => return None,
@@ -139,23 +185,41 @@ fn cluster(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
 }
 
 /// Makes a running node join a cluster.
-fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> Result<Term, JoinError> {
-    let Some(erlang) = node.erlang.as_ref().filter(|erlang| erlang.cluster.get().is_none()) else {
+fn become_distributed(
+    node: &'static NodeRuntime,
+    name: &str,
+    is_long: bool,
+) -> Result<Term, JoinError> {
+    let Some(erlang) = node
+        .erlang
+        .as_ref()
+        .filter(|erlang| erlang.cluster.get().is_none())
+    else {
         return Err(JoinError::AlreadyJoined);
     };
     let joined = cluster::join(&full_name(name, is_long, None)?, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
     // A concurrent call may have joined under another name in the meantime.
-    erlang.cluster.set(joined).map_err(|_| JoinError::AlreadyJoined)?;
+    erlang
+        .cluster
+        .set(joined)
+        .map_err(|_| JoinError::AlreadyJoined)?;
     Ok(pid)
 }
 
 fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
-    let Some(erlang) = &node.erlang else { return atom("ok") };
+    let Some(erlang) = &node.erlang else {
+        return atom("ok");
+    };
     // Send the node's pending output first, to keep the order.
     erlang.console.print(&node.out);
-    let request =
-        vec![atom("put_chars"), atom("unicode"), atom("io_lib"), atom("format"), Term::List(vec![format, values])];
+    let request = vec![
+        atom("put_chars"),
+        atom("unicode"),
+        atom("io_lib"),
+        atom("format"),
+        Term::List(vec![format, values]),
+    ];
     let answer = erlang.console.request(&node.out, &Term::Tuple(request));
     node.out.flush();
     let answer = threads::block_on(answer).unwrap_or_default();
@@ -176,11 +240,25 @@ type Applied = (String, String, Vec<u8>);
 
 /// Resolves a call to `erlang:apply` into the function to call and its arguments. Returns a `badfun` exception for a
 /// fun that only Erlang can run.
-pub(super) fn applied(function: &Function<'_>, arguments: &[u8]) -> Option<Result<Applied, Raised>> {
-    let Function::Named { module: "erlang", name: "apply", .. } = function else { return None };
-    let Ok(Term::List(args)) = Term::decode(arguments) else { return None };
+pub(super) fn applied(
+    function: &Function<'_>,
+    arguments: &[u8],
+) -> Option<Result<Applied, Raised>> {
+    let Function::Named {
+        module: "erlang",
+        name: "apply",
+        ..
+    } = function
+    else {
+        return None;
+    };
+    let Ok(Term::List(args)) = Term::decode(arguments) else {
+        return None;
+    };
     let (module, name, list) = match &args[..] {
-        [Term::Atom(module), Term::Atom(name), list] => (module.as_str().to_owned(), name.as_str().to_owned(), list),
+        [Term::Atom(module), Term::Atom(name), list] => {
+            (module.as_str().to_owned(), name.as_str().to_owned(), list)
+        }
         [Term::Function(fun), list] => match exported(fun) {
             Some((module, name)) => (module, name, list),
             None => {
@@ -199,5 +277,8 @@ pub(super) fn applied(function: &Function<'_>, arguments: &[u8]) -> Option<Resul
 /// run.
 fn exported(fun: &[u8]) -> Option<(String, String)> {
     let mut reader = Reader::new(fun.strip_prefix(&[tag::EXPORT])?);
-    Some((reader.atom().ok()?.into_owned(), reader.atom().ok()?.into_owned()))
+    Some((
+        reader.atom().ok()?.into_owned(),
+        reader.atom().ok()?.into_owned(),
+    ))
 }

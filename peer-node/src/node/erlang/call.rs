@@ -40,11 +40,20 @@ pub(in crate::node) fn run(
             erlang.console.print(&node.out);
         }
         let Some(seq) = seq else { return };
-        let length = outcome.as_ref().map_or_else(|(_, exception)| exception.len(), Vec::len);
+        let length = outcome
+            .as_ref()
+            .map_or_else(|(_, exception)| exception.len(), Vec::len);
         match outcome {
             _ if length + MARGIN > node.limit() => {
                 let text = "the function's result or exception exceeds the message size limit";
-                node.queue(&ToOrigin::Refused { seq, refusal: Refusal::TooLarge, text }, &[]);
+                node.queue(
+                    &ToOrigin::Refused {
+                        seq,
+                        refusal: Refusal::TooLarge,
+                        text,
+                    },
+                    &[],
+                );
             }
             Ok(result) => {
                 node.queue(&ToOrigin::Reply { seq }, &result);
@@ -62,17 +71,30 @@ pub(super) struct Served;
 impl Functions for Served {
     fn run(&self, invocation: Invocation, done: Done) {
         // If the runtime cannot start, return without a reply. The caller then sees the call as killed.
-        let Ok(runtime) = async_runtime::get() else { return };
+        let Ok(runtime) = async_runtime::get() else {
+            return;
+        };
         // Install the hook that records the source locations of panics. This does nothing in a node or a test process,
         // which already has the hook.
         panic::record_panics(PanicOutput::Print);
         let run = move || {
             let _entered = runtime.enter();
-            let Invocation { module, function, arguments, .. } = invocation;
-            let function = Function::Named { module: module.as_str(), name: function.as_str(), signature: "" };
+            let Invocation {
+                module,
+                function,
+                arguments,
+                ..
+            } = invocation;
+            let function = Function::Named {
+                module: module.as_str(),
+                name: function.as_str(),
+                signature: "",
+            };
             let node = runtime::get().filter(|node| node.erlang.is_some());
             call(node, &function, &arguments, move |outcome| {
-                if let Some((node, erlang)) = node.and_then(|node| Some((node, node.erlang.as_ref()?))) {
+                if let Some((node, erlang)) =
+                    node.and_then(|node| Some((node, node.erlang.as_ref()?)))
+                {
                     erlang.console.print(&node.out);
                     node.out.flush_if_idle();
                 }
@@ -97,9 +119,11 @@ fn raised(class: &str, exception: &[u8]) -> distribution::Outcome {
     let mut parts = Reader::new(exception);
     let class = Class::of(class);
     match (parts.tuple(), parts.skip(), parts.skip()) {
-        (Ok(_), Ok(reason), Ok(stack)) => {
-            distribution::Outcome::Raised { class, reason: reason.into(), stack: stack.into() }
-        }
+        (Ok(_), Ok(reason), Ok(stack)) => distribution::Outcome::Raised {
+            class,
+            reason: reason.into(),
+            stack: stack.into(),
+        },
         _ => distribution::Outcome::error("badarg"),
     }
 }
@@ -114,7 +138,16 @@ pub(super) fn call(
 ) {
     match applied(function, arguments) {
         Some(Ok((module, name, arguments))) => {
-            return call(node, &Function::Named { module: &module, name: &name, signature: "" }, &arguments, done);
+            return call(
+                node,
+                &Function::Named {
+                    module: &module,
+                    name: &name,
+                    signature: "",
+                },
+                &arguments,
+                done,
+            );
         }
         Some(Err(exception)) => return done(Err(exception)),
         None => {}
@@ -140,10 +173,19 @@ pub(super) fn call(
     };
     let found = match registry::find(function) {
         Ok(found) if found.arity == arity(arguments) => found,
-        Ok(found) => return done(Err(refuse(Refusal::Undef, &format!("it is defined as {}", found.signature)))),
+        Ok(found) => {
+            return done(Err(refuse(
+                Refusal::Undef,
+                &format!("it is defined as {}", found.signature),
+            )));
+        }
         Err((refusal, text)) => return done(Err(refuse(refusal, &text))),
     };
-    let request = EncodedCall { encoding: Encoding::Term, arguments, out: Vec::new() };
+    let request = EncodedCall {
+        encoding: Encoding::Term,
+        arguments,
+        out: Vec::new(),
+    };
     let failed = |payload: Box<dyn std::any::Any + Send>| match payload.downcast::<Raise>() {
         Ok(raise) => raise.encoded(function, arguments),
         Err(payload) => panicked(&panic::caught(payload), function, arguments),
@@ -164,17 +206,26 @@ pub(super) fn call(
                 Err(why) => return done(Err(refuse(Refusal::NotRun, &why))),
             };
             let raised = Arc::default();
-            let call = AsyncCall::new(function.to_string(), until_raise(future, Arc::clone(&raised)));
-            let ([module, name], arguments) = (function.module_and_name().map(str::to_owned), arguments.to_vec());
+            let call = AsyncCall::new(
+                function.to_string(),
+                until_raise(future, Arc::clone(&raised)),
+            );
+            let ([module, name], arguments) = (
+                function.module_and_name().map(str::to_owned),
+                arguments.to_vec(),
+            );
             runtime.spawn(async move {
                 let outcome = std::future::poll_fn(|cx| call.poll(cx)).await;
-                let function = Function::Named { module: &module, name: &name, signature: "" };
+                let function = Function::Named {
+                    module: &module,
+                    name: &name,
+                    signature: "",
+                };
                 let raised = raised.lock().take();
                 done(match (raised, outcome) {
                     (Some(raise), _) => Err(raise.encoded(&function, &arguments)),
-                    (None, Ok(outcome)) => {
-                        outcome.map_err(|(refusal, text)| refused(refusal, &text, &function, &arguments))
-                    }
+                    (None, Ok(outcome)) => outcome
+                        .map_err(|(refusal, text)| refused(refusal, &text, &function, &arguments)),
                     (None, Err(panic)) => Err(panicked(&panic, &function, &arguments)),
                 });
                 if let Some(node) = node {
@@ -187,10 +238,15 @@ pub(super) fn call(
 
 /// Wraps `future`. If the future raises an Erlang exception, the wrapper stores the exception in `raised` and
 /// completes. Ordinary panics propagate.
-fn until_raise(mut future: async_call::Future, raised: Arc<Mutex<Option<Raise>>>) -> async_call::Future {
+fn until_raise(
+    mut future: async_call::Future,
+    raised: Arc<Mutex<Option<Raise>>>,
+) -> async_call::Future {
     Box::pin(std::future::poll_fn(move |cx| {
         catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(cx))).unwrap_or_else(|payload| {
-            let raise = payload.downcast().unwrap_or_else(|panic| resume_unwind(panic));
+            let raise = payload
+                .downcast()
+                .unwrap_or_else(|panic| resume_unwind(panic));
             *raised.lock() = Some(*raise);
             Poll::Ready(Ok(Vec::new()))
         })

@@ -33,7 +33,8 @@ pub(super) struct Raise {
 /// ```
 #[doc(alias = "throw")]
 pub fn raise(class: Class, reason: &impl Serialize) -> ! {
-    let reason = Term::new(reason).unwrap_or_else(|error| Term::Binary(error.to_string().into_bytes()));
+    let reason =
+        Term::new(reason).unwrap_or_else(|error| Term::Binary(error.to_string().into_bytes()));
     // Use `resume_unwind`, which skips the panic hook. This is not a panic to report, because the Erlang caller handles
     // the exception.
     std::panic::resume_unwind(Box::new(Raise { class, reason }))
@@ -73,7 +74,11 @@ fn counted(arguments: &[u8]) -> Term {
 
 impl Raise {
     pub(super) fn encoded(self, function: &Function<'_>, arguments: &[u8]) -> Raised {
-        encoded(self.class, self.reason, vec![frame(function, counted(arguments), Vec::new())])
+        encoded(
+            self.class,
+            self.reason,
+            vec![frame(function, counted(arguments), Vec::new())],
+        )
     }
 }
 
@@ -81,34 +86,69 @@ impl Raise {
 pub(super) fn panicked(panic: &RemotePanic, function: &Function<'_>, arguments: &[u8]) -> Raised {
     let place = match Location::parse(panic.location()) {
         Some(Location { file, line, .. }) => {
-            let file = file.chars().map(|char| Term::Integer(u32::from(char).into())).collect();
-            [("file", Term::List(file)), ("line", Term::Integer(line.into()))]
-                .map(|(name, value)| Term::Tuple(vec![atom(name), value]))
-                .into()
+            let file = file
+                .chars()
+                .map(|char| Term::Integer(u32::from(char).into()))
+                .collect();
+            [
+                ("file", Term::List(file)),
+                ("line", Term::Integer(line.into())),
+            ]
+            .map(|(name, value)| Term::Tuple(vec![atom(name), value]))
+            .into()
         }
         None => Vec::new(),
     };
-    let reason = Term::Tuple(vec![atom("rust_panic"), Term::Binary(panic.message().as_bytes().to_vec())]);
-    encoded(Class::Error, reason, vec![frame(function, counted(arguments), place)])
+    let reason = Term::Tuple(vec![
+        atom("rust_panic"),
+        Term::Binary(panic.message().as_bytes().to_vec()),
+    ]);
+    encoded(
+        Class::Error,
+        reason,
+        vec![frame(function, counted(arguments), place)],
+    )
 }
 
 /// Builds the exception that a call to `erlang:throw`, `erlang:exit` or `erlang:error` raises.
-pub(super) fn raised(class: &str, reason: Term, function: &Function<'_>, arguments: &[u8]) -> Raised {
-    encoded(Class::of(class), reason, vec![frame(function, counted(arguments), Vec::new())])
+pub(super) fn raised(
+    class: &str,
+    reason: Term,
+    function: &Function<'_>,
+    arguments: &[u8],
+) -> Raised {
+    encoded(
+        Class::of(class),
+        reason,
+        vec![frame(function, counted(arguments), Vec::new())],
+    )
 }
 
 pub(super) fn error(reason: Term, function: &Function<'_>, arguments: &[u8]) -> Raised {
-    encoded(Class::Error, reason, vec![frame(function, counted(arguments), Vec::new())])
+    encoded(
+        Class::Error,
+        reason,
+        vec![frame(function, counted(arguments), Vec::new())],
+    )
 }
 
 /// Builds the exception for a refused call. The reason is `undef` or `badarg` as in Erlang, or `{peer, Text}` for any
 /// other refusal.
-pub(super) fn refused(refusal: Refusal, text: &str, function: &Function<'_>, arguments: &[u8]) -> Raised {
+pub(super) fn refused(
+    refusal: Refusal,
+    text: &str,
+    function: &Function<'_>,
+    arguments: &[u8],
+) -> Raised {
     let reason = match refusal {
         Refusal::Undef => atom("undef"),
         Refusal::BadArg => atom("badarg"),
         _ => Term::Tuple(vec![atom("peer"), Term::Binary(text.as_bytes().to_vec())]),
     };
     let arguments = Term::decode(arguments).unwrap_or_else(|_| counted(arguments));
-    encoded(Class::Error, reason, vec![frame(function, arguments, Vec::new())])
+    encoded(
+        Class::Error,
+        reason,
+        vec![frame(function, arguments, Vec::new())],
+    )
 }

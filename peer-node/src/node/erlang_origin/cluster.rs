@@ -16,12 +16,22 @@ use crate::term::reader::Reader;
 use crate::term::{Pid, Term};
 
 /// Joins the cluster of the origin.
-pub(in crate::node) fn join(name: &str, settings: &Settings) -> Result<Arc<distribution::Node>, JoinError> {
-    threads::block_on(settings.options(name)?.start()).map(Arc::new).map_err(JoinError::Start)
+pub(in crate::node) fn join(
+    name: &str,
+    settings: &Settings,
+) -> Result<Arc<distribution::Node>, JoinError> {
+    threads::block_on(settings.options(name)?.start())
+        .map(Arc::new)
+        .map_err(JoinError::Start)
 }
 
 /// Relays the control connection between this node and the Erlang process `origin`. Calls `lost` when either side ends.
-pub(in crate::node) fn carry(node: Arc<distribution::Node>, origin: Pid, socket: UnixStream, lost: fn() -> !) {
+pub(in crate::node) fn carry(
+    node: Arc<distribution::Node>,
+    origin: Pid,
+    socket: UnixStream,
+    lost: fn() -> !,
+) {
     io_thread::spawn(async move {
         // Ignore the result. Once the relay has ended, with or without an error, the origin is unreachable and this
         // node must exit.
@@ -31,12 +41,20 @@ pub(in crate::node) fn carry(node: Arc<distribution::Node>, origin: Pid, socket:
 }
 
 async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> Result<(), Error> {
-    let failed = |error| Error::new(crate::diag::error::ErrorKind::Io, "reaching the origin", format!("{error}"));
+    let failed = |error| {
+        Error::new(
+            crate::diag::error::ErrorKind::Io,
+            "reaching the origin",
+            format!("{error}"),
+        )
+    };
     let mut socket = Packets::new(socket).map_err(failed)?;
     let (member, mut process) = (node.member(), node.process());
     process.monitor(origin).await?;
     let request = encoded::atom("group_leader");
-    let leader = process.ask(&origin.node, &Item::Pid(origin.clone()), &request, CALL).await?;
+    let leader = process
+        .ask(&origin.node, &Item::Pid(origin.clone()), &request, CALL)
+        .await?;
     let leader = match Term::decode(&leader) {
         Ok(Term::Pid(leader)) => leader,
         _ => origin.clone(),
@@ -63,13 +81,19 @@ async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> R
 /// Forwards a term from the node: a `started` notice, an I/O request, or a message. As in Erlang, the term is lost if
 /// the destination node cannot be reached.
 async fn forward(member: &Member, process: &Process, origin: &Pid, leader: &Pid, term: &[u8]) {
-    let Ok(Term::Tuple(mut parts)) = Term::decode(term) else { return };
-    let Some(Term::Atom(name)) = parts.first().cloned() else { return };
+    let Ok(Term::Tuple(mut parts)) = Term::decode(term) else {
+        return;
+    };
+    let Some(Term::Atom(name)) = parts.first().cloned() else {
+        return;
+    };
     match (name.as_str(), parts.len()) {
         ("started", _) => member.send(origin, term.to_vec()).await,
         ("io_request", 4) => {
             parts[1] = Term::Pid(process.pid().clone());
-            member.send(leader, encoded::term(&Term::Tuple(parts))).await;
+            member
+                .send(leader, encoded::term(&Term::Tuple(parts)))
+                .await;
         }
         ("message", 3) => {
             let content = encoded::term(&parts[2]);
@@ -91,5 +115,10 @@ fn io_reply(message: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let (reference, reply) = (parts.skip().ok()?, parts.skip().ok()?);
-    Some(encoded::tuple(&[&encoded::atom("io_reply"), &encoded::list(&[]), reference, reply]))
+    Some(encoded::tuple(&[
+        &encoded::atom("io_reply"),
+        &encoded::list(&[]),
+        reference,
+        reply,
+    ]))
 }

@@ -49,11 +49,20 @@ impl Console {
         rustix::io::ioctl_fionbio(&pipe, true)?;
         // Leak the descriptor, because the crash handler also reads it and may run at any time.
         let pipe: &'static OwnedFd = Box::leak(Box::new(pipe));
-        if let Some(file) = std::env::var_os(DUMP).and_then(|file| CString::new(file.into_encoded_bytes()).ok()) {
+        if let Some(file) =
+            std::env::var_os(DUMP).and_then(|file| CString::new(file.into_encoded_bytes()).ok())
+        {
             os::save_last_words(file, pipe);
         }
-        let output = Mutex::new(Output { pipe, partial: Vec::new() });
-        Ok(Self { output, next: AtomicU64::new(1), waiting: Mutex::default() })
+        let output = Mutex::new(Output {
+            pipe,
+            partial: Vec::new(),
+        });
+        Ok(Self {
+            output,
+            next: AtomicU64::new(1),
+            waiting: Mutex::default(),
+        })
     }
 
     /// Starts a thread that sends all output to the origin for printing, until the process ends.
@@ -82,9 +91,11 @@ impl Console {
             }
         };
         if let Err(error) = threads::spawn("peer-console", relay) {
-            let effect =
-                "the node's output now appears only after calls, and printing blocks when the output pipe is full";
-            self.note(out, &format!("cannot start the console thread: {error}; {effect}"));
+            let effect = "the node's output now appears only after calls, and printing blocks when the output pipe is full";
+            self.note(
+                out,
+                &format!("cannot start the console thread: {error}; {effect}"),
+            );
             out.flush();
         }
     }
@@ -97,7 +108,9 @@ impl Console {
         let mut buffer = [MaybeUninit::uninit(); CHUNK];
         let mut answer = None;
         for _ in 0..PIPE / CHUNK {
-            let Ok((bytes @ [_, ..], _)) = rustix::io::read(output.pipe, &mut buffer) else { break };
+            let Ok((bytes @ [_, ..], _)) = rustix::io::read(output.pipe, &mut buffer) else {
+                break;
+            };
             let mut text = std::mem::take(&mut output.partial);
             text.extend_from_slice(bytes);
             if let Err(error) = std::str::from_utf8(&text)
@@ -117,14 +130,20 @@ impl Console {
     pub(in crate::node) fn taken(&self) -> String {
         let (output, mut text, mut buffer) = (self.output.lock(), Vec::new(), [0; CHUNK]);
         for _ in 0..PIPE / CHUNK {
-            let Ok(bytes @ 1..) = rustix::io::read(output.pipe, &mut buffer) else { break };
+            let Ok(bytes @ 1..) = rustix::io::read(output.pipe, &mut buffer) else {
+                break;
+            };
             text.extend_from_slice(&buffer[..bytes]);
         }
         String::from_utf8_lossy(&text).into_owned()
     }
 
     /// Sends an I/O request. The answer is an encoded term.
-    pub(in crate::node) fn request(&self, out: &Outgoing, request: &Term) -> oneshot::Receiver<Vec<u8>> {
+    pub(in crate::node) fn request(
+        &self,
+        out: &Outgoing,
+        request: &Term,
+    ) -> oneshot::Receiver<Vec<u8>> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (answer, receiver) = oneshot::channel();
         self.waiting.lock().insert(number, answer);
@@ -162,5 +181,9 @@ impl Console {
 
 fn put_chars(text: &str) -> Term {
     let name = |name| Term::Atom(Atom::new(name));
-    Term::Tuple(vec![name("put_chars"), name("unicode"), Term::Binary(text.as_bytes().to_vec())])
+    Term::Tuple(vec![
+        name("put_chars"),
+        name("unicode"),
+        Term::Binary(text.as_bytes().to_vec()),
+    ])
 }

@@ -26,7 +26,10 @@ impl Packets {
 
     /// Wraps `socket`. Must be called on the I/O thread.
     pub fn new(socket: Blocking) -> io::Result<Self> {
-        Ok(Self { socket: UnixStream::from_std(socket)?, received: Vec::new() })
+        Ok(Self {
+            socket: UnixStream::from_std(socket)?,
+            received: Vec::new(),
+        })
     }
 
     /// Waits for the next term, and returns it without the version byte. Returns `None` at the end of the stream. This
@@ -60,7 +63,9 @@ impl Packets {
 
     /// Sends a term. `term` must not include the version byte, which this method adds.
     pub async fn send(&self, term: &[u8]) -> io::Result<()> {
-        let length = u32::try_from(term.len() + 1).map_err(io::Error::other)?.to_be_bytes();
+        let length = u32::try_from(term.len() + 1)
+            .map_err(io::Error::other)?
+            .to_be_bytes();
         write_all(&self.socket, &[&length, &[tag::VERSION][..], term].concat()).await
     }
 }

@@ -55,7 +55,9 @@ impl Encode for Encoder {
 /// Appends the term for a message from an origin to its peer.
 pub fn write_to_peer(frame: &[u8], out: &mut Vec<u8>) {
     // Decoding cannot fail, because this process encoded the frame itself.
-    let Ok((message, payload)) = message::decode::<ToPeer<'_>>(frame) else { return };
+    let Ok((message, payload)) = message::decode::<ToPeer<'_>>(frame) else {
+        return;
+    };
     match message {
         ToPeer::Call { seq, function } => {
             begin(out, 5, "call");
@@ -123,7 +125,8 @@ fn read_target(to: &[u8]) -> Result<Target, Problem> {
     Ok(match Reader::new(to).next()? {
         Token::Atom(name) => Target::Name(name.into_owned()),
         Token::Map(_) => {
-            let Address { home, table, name } = term::decode(to).map_err(|_| Problem::Other("an address"))?;
+            let Address { home, table, name } =
+                term::decode(to).map_err(|_| Problem::Other("an address"))?;
             Target::Address { home, table, name }
         }
         _ => Target::of(Term::decode(to)?),
@@ -138,17 +141,32 @@ pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem
         ("call", 5) => {
             let seq = reader.unsigned()?;
             let (module, name) = (reader.atom()?, reader.atom()?);
-            let function = Function::Named { module: &module, name: &name, signature: "" };
+            let function = Function::Named {
+                module: &module,
+                name: &name,
+                signature: "",
+            };
             message::header(&ToPeer::Call { seq, function }, out);
         }
         ("cast", 4) => {
             let (module, name) = (reader.atom()?, reader.atom()?);
-            let function = Function::Named { module: &module, name: &name, signature: "" };
+            let function = Function::Named {
+                module: &module,
+                name: &name,
+                signature: "",
+            };
             message::header(&ToPeer::Cast { function }, out);
         }
         ("message", 3) => {
             let to = read_target(reader.skip()?)?;
-            message::header(&ToPeer::Message { to, type_name: TERM, encoding: Encoding::Term }, out);
+            message::header(
+                &ToPeer::Message {
+                    to,
+                    type_name: TERM,
+                    encoding: Encoding::Term,
+                },
+                out,
+            );
         }
         ("io_reply", 4) => message::header(&ToPeer::IoReply, out),
         _ => return Err(Problem::Other("a message of OTP's `peer` to a peer")),
@@ -162,7 +180,9 @@ pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem
 /// Appends the term for a message from a peer to its origin.
 pub(crate) fn write_to_origin(frame: &[u8], out: &mut Vec<u8>) {
     // Decoding cannot fail, because this process encoded the frame itself.
-    let Ok((message, payload)) = message::decode::<ToOrigin<'_>>(frame) else { return };
+    let Ok((message, payload)) = message::decode::<ToOrigin<'_>>(frame) else {
+        return;
+    };
     match message {
         ToOrigin::Started { node } => {
             begin(out, 2, "started");
@@ -203,7 +223,12 @@ pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = begun(term)?;
     let (items, name) = (reader.tuple()?, reader.atom()?);
     match (&*name, items) {
-        ("started", 2) => message::header(&ToOrigin::Started { node: &reader.atom()? }, out),
+        ("started", 2) => message::header(
+            &ToOrigin::Started {
+                node: &reader.atom()?,
+            },
+            out,
+        ),
         ("reply", 4) => {
             let (seq, class) = (reader.unsigned()?, reader.atom()?);
             match &*class {
@@ -213,7 +238,14 @@ pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
         }
         ("message", 3) => {
             let to = read_target(reader.skip()?)?;
-            message::header(&ToOrigin::Message { to, type_name: TERM, encoding: Encoding::Term }, out);
+            message::header(
+                &ToOrigin::Message {
+                    to,
+                    type_name: TERM,
+                    encoding: Encoding::Term,
+                },
+                out,
+            );
         }
         ("io_request", 4) => message::header(&ToOrigin::IoRequest, out),
         _ => return Err(Problem::Other("a message of OTP's `peer` to an origin")),
@@ -224,15 +256,34 @@ pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
 
 /// Handles a term from a peer that exceeds the frame limit. Appends a small substitute message to `out`, so that only
 /// the affected operation fails.
-pub fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<u8>) -> Result<(), Problem> {
+pub fn too_large(
+    head: &[u8],
+    length: usize,
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), Problem> {
     let mut reader = begun(head)?;
     let (items, name) = (reader.tuple()?, reader.atom()?);
-    let text = &format!("the {name} has {length} bytes, and the limit is {limit}: raise the option `frame_limit`");
+    let text = &format!(
+        "the {name} has {length} bytes, and the limit is {limit}: raise the option `frame_limit`"
+    );
     match (&*name, items) {
         ("reply", 4) => {
-            message::header(&ToOrigin::Refused { seq: reader.unsigned()?, refusal: Refusal::TooLarge, text }, out);
+            message::header(
+                &ToOrigin::Refused {
+                    seq: reader.unsigned()?,
+                    refusal: Refusal::TooLarge,
+                    text,
+                },
+                out,
+            );
         }
-        ("message", 3) => message::header(&ToOrigin::Lost { text: &format!("dropped: {text}") }, out),
+        ("message", 3) => message::header(
+            &ToOrigin::Lost {
+                text: &format!("dropped: {text}"),
+            },
+            out,
+        ),
         // The sender of an I/O request waits for an answer, so replace the request instead of dropping it.
         ("io_request", 4) => {
             message::header(&ToOrigin::IoRequest, out);
@@ -251,6 +302,8 @@ const TERM: &str = "Erlang term";
 /// Checks the version byte, and returns a reader for the rest of the term. The parts of the term are validated as they
 /// are read.
 fn begun(term: &[u8]) -> Result<Reader<'_>, Problem> {
-    let term = term.strip_prefix(&[tag::VERSION]).ok_or(Problem::Other("of a known version"))?;
+    let term = term
+        .strip_prefix(&[tag::VERSION])
+        .ok_or(Problem::Other("of a known version"))?;
     Ok(Reader::new(term))
 }

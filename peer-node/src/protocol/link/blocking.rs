@@ -92,7 +92,13 @@ struct SendQueue {
 
 impl Outgoing {
     pub fn new(fd: OwnedFd, lost: fn() -> !) -> Self {
-        Self { fd, lost, state: Mutex::default(), idle: Condvar::new(), dialect: OnceLock::new() }
+        Self {
+            fd,
+            lost,
+            state: Mutex::default(),
+            idle: Condvar::new(),
+            dialect: OnceLock::new(),
+        }
     }
 
     /// Makes `encoder` translate all frames that are sent from now on.
@@ -134,7 +140,11 @@ impl Outgoing {
     /// Like [`flush_if_idle`](Self::flush_if_idle), but safe to call on the thread that must read next. If the origin
     /// cannot read while it writes (a half-duplex connection), this method does not block.
     pub(crate) fn flush_before_read(&'static self) {
-        if let Some(encoder) = self.dialect.get().filter(|encoder| encoder.is_half_duplex()) {
+        if let Some(encoder) = self
+            .dialect
+            .get()
+            .filter(|encoder| encoder.is_half_duplex())
+        {
             return self.flush_without_blocking(&**encoder);
         }
         self.flush_if_idle();
@@ -150,7 +160,8 @@ impl Outgoing {
         let bytes = encoder.encode(&state.queue);
         buffers::clear(&mut state.queue);
         // Treat an error as 0 bytes sent. The thread that sends the rest then detects the lost connection.
-        let sent = rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
+        let sent =
+            rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
         if sent == bytes.len() {
             return buffers::recycle(bytes);
         }
@@ -182,7 +193,8 @@ impl Outgoing {
             self.drain();
         }
         let is_busy = |state: &mut SendQueue| state.sending || !state.queue.is_empty();
-        self.idle.wait_while_for(self.state.lock(), deadline.left(), is_busy);
+        self.idle
+            .wait_while_for(self.state.lock(), deadline.left(), is_busy);
         // Wait until the kernel has sent everything. If a process exits with unread input, the kernel resets the TCP
         // connection and discards unsent data.
         if os::be_writable_when_sent(&self.fd) {

@@ -22,7 +22,9 @@ pub enum Read {
 
 impl Reader {
     pub fn new(fd: OwnedFd) -> io::Result<Self> {
-        Ok(Self { fd: os::watch(fd, Interest::READABLE)? })
+        Ok(Self {
+            fd: os::watch(fd, Interest::READABLE)?,
+        })
     }
 
     /// Waits for data, and reads as much as fits in `buffer`. Returns 0 at end of file.

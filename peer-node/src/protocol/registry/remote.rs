@@ -115,7 +115,9 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> RemoteResult<Whole> for T
 
 // `Failure` does not implement serde's traits, so the two implementations never overlap.
 #[diagnostic::do_not_recommend]
-impl<T: Serialize + DeserializeOwned + Send + 'static> RemoteResult<Failure> for Result<T, Failure> {
+impl<T: Serialize + DeserializeOwned + Send + 'static> RemoteResult<Failure>
+    for Result<T, Failure>
+{
     type Output = T;
     fn sent(self) -> Self {
         self
@@ -159,7 +161,8 @@ pub struct EncodedCall<'a> {
 /// On success, the request's `out` buffer with the encoded result appended. On failure, the reason why the call has no
 /// result.
 pub(crate) type CallResult = Result<Vec<u8>, (Refusal, String)>;
-pub(crate) type AsyncCallResult = Result<Pin<Box<dyn Future<Output = CallResult> + Send>>, (Refusal, String)>;
+pub(crate) type AsyncCallResult =
+    Result<Pin<Box<dyn Future<Output = CallResult> + Send>>, (Refusal, String)>;
 
 /// Runs a sync function.
 pub fn answer<F, A, M>(function: F, request: EncodedCall<'_>) -> CallResult
@@ -181,7 +184,9 @@ where
     let EncodedCall { encoding, out, .. } = request;
     // Call the function inside the future. A panic before the function's first `await` is then also reported as a panic
     // of the remote call.
-    Ok(Box::pin(async move { encode(encoding, out, function.run(arguments).await) }))
+    Ok(Box::pin(async move {
+        encode(encoding, out, function.run(arguments).await)
+    }))
 }
 
 fn decode<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, (Refusal, String)> {
@@ -195,7 +200,12 @@ fn decode<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, (Refusal, String
 }
 
 fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
-    let result = result.sent().map_err(|failure| (Refusal::Returned, format!("it returned an error: {failure:?}")))?;
+    let result = result.sent().map_err(|failure| {
+        (
+            Refusal::Returned,
+            format!("it returned an error: {failure:?}"),
+        )
+    })?;
     let encoded = match encoding {
         Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
         Encoding::Term => term::append_owned(&result, &mut out).map_err(CodecError::Term),
@@ -203,7 +213,10 @@ fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R
     };
     match encoded {
         Ok(()) => Ok(out),
-        Err(problem) => Err((Refusal::Codec, format!("cannot encode its result: {problem}"))),
+        Err(problem) => Err((
+            Refusal::Codec,
+            format!("cannot encode its result: {problem}"),
+        )),
     }
 }
 

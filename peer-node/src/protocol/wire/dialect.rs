@@ -16,7 +16,11 @@ pub trait Decode: Debug + Send + Sync {
     fn is_empty(&self) -> bool;
 
     /// Decodes the next item from `bytes`. Returns the number of bytes consumed, and the item if it is complete.
-    fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong>;
+    fn next<'a>(
+        &'a mut self,
+        bytes: &'a [u8],
+        limit: usize,
+    ) -> Result<(usize, Option<Item<'a>>), TooLong>;
 }
 
 /// Translates the frames that this process sends.

@@ -35,18 +35,36 @@ enum Carries {
 impl Stream {
     /// A stream that carries console text until [`MAGIC`].
     pub fn text(limit: usize) -> Self {
-        Self { buffer: vec![0; room(limit)], start: 0, end: 0, carries: Carries::TextThenFrames, limit, dialect: None }
+        Self {
+            buffer: vec![0; room(limit)],
+            start: 0,
+            end: 0,
+            carries: Carries::TextThenFrames,
+            limit,
+            dialect: None,
+        }
     }
 
     /// Creates a stream for a foreign wire format, which `decoder` translates into frames.
     pub fn translated(decoder: impl Decode + 'static, limit: usize) -> Self {
-        let carries = if decoder.has_text() { Carries::Text } else { Carries::Frames };
-        Self { dialect: Some(Box::new(decoder)), carries, ..Self::text(limit) }
+        let carries = if decoder.has_text() {
+            Carries::Text
+        } else {
+            Carries::Frames
+        };
+        Self {
+            dialect: Some(Box::new(decoder)),
+            carries,
+            ..Self::text(limit)
+        }
     }
 
     /// A stream that carries frames from its first byte on.
     pub fn frames(limit: usize) -> Self {
-        Self { carries: Carries::Frames, ..Self::text(limit) }
+        Self {
+            carries: Carries::Frames,
+            ..Self::text(limit)
+        }
     }
 
     pub fn set_limit(&mut self, limit: usize) {
@@ -91,7 +109,11 @@ impl Stream {
             }
             _ => 0,
         };
-        if promised > has { promised.min(has * 8) } else { has * 2 }
+        if promised > has {
+            promised.min(has * 8)
+        } else {
+            has * 2
+        }
     }
 
     /// Records that `bytes` bytes were written to [`spare`](Self::spare).
@@ -100,7 +122,10 @@ impl Stream {
     }
 
     /// The next item that has arrived completely.
-    #[expect(clippy::should_implement_trait, reason = "the item borrows from the stream")]
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "the item borrows from the stream"
+    )]
     pub fn next(&mut self) -> Result<Option<Item<'_>>, TooLong> {
         if self.dialect.is_some() {
             return self.next_translated();
@@ -125,7 +150,9 @@ impl Stream {
     }
 
     fn next_translated(&mut self) -> Result<Option<Item<'_>>, TooLong> {
-        let Some(decoder) = &mut self.dialect else { return Ok(None) };
+        let Some(decoder) = &mut self.dialect else {
+            return Ok(None);
+        };
         let (used, item) = decoder.next(&self.buffer[self.start..self.end], self.limit)?;
         self.start += used;
         Ok(item)
@@ -133,7 +160,11 @@ impl Stream {
 
     /// Whether [`next`](Self::next) has consumed all received bytes.
     pub fn is_empty(&self) -> bool {
-        if self.dialect.as_ref().is_some_and(|decoder| !decoder.is_empty()) {
+        if self
+            .dialect
+            .as_ref()
+            .is_some_and(|decoder| !decoder.is_empty())
+        {
             return false;
         }
         self.start == self.end
@@ -141,11 +172,17 @@ impl Stream {
 
     fn frame_range(&self) -> Result<Option<(usize, usize)>, TooLong> {
         let bytes = &self.buffer[self.start..self.end];
-        let Some((prefix, rest)) = bytes.split_first_chunk::<PREFIX>() else { return Ok(None) };
+        let Some((prefix, rest)) = bytes.split_first_chunk::<PREFIX>() else {
+            return Ok(None);
+        };
         let length = u32::from_be_bytes(*prefix) as usize;
         if length > self.limit {
             let start = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]).into_owned();
-            return Err(TooLong { length, limit: self.limit, start });
+            return Err(TooLong {
+                length,
+                limit: self.limit,
+                start,
+            });
         }
         let start = self.start + PREFIX;
         Ok((rest.len() >= length).then_some((start, start + length)))
@@ -160,7 +197,10 @@ impl Stream {
             self.start = self.end;
             return (!bytes.is_empty()).then_some((from, self.end));
         }
-        let text = match bytes.windows(MAGIC.len()).position(|window| window == MAGIC) {
+        let text = match bytes
+            .windows(MAGIC.len())
+            .position(|window| window == MAGIC)
+        {
             Some(at) => {
                 self.carries = Carries::Frames;
                 self.start += at + MAGIC.len();
@@ -169,7 +209,10 @@ impl Stream {
             None => {
                 // Hold back trailing bytes that could be the start of the magic bytes.
                 let longest = (MAGIC.len() - 1).min(bytes.len());
-                let entries = (1..=longest).rev().find(|&n| bytes.ends_with(&MAGIC[..n])).unwrap_or(0);
+                let entries = (1..=longest)
+                    .rev()
+                    .find(|&n| bytes.ends_with(&MAGIC[..n]))
+                    .unwrap_or(0);
                 self.start = self.end - entries;
                 bytes.len() - entries
             }
@@ -184,7 +227,11 @@ impl Stream {
     /// Returns the console text that remains at the end of the stream. An incomplete frame is discarded.
     pub fn rest(&mut self) -> &[u8] {
         let start = std::mem::replace(&mut self.start, self.end);
-        if self.carries == Carries::Frames { &[] } else { &self.buffer[start..self.end] }
+        if self.carries == Carries::Frames {
+            &[]
+        } else {
+            &self.buffer[start..self.end]
+        }
     }
 }
 
@@ -201,7 +248,11 @@ pub fn split(frames: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// Appends a frame to `out`, calling `write` to append its content. If the frame is longer than `limit`, returns its
 /// length as the error and leaves `out` unchanged.
-pub fn append(out: &mut Vec<u8>, limit: usize, write: impl FnOnce(&mut Vec<u8>)) -> Result<(), usize> {
+pub fn append(
+    out: &mut Vec<u8>,
+    limit: usize,
+    write: impl FnOnce(&mut Vec<u8>),
+) -> Result<(), usize> {
     let start = out.len();
     begin(out);
     write(out);

@@ -45,7 +45,9 @@ pub struct BootSpec {
 // Omits the token and the cookie, so that they never appear in a log.
 impl fmt::Debug for BootSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BootSpec").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("BootSpec")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
     }
 }
 
@@ -55,9 +57,16 @@ pub enum Connect {
     /// Over standard input and output.
     StandardIo,
     /// Over TCP, to the first address that answers. `heartbeat` is set if the connection can become half-open.
-    Tcp { addresses: Vec<SocketAddr>, heartbeat: bool },
+    Tcp {
+        addresses: Vec<SocketAddr>,
+        heartbeat: bool,
+    },
     /// Over Erlang distribution, to the process whose encoded pid is `origin`.
-    Distribution { origin: Vec<u8>, cookie: String, epmd_port: u16 },
+    Distribution {
+        origin: Vec<u8>,
+        cookie: String,
+        epmd_port: u16,
+    },
 }
 
 /// The function that a call or a cast names.
@@ -66,7 +75,11 @@ pub enum Function<'a> {
     /// Identifies the function by its type name. Used between identical builds.
     Typed(&'a str),
     /// Identifies the function by module and name. `signature` is the signature that the caller expects.
-    Named { module: &'a str, name: &'a str, signature: &'a str },
+    Named {
+        module: &'a str,
+        name: &'a str,
+        signature: &'a str,
+    },
 }
 
 impl Function<'_> {
@@ -113,7 +126,11 @@ pub enum ToPeer<'a> {
         function: Function<'a>,
     },
     /// Delivers a message to a mailbox. The payload is the encoded message.
-    Message { to: Target, type_name: &'a str, encoding: Encoding },
+    Message {
+        to: Target,
+        type_name: &'a str,
+        encoding: Encoding,
+    },
     /// Tells the node to exit immediately.
     Halt,
     /// Tells the node to run its stop hooks and then exit.
@@ -163,7 +180,14 @@ pub enum Refusal {
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub enum ToOrigin<'a> {
     /// The first message. `token` proves that the sender is the process that the origin started.
-    Hello { protocol: u32, token: [u8; 32], build: u128, os_pid: u32, host: &'a str, home: u128 },
+    Hello {
+        protocol: u32,
+        token: [u8; 32],
+        build: u128,
+        os_pid: u32,
+        host: &'a str,
+        home: u128,
+    },
     /// The node has started. `node` is its full name.
     Started { node: &'a str },
     /// The reply to a call. The payload is the result, in the same encoding as the arguments.
@@ -171,9 +195,17 @@ pub enum ToOrigin<'a> {
     /// The function panicked. The backtrace stays in the node until the origin asks for it.
     Panic { seq: u64, panic: RemotePanic },
     /// The function was not run, or it produced no result that can be sent.
-    Refused { seq: u64, refusal: Refusal, text: &'a str },
+    Refused {
+        seq: u64,
+        refusal: Refusal,
+        text: &'a str,
+    },
     /// Delivers a message to a mailbox. The payload is the encoded message.
-    Message { to: Target, type_name: &'a str, encoding: Encoding },
+    Message {
+        to: Target,
+        type_name: &'a str,
+        encoding: Encoding,
+    },
     /// A line that the origin adds to the node's console. It is not a reply to any call.
     Note { text: &'a str },
     /// The answer to `Ping`.
@@ -181,7 +213,12 @@ pub enum ToOrigin<'a> {
     /// The node is shutting down cleanly. This is its last message.
     Bye,
     /// A thread of the node arrives at a barrier. The node chooses the number `id`.
-    Arrive { id: u64, name: &'a str, members: Members, timeout: Duration },
+    Arrive {
+        id: u64,
+        name: &'a str,
+        members: Members,
+        timeout: Duration,
+    },
     /// Cancels the wait at a barrier that the `Arrive` message with this `id` began.
     Withdraw { id: u64 },
     /// An Erlang function raised an exception. The payload is the reason and the stack trace.
@@ -203,12 +240,20 @@ pub struct NoMessage {
 
 /// Decodes the content of a frame into its message and its payload.
 pub fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a [u8]), NoMessage> {
-    postcard::take_from_bytes(bytes).map_err(|problem| NoMessage { length: bytes.len(), problem })
+    postcard::take_from_bytes(bytes).map_err(|problem| NoMessage {
+        length: bytes.len(),
+        problem,
+    })
 }
 
 /// Appends a frame with `message` and `payload` to `out`. If the frame is longer than `limit`, returns its length as
 /// the error.
-pub fn append<M: Serialize>(out: &mut Vec<u8>, limit: usize, message: &M, payload: &[u8]) -> Result<(), usize> {
+pub fn append<M: Serialize>(
+    out: &mut Vec<u8>,
+    limit: usize,
+    message: &M,
+    payload: &[u8],
+) -> Result<(), usize> {
     frame::append(out, limit, |out| {
         header(message, out);
         buffers::extend(out, payload);

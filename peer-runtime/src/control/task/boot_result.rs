@@ -19,7 +19,10 @@ use crate::util::cargo;
 use crate::verdicts::ending::Ending;
 
 pub(crate) enum BootWaiter {
-    Start { sender: oneshot::Sender<Result<(), Error>>, timeout: Duration },
+    Start {
+        sender: oneshot::Sender<Result<(), Error>>,
+        timeout: Duration,
+    },
     Notify(BootNotify),
 }
 
@@ -46,9 +49,14 @@ impl BootWaiter {
             command_line: command_line(peer),
             outdated: cargo::outdated(&peer.identity.command_line),
         };
-        let output = readiness.and_then(Readiness::undisturbed_output).unwrap_or_else(|| peer.console.last_lines());
+        let output = readiness
+            .and_then(Readiness::undisturbed_output)
+            .unwrap_or_else(|| peer.console.last_lines());
         let error = failure.into_error().on(peer.identity.node()).output(output);
-        let error = readiness.and_then(|readiness| readiness.port_hint(peer)).into_iter().fold(error, Error::hint);
+        let error = readiness
+            .and_then(|readiness| readiness.port_hint(peer))
+            .into_iter()
+            .fold(error, Error::hint);
         peer.incidents().start_failed(&error);
         self.send(peer, Err(error));
     }
@@ -57,9 +65,15 @@ impl BootWaiter {
         match self {
             // The send fails if the `Start` future was dropped, which has also killed the peer.
             Self::Start { sender, .. } => drop(sender.send(outcome.map(drop))),
-            Self::Notify(notify) => {
-                notify.send(peer.identity.options.given.name.as_deref().unwrap_or_default(), outcome)
-            }
+            Self::Notify(notify) => notify.send(
+                peer.identity
+                    .options
+                    .given
+                    .name
+                    .as_deref()
+                    .unwrap_or_default(),
+                outcome,
+            ),
         }
     }
 }
@@ -69,11 +83,17 @@ fn phase(peer: &Incarnation, readiness: Option<&Readiness>) -> BootPhase {
     if let Some(problem) = peer.erlang.boot_problem() {
         return BootPhase::Erlang(problem);
     }
-    let (kind, has_hello, output) = (peer.identity.kind, peer.link.hello.get().is_some(), peer.console.last_lines());
+    let (kind, has_hello, output) = (
+        peer.identity.kind,
+        peer.link.hello.get().is_some(),
+        peer.console.last_lines(),
+    );
     let has_exec = kind == PeerKind::Server;
     match (readiness, kind) {
         (Some(readiness), _) if has_hello || kind.dialect().is_none() => readiness.phase(),
-        (_, PeerKind::Erlang) if peer.identity.options.connection.is_distribution() && output.is_empty() => {
+        (_, PeerKind::Erlang)
+            if peer.identity.options.connection.is_distribution() && output.is_empty() =>
+        {
             BootPhase::Joining
         }
         _ if has_hello => BootPhase::Entered { has_exec },

@@ -24,8 +24,16 @@ const AFTER_PROBE: Duration = Duration::from_millis(250);
 
 /// Returns how the end of the peer reaches its scope. `is_starting` is true if the caller that started the peer learns
 /// of the end as a failed start.
-pub(crate) fn bond(peer: &Incarnation, ending: &Ending, is_linked: bool, is_starting: bool) -> Bond {
-    let (options, has_started) = (&peer.identity.options, peer.life.state() == PeerState::Running);
+pub(crate) fn bond(
+    peer: &Incarnation,
+    ending: &Ending,
+    is_linked: bool,
+    is_starting: bool,
+) -> Bond {
+    let (options, has_started) = (
+        &peer.identity.options,
+        peer.life.state() == PeerState::Running,
+    );
     let is_graceful = matches!(options.given.shutdown, Shutdown::Graceful(_));
     match options.given.peer_down {
         _ if is_starting => Bond::Starting,
@@ -44,7 +52,12 @@ pub(crate) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
     let (reason, incidents) = (ending.reason(), peer.owner.incidents());
     for child in peer.process.crashed_children() {
         let (node, reason) = (peer.identity.name.to_string(), Reason::Killed(child.signal));
-        incidents.add(Incident::Child { node, name: child.name, reason, crashes: peer.identity.options.given.crashes });
+        incidents.add(Incident::Child {
+            node,
+            name: child.name,
+            reason,
+            crashes: peer.identity.options.given.crashes,
+        });
     }
     let exit = verdict::is_incident(ending).then(|| Arc::new(record(peer, ending, at, bond)));
     if let Some(exit) = &exit {
@@ -55,14 +68,17 @@ pub(crate) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
     }
     let is_stopped = matches!(reason, Reason::Stopped | Reason::ScopeEnded);
     let is_kept = !is_stopped && peer.identity.options.given.peer_down == Some(PeerDown::Continue);
-    peer.history.add(ActivityKind::End, reason.to_string().into(), at);
+    peer.history
+        .add(ActivityKind::End, reason.to_string().into(), at);
     peer.life.publish(PeerState::Down(reason.clone()), is_kept);
     peer.console.printed.notify_waiters();
     // Report the crash before failing the calls in flight. The test then fails with the linked peer's crash as the
     // cause, and not with a failed call.
     if exit.is_some_and(|exit| incidents.is_fatal(&exit)) {
         let explanation = last_words::suffix(peer.explanation(reason).as_ref());
-        peer.event(PeerEvent::Crashed(describe(peer, &PeerState::Down(reason.clone()), &explanation).to_string()));
+        peer.event(PeerEvent::Crashed(
+            describe(peer, &PeerState::Down(reason.clone()), &explanation).to_string(),
+        ));
     }
     peer.erlang.end_input();
     peer.link.outbox.close();
@@ -70,19 +86,32 @@ pub(crate) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
         peer.history.add(ActivityKind::Call, function, since);
     }
     let (node, output) = (&peer.identity.node(), &peer.console.last_lines());
-    peer.event(PeerEvent::Down { node, reason, output, observations: &peer.life.observations });
+    peer.event(PeerEvent::Down {
+        node,
+        reason,
+        output,
+        observations: &peer.life.observations,
+    });
 }
 
 fn record(peer: &Incarnation, ending: &Ending, at: Instant, bond: Bond) -> UnexpectedExit {
     let explanation = match ending.requests.stop.as_ref().and_then(|stop| stop.exceeded) {
         Some(limit) if ending.cause() == Cause::FailedStop => {
-            let (text, hang) = (format!("it hung for {}", display(limit)), peer.crash_site.explain_hang());
+            let (text, hang) = (
+                format!("it hung for {}", display(limit)),
+                peer.crash_site.explain_hang(),
+            );
             Some(hang.map_or_else(
                 || Explanation::without_location(&text),
-                |it| Explanation { text: format!("{text}: {}", it.text), ..it },
+                |it| Explanation {
+                    text: format!("{text}: {}", it.text),
+                    ..it
+                },
             ))
         }
-        _ => peer.explanation(&ending.exit).or_else(|| used_up(peer, ending, at)),
+        _ => peer
+            .explanation(&ending.exit)
+            .or_else(|| used_up(peer, ending, at)),
     };
     UnexpectedExit {
         node: peer.identity.name.to_string(),
@@ -106,7 +135,10 @@ fn used_up(peer: &Incarnation, ending: &Ending, at: Instant) -> Option<Explanati
         ReadyCondition::Http(..) => "Ready::Http",
         _ => return None,
     };
-    let text = format!("if it serves only one connection, `{probe}` has used that up; write `Ready::Line` instead");
+    let text = format!(
+        "if it serves only one connection, `{probe}` has used that up; write `Ready::Line` instead"
+    );
     let follows_probe = at < *peer.life.ready_at.get()? + AFTER_PROBE;
-    (follows_probe && ending.cause() == Cause::Finished).then(|| Explanation::without_location(text))
+    (follows_probe && ending.cause() == Cause::Finished)
+        .then(|| Explanation::without_location(text))
 }

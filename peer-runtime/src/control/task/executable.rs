@@ -23,7 +23,13 @@ const BLOCK: usize = 1 << 20;
 /// Never completes for a script or for a command prefix such as `ssh`. These can start a node even though they do not
 /// contain this crate.
 pub(super) async fn is_no_node(peer: &Incarnation) {
-    let Some(exec) = peer.identity.options.exec.as_ref().filter(|exec| exec.args.is_empty()) else {
+    let Some(exec) = peer
+        .identity
+        .options
+        .exec
+        .as_ref()
+        .filter(|exec| exec.args.is_empty())
+    else {
         return pending().await;
     };
     Deadline::after(SILENCE).passed().await;
@@ -39,7 +45,9 @@ pub(super) async fn is_no_node(peer: &Incarnation) {
 
 /// Whether the process executes `program` directly, as opposed to an interpreter that runs `program` as a script.
 fn runs(pid: u32, program: &Path) -> bool {
-    processes::arguments(pid).first().is_some_and(|first| first == program.as_os_str().as_encoded_bytes())
+    processes::arguments(pid)
+        .first()
+        .is_some_and(|first| first == program.as_os_str().as_encoded_bytes())
 }
 
 /// Whether the executable of a process contains `text`.

@@ -40,18 +40,39 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool 
         return false;
     };
     let mut has_leaked = false;
-    for LeakedProcess { pid, command, ancestors, alive, in_group, .. } in leaked {
+    for LeakedProcess {
+        pid,
+        command,
+        ancestors,
+        alive,
+        in_group,
+        ..
+    } in leaked
+    {
         if !(alive || orderly || (!in_group && peer.identity.kind.dialect().is_some())) {
             continue;
         }
-        if peer.identity.kind == PeerKind::Erlang && HELPERS.iter().any(|helper| command.contains(helper)) {
+        if peer.identity.kind == PeerKind::Erlang
+            && HELPERS.iter().any(|helper| command.contains(helper))
+        {
             continue;
         }
-        let ancestors: String =
-            ancestors.iter().map(|(pid, command)| format!(", below os pid {pid} `{command}`")).collect();
-        let end = if alive { "`peer` could not kill it, perhaps because another user owns it" } else { "killed" };
+        let ancestors: String = ancestors
+            .iter()
+            .map(|(pid, command)| format!(", below os pid {pid} `{command}`"))
+            .collect();
+        let end = if alive {
+            "`peer` could not kill it, perhaps because another user owns it"
+        } else {
+            "killed"
+        };
         let node = peer.identity.os_pid();
-        report(peer, format!("leaked process {pid} `{command}`{ancestors} of the node (os pid {node}): {end}"));
+        report(
+            peer,
+            format!(
+                "leaked process {pid} `{command}`{ancestors} of the node (os pid {node}): {end}"
+            ),
+        );
         has_leaked = true;
     }
     has_leaked
@@ -69,5 +90,8 @@ pub(crate) async fn remove_host(peer: Arc<Incarnation>) {
 pub(crate) fn report(peer: &Incarnation, text: String) {
     let text = sanitize::without_cookies(&text);
     peer.console.note(&text);
-    peer.incidents().add(Incident::Leak(Leak { node: peer.identity.name.to_string(), text }));
+    peer.incidents().add(Incident::Leak(Leak {
+        node: peer.identity.name.to_string(),
+        text,
+    }));
 }

@@ -28,28 +28,51 @@ pub(crate) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
     site.wait(BACKTRACE).await;
     // The exit status of a command-line tool is a normal result, so do not spend time reading debug information for it.
     let is_result = kind == PeerKind::Tool && exit.is_own_status();
-    let is_overdue = ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some());
+    let is_overdue = ending
+        .requests
+        .stop
+        .as_ref()
+        .is_some_and(|stop| stop.exceeded.is_some());
     if site.is_known() || is_result || is_overdue || ending.cause() == Cause::Requested {
         return;
     }
-    let has_launcher = peer.identity.options.exec.as_ref().and_then(Exec::launcher).is_some();
+    let has_launcher = peer
+        .identity
+        .options
+        .exec
+        .as_ref()
+        .and_then(Exec::launcher)
+        .is_some();
     match (peer.process.crash_report(exit).await, exit, kind) {
         (Some(report), ..) => site.set(report),
         (_, &KILLED, _) if peer.process.ran_out_of_memory() => site.set_explanation(OUT_OF_MEMORY),
-        (_, Reason::ConnectionClosed, PeerKind::Server) if !has_launcher => site.set_explanation(CLOSED),
-        (_, &SEGFAULT, PeerKind::Node) if is_watched && !site.was_announced() => site.set_explanation(UNHANDLED),
+        (_, Reason::ConnectionClosed, PeerKind::Server) if !has_launcher => {
+            site.set_explanation(CLOSED)
+        }
+        (_, &SEGFAULT, PeerKind::Node) if is_watched && !site.was_announced() => {
+            site.set_explanation(UNHANDLED)
+        }
         _ => {}
     }
 }
 
 /// Notes the empty connection of the readiness probe, if the server's first error may be its reaction to that.
 fn mention_probe(peer: &Incarnation) {
-    let probe = match peer.identity.options.given.ready.as_ref().map(|ready| &ready.0) {
+    let probe = match peer
+        .identity
+        .options
+        .given
+        .ready
+        .as_ref()
+        .map(|ready| &ready.0)
+    {
         Some(ReadyCondition::Tcp(_)) => "Ready::Tcp",
         Some(ReadyCondition::Unix(_)) => "Ready::Unix",
         _ => return,
     };
-    if peer.life.ready_at.get().is_some() && peer.console.announcements.lock().has_survived_first_error() {
+    if peer.life.ready_at.get().is_some()
+        && peer.console.announcements.lock().has_survived_first_error()
+    {
         peer.console.note(&format!(
             "at the start, `{probe}` connected and sent nothing; if that caused the first error, write `Ready::Line`"
         ));
@@ -67,14 +90,17 @@ pub(super) async fn find_hang(peer: &Incarnation) {
     let pid = peer.process.pid;
     let place = tokio::task::spawn_blocking(move || stacks::place_of_main(pid));
     if let Some(Ok(Some(place))) = interrupt::within(BACKTRACE, place).await {
-        peer.crash_site.set_explanation(&format!("its main thread was {place}"));
+        peer.crash_site
+            .set_explanation(&format!("its main thread was {place}"));
     }
 }
 
 /// Records the threads and tasks of a Rust process whose stop has timed out. Call this just before it is killed.
 pub(super) async fn find_hung_stop(peer: &Incarnation) {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust) || peer.process.is_traced();
-    let Some(pid) = address::local_pid(peer).filter(|_| stacks::CAN_INSPECT && is_rust) else { return };
+    let Some(pid) = address::local_pid(peer).filter(|_| stacks::CAN_INSPECT && is_rust) else {
+        return;
+    };
     let nodes = vec![(peer.identity.id(), Some(pid))];
     let look = async {
         // The time for the stop is over. Reading the tasks takes time, in which a running process could still finish
@@ -82,7 +108,15 @@ pub(super) async fn find_hung_stop(peer: &Incarnation) {
         peer.process.pause().await.ok()?;
         let sampled = move || {
             let all = stacks::Stacks::of(nodes, |_| None);
-            all.inspect(None, Instant::now(), true, &stacks::Functions { remote: Vec::new(), in_flight: Vec::new() });
+            all.inspect(
+                None,
+                Instant::now(),
+                true,
+                &stacks::Functions {
+                    remote: Vec::new(),
+                    in_flight: Vec::new(),
+                },
+            );
             all.nodes().pop()
         };
         tokio::task::spawn_blocking(sampled).await.ok()?

@@ -16,8 +16,16 @@ const HABITS: [(&str, i32); 1] = [("nats-server", 1)];
 
 /// Returns the exits of a healthy process after a stop, besides status 0 and SIGTERM.
 pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
-    let runs = |program| identity.command_line.iter().any(|word| names(&word.to_string_lossy(), program));
-    let habits = HABITS.into_iter().filter(|(program, _)| runs(*program)).map(|(_, status)| Reason::Exited(status));
+    let runs = |program| {
+        identity
+            .command_line
+            .iter()
+            .any(|word| names(&word.to_string_lossy(), program))
+    };
+    let habits = HABITS
+        .into_iter()
+        .filter(|(program, _)| runs(*program))
+        .map(|(_, status)| Reason::Exited(status));
     let of_shutdown = match identity.options.given.shutdown {
         Shutdown::Signal(signal, _) => Some(deaths_by(signal)),
         // A node that loses its origin exits with status 1, or kills its whole process group.
@@ -29,7 +37,8 @@ pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
 
 /// Whether this part of a command line is the path of `program`, or a script that has this path as a word.
 fn names(text: &str, program: &str) -> bool {
-    text.split([' ', '\n', '"', '\'']).any(|word| !word.starts_with('-') && word.rsplit('/').next() == Some(program))
+    text.split([' ', '\n', '"', '\''])
+        .any(|word| !word.starts_with('-') && word.rsplit('/').next() == Some(program))
 }
 
 /// Asks the process to stop for the reason `why`. Returns whether the request could be sent.
@@ -49,14 +58,19 @@ pub(crate) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
         peer.process.signal(peer.identity.os_pid(), signal.number());
         true
     };
-    match (peer.identity.options.given.shutdown, peer.identity.kind.dialect()) {
+    match (
+        peer.identity.options.given.shutdown,
+        peer.identity.kind.dialect(),
+    ) {
         (Shutdown::Close, _) => {
             peer.link.outbox.close();
             true
         }
         (Shutdown::Signal(signal, _), _) => by_signal(signal),
         (_, None) => by_signal(Signal::Term),
-        (Shutdown::Halt | Shutdown::HaltWithin(_), _) => peer.link.outbox.send(&message::small(&ToPeer::Halt)),
+        (Shutdown::Halt | Shutdown::HaltWithin(_), _) => {
+            peer.link.outbox.send(&message::small(&ToPeer::Halt))
+        }
         (Shutdown::Graceful(_), _) => peer.link.outbox.send(&message::small(&ToPeer::Shutdown)),
     }
 }
@@ -65,7 +79,11 @@ pub(crate) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
 pub(super) fn report_escalation(peer: &Incarnation, why: Escalation) {
     peer.console.note(&format!("{why}: killed"));
     let place = peer.crash_site.explain_hang().map(|hang| hang.text);
-    peer.incidents().raise(Doubt::Killed { node: peer.identity.name.to_string(), why, place });
+    peer.incidents().raise(Doubt::Killed {
+        node: peer.identity.name.to_string(),
+        why,
+        place,
+    });
 }
 
 #[cfg(test)]
@@ -75,8 +93,20 @@ mod tests {
     #[test]
     fn only_the_program_itself_has_its_habit() {
         let is_nats = |text| names(text, "nats-server");
-        assert_eq!(["nats-server", "/usr/sbin/nats-server", "exec './nats-server' -p 1"].map(is_nats), [true; 3]);
-        let others = ["--nats-server-url=x", "/src/nats-server/target/client", "--url=nats://nats-server"];
+        assert_eq!(
+            [
+                "nats-server",
+                "/usr/sbin/nats-server",
+                "exec './nats-server' -p 1"
+            ]
+            .map(is_nats),
+            [true; 3]
+        );
+        let others = [
+            "--nats-server-url=x",
+            "/src/nats-server/target/client",
+            "--url=nats://nats-server",
+        ];
         assert_eq!(others.map(is_nats), [false; 3]);
     }
 }

@@ -74,7 +74,13 @@ impl Release {
         let (_, (name, _), steps): (Atom, (String, Term), _) =
             script.map_err(|problem| SetupError::BootScript(path, problem))?;
         let erl = Some(root.join(format!("erts-{emulator}/bin/erl"))).filter(|erl| erl.exists());
-        Ok(Self { root, name, version: version.to_owned(), steps, erl })
+        Ok(Self {
+            root,
+            name,
+            version: version.to_owned(),
+            steps,
+            erl,
+        })
     }
 
     /// Returns the path of a file in the directory of the release's current version.
@@ -85,14 +91,26 @@ impl Release {
     pub(super) fn boot_flags(&self) -> Vec<OsString> {
         let mut args: Vec<OsString> = vec!["-boot".into(), self.file("start").into()];
         for name in ["RELEASE_LIB", "ERTS_LIB_DIR"] {
-            args.extend(["-boot_var".into(), name.into(), self.root.join("lib").into()]);
+            args.extend([
+                "-boot_var".into(),
+                name.into(),
+                self.root.join("lib").into(),
+            ]);
         }
         // In a rebar3 boot script, `$ROOT` means the release directory, but an installed `erl` resolves it to the OTP
         // installation. So add the release's code paths explicitly.
-        let paths =
-            self.steps.iter().filter_map(|step| step.get::<(Atom, Vec<String>)>().ok()).flat_map(|(_, paths)| paths);
-        let own: BTreeSet<_> = paths.filter_map(|path| Some(self.root.join(path.strip_prefix("$ROOT/")?))).collect();
-        for directory in own.into_iter().filter(|directory| self.erl.is_none() && directory.exists()) {
+        let paths = self
+            .steps
+            .iter()
+            .filter_map(|step| step.get::<(Atom, Vec<String>)>().ok())
+            .flat_map(|(_, paths)| paths);
+        let own: BTreeSet<_> = paths
+            .filter_map(|path| Some(self.root.join(path.strip_prefix("$ROOT/")?)))
+            .collect();
+        for directory in own
+            .into_iter()
+            .filter(|directory| self.erl.is_none() && directory.exists())
+        {
             args.extend(["-pz".into(), directory.into()]);
         }
         args
@@ -100,13 +118,20 @@ impl Release {
 
     /// Returns the applications that the release's boot script starts.
     pub(crate) fn applications(&self) -> Vec<Atom> {
-        let calls = self.steps.iter().filter_map(|step| step.get::<(Atom, (Atom, Atom, (Atom, Atom)))>().ok());
-        calls.filter_map(|(_, (_, function, (name, _)))| (function == "start_boot").then_some(name)).collect()
+        let calls = self
+            .steps
+            .iter()
+            .filter_map(|step| step.get::<(Atom, (Atom, Atom, (Atom, Atom)))>().ok());
+        calls
+            .filter_map(|(_, (_, function, (name, _)))| (function == "start_boot").then_some(name))
+            .collect()
     }
 
     pub(super) fn reboots(&self) -> bool {
         let config = fs::read_to_string(self.file("sys.config")).unwrap_or_default();
-        config.replace(char::is_whitespace, "").contains("reboot_system_after_config=>true")
+        config
+            .replace(char::is_whitespace, "")
+            .contains("reboot_system_after_config=>true")
     }
 
     /// Returns the environment variables that the release's start script would set. `directory` is the directory of the
@@ -125,9 +150,17 @@ impl Release {
     }
 
     /// The content of `sys.config`.
-    pub(crate) fn config(&self, env: &[(OsString, EnvValue)]) -> Result<Option<Vec<u8>>, SetupError> {
-        let of_mix = variable(env, "RELEASE_SYS_CONFIG").map(|path| OsString::from_iter([path, ".config".into()]));
-        self.content("sys.config", of_mix.or_else(|| variable(env, "RELX_CONFIG_PATH")), env)
+    pub(crate) fn config(
+        &self,
+        env: &[(OsString, EnvValue)],
+    ) -> Result<Option<Vec<u8>>, SetupError> {
+        let of_mix = variable(env, "RELEASE_SYS_CONFIG")
+            .map(|path| OsString::from_iter([path, ".config".into()]));
+        self.content(
+            "sys.config",
+            of_mix.or_else(|| variable(env, "RELX_CONFIG_PATH")),
+            env,
+        )
     }
 
     /// Builds the content of the node's `vm.args`. The content begins with the flags from `env.sh`, which the caller
@@ -142,20 +175,34 @@ impl Release {
         let path = variable(env, "RELEASE_VM_ARGS").or_else(|| variable(env, "VMARGS_PATH"));
         let text = self.content("vm.args", path, env)?.unwrap_or_default();
         all.extend(flags::parse(&String::from_utf8_lossy(&text), "vm.args")?);
-        for path in all.iter_mut().filter(|flag| flag.name == "-args_file").flat_map(|flag| &mut flag.values) {
+        for path in all
+            .iter_mut()
+            .filter(|flag| flag.name == "-args_file")
+            .flat_map(|flag| &mut flag.values)
+        {
             *path = self.root.join(&path).to_string_lossy().into_owned();
         }
         let mut all = flags::expand(all)?;
         all.retain(|flag| !REPLACED.contains(&&*flag.name));
-        let is_replaced = |pair: &[String]| pair.first().is_some_and(|key| REPLACED_KEYS.contains(&&**key));
+        let is_replaced = |pair: &[String]| {
+            pair.first()
+                .is_some_and(|key| REPLACED_KEYS.contains(&&**key))
+        };
         all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));
         // Drop the release's value of each application parameter that the user has also set. If a parameter appears
         // twice, `erl` may use the first value instead of the user's.
         let applications = self.applications();
         for Flag { name, values } in &mut all {
-            if applications.iter().any(|application| name.strip_prefix('-') == Some(application.as_str())) {
-                let keys =
-                    || given.iter().filter(|flag| flag.name == *name).flat_map(|flag| flag.values.iter().step_by(2));
+            if applications
+                .iter()
+                .any(|application| name.strip_prefix('-') == Some(application.as_str()))
+            {
+                let keys = || {
+                    given
+                        .iter()
+                        .filter(|flag| flag.name == *name)
+                        .flat_map(|flag| flag.values.iter().step_by(2))
+                };
                 *values = values
                     .chunks(2)
                     .filter(|pair| !is_replaced(pair) && !keys().any(|key| *key == pair[0]))
@@ -175,9 +222,14 @@ impl Release {
         chosen: Option<OsString>,
         env: &[(OsString, EnvValue)],
     ) -> Result<Option<Vec<u8>>, SetupError> {
-        let path = chosen.as_ref().map_or_else(|| self.file(name), PathBuf::from);
+        let path = chosen
+            .as_ref()
+            .map_or_else(|| self.file(name), PathBuf::from);
         let template = PathBuf::from(OsString::from_iter([path.as_os_str(), ".src".as_ref()]));
-        let filled = |path| read(path).map(|text| Some(substitute(&String::from_utf8_lossy(&text), env).into_bytes()));
+        let filled = |path| {
+            read(path)
+                .map(|text| Some(substitute(&String::from_utf8_lossy(&text), env).into_bytes()))
+        };
         if template.exists() {
             filled(&template)
         } else if chosen.is_none() && !path.exists() {
@@ -197,7 +249,9 @@ fn substitute(mut text: &str, env: &[(OsString, EnvValue)]) -> String {
         && let Some((name, rest)) = rest.split_once('}')
     {
         let (name, default) = name.split_once(":-").unwrap_or((name, ""));
-        let value = variable(env, name).filter(|value| !value.is_empty()).unwrap_or_else(|| default.into());
+        let value = variable(env, name)
+            .filter(|value| !value.is_empty())
+            .unwrap_or_else(|| default.into());
         result.extend([before, &value.to_string_lossy()]);
         text = rest;
     }

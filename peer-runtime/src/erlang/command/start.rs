@@ -79,7 +79,10 @@ pub(crate) struct Cluster {
 
 /// The configuration that makes a node listen on one address.
 pub(crate) fn interface_config(ip: Ipv4Addr) -> String {
-    format!("[{{kernel, [{{inet_dist_use_interface, {{{}}}}}]}}].\n", ip.to_string().replace('.', ","))
+    format!(
+        "[{{kernel, [{{inet_dist_use_interface, {{{}}}}}]}}].\n",
+        ip.to_string().replace('.', ",")
+    )
 }
 
 impl StartFlags {
@@ -95,7 +98,9 @@ impl StartFlags {
 
     fn flags(&self, given: &[OsString]) -> Vec<OsString> {
         let mut all = Vec::new();
-        let mut add = |words: &[&dyn AsRef<OsStr>]| all.extend(words.iter().map(|word| word.as_ref().to_owned()));
+        let mut add = |words: &[&dyn AsRef<OsStr>]| {
+            all.extend(words.iter().map(|word| word.as_ref().to_owned()))
+        };
         let (cluster, release) = (self.cluster.as_ref(), &self.release);
         // `erl` is started with `HOME` set to the directory of the cookie file. Restore the user's `HOME` with `-env`,
         // which takes effect only after `erl` has read the cookie.
@@ -103,7 +108,8 @@ impl StartFlags {
             add(&[&"-env", &"HOME", home]);
         }
         if let Some(name) = &self.name {
-            if name.needs_loopback_flag && !given.iter().any(|arg| arg == "inet_dist_use_interface") {
+            if name.needs_loopback_flag && !given.iter().any(|arg| arg == "inet_dist_use_interface")
+            {
                 add(&[&"-kernel", &"inet_dist_use_interface", &"loopback"]);
             }
             add(&[&if name.is_long { "-name" } else { "-sname" }, &name.text]);
@@ -111,20 +117,36 @@ impl StartFlags {
         if let Some(cluster) = cluster {
             add(&[&"-start_epmd", &"false"]);
             // Pass this as the first configuration file, so that all of the user's configuration overrides it.
-            cluster.interface.iter().for_each(|file| add(&[&"-config", file]));
+            cluster
+                .interface
+                .iter()
+                .for_each(|file| add(&[&"-config", file]));
         }
-        release.system_libraries.iter().for_each(|directory| add(&[&"-boot_var", &"SYSTEM_LIB_DIR", directory]));
-        release.config.iter().for_each(|file| add(&[&"-config", file]));
-        release.vm_args.iter().for_each(|file| add(&[&"-args_file", file]));
-        self.libraries.iter().for_each(|directory| add(&[&"-pa", directory]));
+        release
+            .system_libraries
+            .iter()
+            .for_each(|directory| add(&[&"-boot_var", &"SYSTEM_LIB_DIR", directory]));
+        release
+            .config
+            .iter()
+            .for_each(|file| add(&[&"-config", file]));
+        release
+            .vm_args
+            .iter()
+            .for_each(|file| add(&[&"-args_file", file]));
+        self.libraries
+            .iter()
+            .for_each(|directory| add(&[&"-pa", directory]));
         match &self.origin {
             Some(Origin::Process(pid)) => add(&[&"-origin", pid]),
             Some(Origin::Tcp(addresses)) => {
-                let ips: Vec<_> = addresses.iter().map(|address| address.ip().to_string()).collect();
-                addresses
+                let ips: Vec<_> = addresses
                     .iter()
-                    .take(1)
-                    .for_each(|first| add(&[&"-origin", &ips.join(","), &first.port().to_string()]));
+                    .map(|address| address.ip().to_string())
+                    .collect();
+                addresses.iter().take(1).for_each(|first| {
+                    add(&[&"-origin", &ips.join(","), &first.port().to_string()])
+                });
             }
             None => {}
         }
@@ -133,15 +155,34 @@ impl StartFlags {
 
     /// Returns the changes to the node's environment. If a variable appears twice, the later value wins.
     fn variables(&self, given: &[(OsString, EnvValue)]) -> Vec<(OsString, EnvValue)> {
-        let set = |name: &str, value: &dyn AsRef<OsStr>| (name.into(), EnvValue::Set(value.as_ref().to_owned()));
+        let set = |name: &str, value: &dyn AsRef<OsStr>| {
+            (name.into(), EnvValue::Set(value.as_ref().to_owned()))
+        };
         let release = &self.release;
-        let mut all: Vec<_> = release.defaults.iter().map(|(name, value)| set(name, value)).collect();
+        let mut all: Vec<_> = release
+            .defaults
+            .iter()
+            .map(|(name, value)| set(name, value))
+            .collect();
         all.extend(self.dump.iter().map(|file| set("ERL_CRASH_DUMP", file)));
-        all.extend(release.exported.iter().map(|(name, value)| set(name, value)));
+        all.extend(
+            release
+                .exported
+                .iter()
+                .map(|(name, value)| set(name, value)),
+        );
         all.extend_from_slice(given);
-        all.extend(release.config.iter().map(|file| set("RELEASE_SYS_CONFIG", &file.with_extension(""))));
+        all.extend(
+            release
+                .config
+                .iter()
+                .map(|file| set("RELEASE_SYS_CONFIG", &file.with_extension(""))),
+        );
         if let Some(cluster) = &self.cluster {
-            all.extend([set("ERL_EPMD_PORT", &cluster.epmd_port.to_string()), set("HOME", &cluster.cookie_home)]);
+            all.extend([
+                set("ERL_EPMD_PORT", &cluster.epmd_port.to_string()),
+                set("HOME", &cluster.cookie_home),
+            ]);
         }
         all
     }
@@ -156,9 +197,16 @@ fn inserted(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
     // `post_process_args` may have joined the arguments into one shell command, so also search inside each argument.
     let (mut args, joined) = (args.to_vec(), ANCHOR.join(" "));
     for line in &mut args {
-        if let Some(at) = line.as_bytes().windows(joined.len()).position(|text| text == joined.as_bytes()) {
+        if let Some(at) = line
+            .as_bytes()
+            .windows(joined.len())
+            .position(|text| text == joined.as_bytes())
+        {
             let (before, after) = line.as_bytes().split_at(at + joined.len());
-            let words: Vec<u8> = flags.iter().flat_map(|flag| [b" ", quoted(flag).as_bytes()].concat()).collect();
+            let words: Vec<u8> = flags
+                .iter()
+                .flat_map(|flag| [b" ", quoted(flag).as_bytes()].concat())
+                .collect();
             *line = OsString::from_vec([before, &words, after].concat());
             return args;
         }
@@ -169,7 +217,8 @@ fn inserted(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
 /// Quotes `word` as a single shell word. A word with a NUL byte is returned unchanged, because spawning rejects it
 /// later.
 pub(super) fn quoted(word: &OsStr) -> OsString {
-    shlex::bytes::try_quote(word.as_bytes()).map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
+    shlex::bytes::try_quote(word.as_bytes())
+        .map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
 }
 
 #[cfg(test)]
@@ -179,7 +228,10 @@ mod tests {
 
     fn base(args: &[&str], env: &[(&str, &str)]) -> SpawnRequest {
         SpawnRequest {
-            env: env.iter().map(|(name, value)| (name.into(), EnvValue::Set(value.into()))).collect(),
+            env: env
+                .iter()
+                .map(|(name, value)| (name.into(), EnvValue::Set(value.into())))
+                .collect(),
             stdin: Stdin::Pipe,
             ..SpawnRequest::new("erl", args.iter().map(OsString::from).collect())
         }
@@ -196,13 +248,20 @@ mod tests {
             origin: Some(Origin::Process("PID".to_owned())),
             libraries: Vec::new(),
             release: ReleaseStart {
-                defaults: vec![("RELEASE_MODE", "interactive".into()), ("RELEASE_NAME", "shop".into())],
+                defaults: vec![
+                    ("RELEASE_MODE", "interactive".into()),
+                    ("RELEASE_NAME", "shop".into()),
+                ],
                 exported: vec![("RELEASE_MODE".to_owned(), "embedded".into())],
                 vm_args: Some("/n/vm.args".into()),
                 config: Some("/n/sys.config".into()),
                 system_libraries: Some("/otp/lib".into()),
             },
-            name: Some(Name { text: "n@localhost".to_owned(), is_long: false, needs_loopback_flag: false }),
+            name: Some(Name {
+                text: "n@localhost".to_owned(),
+                is_long: false,
+                needs_loopback_flag: false,
+            }),
             cluster: Some(Cluster {
                 epmd_port: 4000,
                 interface: Some("/n/ip.config".into()),
@@ -216,43 +275,92 @@ mod tests {
     fn the_flags_of_the_user_come_last() {
         let expected = "+S 1:1 -user peer -env HOME /home -sname n@localhost -start_epmd false -config /n/ip.config \
             -boot_var SYSTEM_LIB_DIR /otp/lib -config /n/sys.config -args_file /n/vm.args -origin PID -config own -extra a";
-        assert_eq!(line(&of_release(), &["+S", "1:1", "-user", "peer", "-config", "own", "-extra", "a"]), expected);
-        assert_eq!(line(&StartFlags::default(), &["-user", "peer", "-x"]), "-user peer -x");
+        assert_eq!(
+            line(
+                &of_release(),
+                &[
+                    "+S", "1:1", "-user", "peer", "-config", "own", "-extra", "a"
+                ]
+            ),
+            expected
+        );
+        assert_eq!(
+            line(&StartFlags::default(), &["-user", "peer", "-x"]),
+            "-user peer -x"
+        );
     }
 
     #[test]
     fn the_variables_of_the_user_override_all_but_those_of_the_cluster_and_the_copy() {
-        let given =
-            [("RELEASE_NAME", "own"), ("ERL_CRASH_DUMP", "own"), ("HOME", "/home"), ("RELEASE_SYS_CONFIG", "own")];
+        let given = [
+            ("RELEASE_NAME", "own"),
+            ("ERL_CRASH_DUMP", "own"),
+            ("HOME", "/home"),
+            ("RELEASE_SYS_CONFIG", "own"),
+        ];
         let request = of_release().request(&base(&[], &given));
         let value = |name| request.variable(name, None).unwrap();
-        assert_eq!(given.map(|(name, _)| value(name)), ["own", "own", "/n", "/n/sys"]);
-        assert_eq!(["RELEASE_MODE", "ERL_EPMD_PORT"].map(value), ["embedded", "4000"]);
-        assert_eq!(of_release().request(&base(&[], &[])).variable("ERL_CRASH_DUMP", None).unwrap(), "/n/dump");
+        assert_eq!(
+            given.map(|(name, _)| value(name)),
+            ["own", "own", "/n", "/n/sys"]
+        );
+        assert_eq!(
+            ["RELEASE_MODE", "ERL_EPMD_PORT"].map(value),
+            ["embedded", "4000"]
+        );
+        assert_eq!(
+            of_release()
+                .request(&base(&[], &[]))
+                .variable("ERL_CRASH_DUMP", None)
+                .unwrap(),
+            "/n/dump"
+        );
         assert_eq!(request.program, PathBuf::from("/otp/erl"));
     }
 
     #[test]
     fn flags_are_quoted_in_a_line_for_a_shell() {
-        let start = StartFlags { libraries: vec!["/my lib".into()], ..StartFlags::default() };
+        let start = StartFlags {
+            libraries: vec!["/my lib".into()],
+            ..StartFlags::default()
+        };
         let args = |args| start.request(&base(args, &[])).args;
-        assert_eq!(args(&["-c", "erl -user peer -x"]), ["-c", "erl -user peer -pa '/my lib' -x"]);
+        assert_eq!(
+            args(&["-c", "erl -user peer -x"]),
+            ["-c", "erl -user peer -pa '/my lib' -x"]
+        );
         assert_eq!(args(&["-x"]), ["-x", "-pa", "/my lib"]);
     }
 
     #[test]
     fn a_node_dials_all_addresses_of_its_origin() {
         let addresses = ["127.0.0.1:7", "[::1]:7"].map(|address| address.parse().unwrap());
-        let start = StartFlags { origin: Some(Origin::Tcp(addresses.into())), ..StartFlags::default() };
+        let start = StartFlags {
+            origin: Some(Origin::Tcp(addresses.into())),
+            ..StartFlags::default()
+        };
         assert_eq!(line(&start, &ANCHOR), "-user peer -origin 127.0.0.1,::1 7");
     }
 
     #[test]
     fn a_node_elsewhere_stays_on_loopback_unless_the_user_chooses_an_interface() {
-        let name = Name { text: "n@127.0.0.1".to_owned(), is_long: true, needs_loopback_flag: true };
-        let start = StartFlags { name: Some(name), ..StartFlags::default() };
-        assert_eq!(line(&start, &ANCHOR), "-user peer -kernel inet_dist_use_interface loopback -name n@127.0.0.1");
+        let name = Name {
+            text: "n@127.0.0.1".to_owned(),
+            is_long: true,
+            needs_loopback_flag: true,
+        };
+        let start = StartFlags {
+            name: Some(name),
+            ..StartFlags::default()
+        };
+        assert_eq!(
+            line(&start, &ANCHOR),
+            "-user peer -kernel inet_dist_use_interface loopback -name n@127.0.0.1"
+        );
         let own = ["-user", "peer", "-kernel", "inet_dist_use_interface", "any"];
-        assert_eq!(line(&start, &own), "-user peer -name n@127.0.0.1 -kernel inet_dist_use_interface any");
+        assert_eq!(
+            line(&start, &own),
+            "-user peer -name n@127.0.0.1 -kernel inet_dist_use_interface any"
+        );
     }
 }

@@ -15,7 +15,11 @@ use crate::os;
 use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE};
 
 pub(super) fn check(host: &Host) -> Result<(), Error> {
-    flags::refuse(host, &["--entrypoint"], "the options `program` and `exec` choose what runs in the container")?;
+    flags::refuse(
+        host,
+        &["--entrypoint"],
+        "the options `program` and `exec` choose what runs in the container",
+    )?;
     flags::refuse(
         host,
         &["--detach", "-d", "-id", "-td", "-itd", "-tid"],
@@ -24,16 +28,31 @@ pub(super) fn check(host: &Host) -> Result<(), Error> {
 }
 
 /// Builds the arguments of the `run` command. `folder` contains the portable copy of this executable.
-pub(super) fn args(host: &Host, image: &OsStr, folder: &Path, name: &str, peer: &str) -> Vec<OsString> {
-    let mut args: Vec<OsString> = ["run", "--interactive", "--rm", "--log-driver=none"].map(Into::into).into();
-    args.extend([format!("--label=peer={peer}").into(), format!("--name={name}").into()]);
+pub(super) fn args(
+    host: &Host,
+    image: &OsStr,
+    folder: &Path,
+    name: &str,
+    peer: &str,
+) -> Vec<OsString> {
+    let mut args: Vec<OsString> = ["run", "--interactive", "--rm", "--log-driver=none"]
+        .map(Into::into)
+        .into();
+    args.extend([
+        format!("--label=peer={peer}").into(),
+        format!("--name={name}").into(),
+    ]);
     // Do not set a host name if the container shares its network or host name with another container, because Docker or
     // Podman would reject it.
-    let joins = flags::values(host, &["--network", "--net"]).iter().any(|network| network.starts_with("container:"));
+    let joins = flags::values(host, &["--network", "--net"])
+        .iter()
+        .any(|network| network.starts_with("container:"));
     if !joins && !flags::has(host, &["--uts", "--pod"]) {
         // Use the container's name as its host name, since container networks resolve container names. A host name is
         // limited to 63 bytes.
-        let chosen = flags::values(host, &["--name"]).pop().filter(|chosen| chosen.len() < 64);
+        let chosen = flags::values(host, &["--name"])
+            .pop()
+            .filter(|chosen| chosen.len() < 64);
         args.push(format!("--hostname={}", chosen.unwrap_or(name)).into());
     }
     // The user's arguments override the defaults above, because the last value of a flag wins.
@@ -47,7 +66,10 @@ pub(super) fn args(host: &Host, image: &OsStr, folder: &Path, name: &str, peer: 
     } else {
         // Pass the library path to the loader as an argument, because `--env` would overwrite the image's own library
         // path.
-        args.extend([format!("--entrypoint={PORTABLE}/{LOADER}").into(), image.into()]);
+        args.extend([
+            format!("--entrypoint={PORTABLE}/{LOADER}").into(),
+            image.into(),
+        ]);
         args.extend(["--library-path", PORTABLE, &executable].map(OsString::from));
     }
     args.push(PORTABLE_RELAY.into());
@@ -60,9 +82,14 @@ fn mount(folder: &Path, has_selinux: bool) -> OsString {
         true => ("--volume=".to_owned(), format!(":{PORTABLE}:ro,z")),
         // Without SELinux, use `--mount`, which gives a clear error if the daemon cannot see the folder. The path is
         // quoted because it may contain commas, which separate the fields of this flag.
-        false => (format!("--mount=type=bind,readonly,target={PORTABLE},\"source="), "\"".to_owned()),
+        false => (
+            format!("--mount=type=bind,readonly,target={PORTABLE},\"source="),
+            "\"".to_owned(),
+        ),
     };
-    [before.as_ref(), folder.as_os_str(), after.as_ref()].into_iter().collect()
+    [before.as_ref(), folder.as_os_str(), after.as_ref()]
+        .into_iter()
+        .collect()
 }
 
 #[cfg(test)]
@@ -71,6 +98,9 @@ mod tests {
 
     #[test]
     fn selinux_gets_a_shared_label() {
-        assert_eq!(mount(Path::new("/t/copy"), true), "--volume=/t/copy:/peer-portable:ro,z");
+        assert_eq!(
+            mount(Path::new("/t/copy"), true),
+            "--volume=/t/copy:/peer-portable:ro,z"
+        );
     }
 }

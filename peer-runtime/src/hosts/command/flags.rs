@@ -7,12 +7,21 @@ use crate::options::Host;
 /// Returns the values of the flags with any of these names, in the forms `--name=V`, `--name V`, `-nV` and `-n V`. For
 /// a flag that takes no value, the next argument is returned as its value.
 pub(super) fn values<'a>(host: &'a Host, names: &[&str]) -> Vec<&'a str> {
-    let word = |at: usize| host.args.get(at).and_then(|word| word.to_str()).unwrap_or_default();
+    let word = |at: usize| {
+        host.args
+            .get(at)
+            .and_then(|word| word.to_str())
+            .unwrap_or_default()
+    };
     let value = |at: usize, name: &str| match word(at).strip_prefix(name)? {
         "" => Some(word(at + 1)),
-        rest => rest.strip_prefix('=').or((!name.starts_with("--")).then_some(rest)),
+        rest => rest
+            .strip_prefix('=')
+            .or((!name.starts_with("--")).then_some(rest)),
     };
-    (0..host.args.len()).filter_map(|at| names.iter().find_map(|name| value(at, name))).collect()
+    (0..host.args.len())
+        .filter_map(|at| names.iter().find_map(|name| value(at, name)))
+        .collect()
 }
 
 pub(super) fn has(host: &Host, names: &[&str]) -> bool {
@@ -24,5 +33,7 @@ pub(super) fn refuse(host: &Host, names: &[&str], why: &str) -> Result<(), Error
     names
         .iter()
         .find(|name| has(host, &[name]))
-        .map_or(Ok(()), |name| Err(Error::option("on", host, format!("remove `{name}`: {why}"))))
+        .map_or(Ok(()), |name| {
+            Err(Error::option("on", host, format!("remove `{name}`: {why}")))
+        })
 }

@@ -9,11 +9,19 @@ use crate::options::Host;
 
 /// The variables to unset for `srun`. They would alter or redirect the standard streams, which carry the connection to
 /// the job.
-pub(super) const UNSET: [&str; 4] = ["SLURM_LABELIO", "SLURM_STDINMODE", "SLURM_STDOUTMODE", "SLURM_STDERRMODE"];
+pub(super) const UNSET: [&str; 4] = [
+    "SLURM_LABELIO",
+    "SLURM_STDINMODE",
+    "SLURM_STDOUTMODE",
+    "SLURM_STDERRMODE",
+];
 
 pub(super) fn check(host: &Host) -> Result<(), Error> {
     for names in [["--ntasks", "-n"], ["--nodes", "-N"]] {
-        if flags::values(host, &names).iter().any(|count| !matches!(*count, "1" | "1-1")) {
+        if flags::values(host, &names)
+            .iter()
+            .any(|count| !matches!(*count, "1" | "1-1"))
+        {
             flags::refuse(
                 host,
                 &names,
@@ -22,13 +30,24 @@ pub(super) fn check(host: &Host) -> Result<(), Error> {
         }
     }
     let streams = ["--label", "-l", "--input", "-i", "--output", "-o", "--pty"];
-    flags::refuse(host, &streams, "`peer` needs standard input and output as its connection to the job")
+    flags::refuse(
+        host,
+        &streams,
+        "`peer` needs standard input and output as its connection to the job",
+    )
 }
 
 pub(super) fn args(host: &Host, name: &str, script: &str) -> Vec<OsString> {
     // Without `--unbuffered`, `srun` forwards only complete lines.
-    let mut args: Vec<OsString> =
-        ["--unbuffered", "--nodes=1", "--ntasks=1", "--job-name", name].map(Into::into).into();
+    let mut args: Vec<OsString> = [
+        "--unbuffered",
+        "--nodes=1",
+        "--ntasks=1",
+        "--job-name",
+        name,
+    ]
+    .map(Into::into)
+    .into();
     // Without `--overlap`, the first job step in an allocation would take all CPUs. `srun` rejects `--overlap` together
     // with `--exclusive`.
     if !flags::has(host, &["--exclusive"]) && std::env::var_os("SLURM_EXCLUSIVE").is_none() {

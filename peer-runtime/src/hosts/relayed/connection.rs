@@ -74,7 +74,13 @@ pub(crate) struct HostConnection {
 
 impl HostConnection {
     pub(super) async fn start(host: &Host, peer: &str) -> Result<Arc<Self>, HostFailure> {
-        let Greeted { launcher, hello, input, output, stream } = greeting::greet(host, peer).await?;
+        let Greeted {
+            launcher,
+            hello,
+            input,
+            output,
+            stream,
+        } = greeting::greet(host, peer).await?;
         let trunk = Arc::new(Trunk::new());
         let connection = Arc::new(Self {
             host: host.clone(),
@@ -104,7 +110,10 @@ impl HostConnection {
     /// Handles incoming messages until the connection is lost, and then reports all processes on the host as lost.
     async fn serve(self: Arc<Self>, output: Reader, mut stream: Stream) {
         let upkeep = self.trunk.begin_upkeep();
-        let end = self.trunk.receive(&output, &mut stream, |message| self.handle(message)).await;
+        let end = self
+            .trunk
+            .receive(&output, &mut stream, |message| self.handle(message))
+            .await;
         let entries = self.entries.lock().take().unwrap_or_default();
         self.trunk.close();
         self.files.close();
@@ -114,16 +123,28 @@ impl HostConnection {
             TrunkEnd::Silent => None,
             // Give the launcher time to exit. If the host was created for a single peer, the launcher is a guard
             // process, which exits only after it has removed the host.
-            TrunkEnd::Closed => self.launcher.ended_within(if self.host.is_per_peer() { LEAVE } else { KILLED }).await,
+            TrunkEnd::Closed => {
+                self.launcher
+                    .ended_within(if self.host.is_per_peer() {
+                        LEAVE
+                    } else {
+                        KILLED
+                    })
+                    .await
+            }
         };
         self.launcher.end();
         if !self.is_finishing.load(Ordering::Acquire) {
             self.launcher.stop_listening();
         }
         let why = match (end, self.launcher.said.text().lines().last(), ended) {
-            (TrunkEnd::Silent, ..) => format!("no heartbeat for {}", timeouts::display(trunk::silence())),
+            (TrunkEnd::Silent, ..) => {
+                format!("no heartbeat for {}", timeouts::display(trunk::silence()))
+            }
             (TrunkEnd::Closed, Some(said), _) => said.to_owned(),
-            (TrunkEnd::Closed, None, ended) => ended.unwrap_or(Reason::ConnectionClosed).to_string(),
+            (TrunkEnd::Closed, None, ended) => {
+                ended.unwrap_or(Reason::ConnectionClosed).to_string()
+            }
         };
         for entry in entries.into_values() {
             match entry.state {
@@ -131,7 +152,11 @@ impl HostConnection {
                 HostProcessState::Requested(answer) => drop(answer.send(Err(self.lost()))),
                 HostProcessState::Running(process) => {
                     process.lost(Reason::HostLost(format!("{}: {why}", self.host)));
-                    is_gone(process, entry.outputs, ProcessEvent::Gone { leaked: Vec::new() });
+                    is_gone(
+                        process,
+                        entry.outputs,
+                        ProcessEvent::Gone { leaked: Vec::new() },
+                    );
                 }
             }
         }
@@ -151,52 +176,102 @@ impl HostConnection {
 
     /// Builds the error for a peer whose process could not be spawned on this host.
     pub(crate) fn failure(&self, program: String, error: &io::Error) -> HostFailure {
-        self.failed(HostProblem::Spawn { program, kind: error.kind(), error: error.to_string() })
+        self.failed(HostProblem::Spawn {
+            program,
+            kind: error.kind(),
+            error: error.to_string(),
+        })
     }
 
     fn failed(&self, problem: HostProblem) -> HostFailure {
         let launcher = self.host.program().to_string_lossy().into_owned();
-        HostFailure { host: format!("`{}`", self.host), launcher, problem, said: String::new() }
+        HostFailure {
+            host: format!("`{}`", self.host),
+            launcher,
+            problem,
+            said: String::new(),
+        }
     }
 
     fn lost(&self) -> io::Error {
-        io::Error::new(io::ErrorKind::NotConnected, format!("the connection to host `{}` was lost", self.host))
+        io::Error::new(
+            io::ErrorKind::NotConnected,
+            format!("the connection to host `{}` was lost", self.host),
+        )
     }
 
     /// Returns a node's directory on the host. `here` is the directory that the node would have on this machine.
     pub(crate) fn directory_for(&self, here: &Path) -> PathBuf {
         let of_scope = here.parent().and_then(Path::file_name).unwrap_or_default();
-        Path::new(&self.hello.directory).join(of_scope).join(here.file_name().unwrap_or_default())
+        Path::new(&self.hello.directory)
+            .join(of_scope)
+            .join(here.file_name().unwrap_or_default())
     }
 
     /// Copies files into a node's directory on the host. Existing files are never overwritten.
-    pub(crate) async fn copy_files(&self, files: &[CopiedFile], directory: &Path) -> Result<Vec<Placed>, HostFailure> {
+    pub(crate) async fn copy_files(
+        &self,
+        files: &[CopiedFile],
+        directory: &Path,
+    ) -> Result<Vec<Placed>, HostFailure> {
         let copied = self.try_copy_files(files, directory).await;
-        copied.map_err(|error| self.failed(HostProblem::Copy { kind: error.kind(), error: error.to_string() }))
+        copied.map_err(|error| {
+            self.failed(HostProblem::Copy {
+                kind: error.kind(),
+                error: error.to_string(),
+            })
+        })
     }
 
-    async fn try_copy_files(&self, files: &[CopiedFile], directory: &Path) -> io::Result<Vec<Placed>> {
+    async fn try_copy_files(
+        &self,
+        files: &[CopiedFile],
+        directory: &Path,
+    ) -> io::Result<Vec<Placed>> {
         let mut transfer = self.files.begin(&self.trunk);
-        for CopiedFile { from, to, adds, link } in files {
+        for CopiedFile {
+            from,
+            to,
+            adds,
+            link,
+        } in files
+        {
             let (path, target) = (from.clone(), link.clone());
             // Read the file off the I/O thread, because it may be large.
             let read = tokio::task::spawn_blocking(move || match target {
                 Some(target) => Ok((0o777, target.into_os_string().into_encoded_bytes())),
                 None => Ok((fs::metadata(&path)?.mode(), fs::read(&path)?)),
             });
-            let read = read.await.map_err(io::Error::other).and_then(|read: io::Result<_>| read);
+            let read = read
+                .await
+                .map_err(io::Error::other)
+                .and_then(|read: io::Result<_>| read);
             let (mode, content) = read.map_err(|error| files::with_path(from, &error))?;
             let number = self.next.fetch_add(1, Ordering::Relaxed);
-            transfer.add(number, directory.join(to), adds.then_some(mode), link.is_some(), &content).await?;
+            transfer
+                .add(
+                    number,
+                    directory.join(to),
+                    adds.then_some(mode),
+                    link.is_some(),
+                    &content,
+                )
+                .await?;
         }
         transfer.finish().await
     }
 
     /// Requests the files in a directory on the host.
     pub(super) fn fetch(&self, directory: &Path) -> oneshot::Receiver<Vec<FetchedFile>> {
-        let (number, (answer, files)) = (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
+        let (number, (answer, files)) = (
+            self.next.fetch_add(1, Ordering::Relaxed),
+            oneshot::channel(),
+        );
         self.fetches.lock().insert(number, answer);
-        self.trunk.control(ToRelay::Fetch { number, directory: directory.into() });
+        self.trunk.control(ToRelay::Fetch {
+            number,
+            directory: directory.into(),
+        });
         files
     }
 
@@ -248,12 +323,21 @@ impl HostConnection {
     ) -> io::Result<Spawned> {
         let number = self.next.fetch_add(2, Ordering::Relaxed);
         let transfer = self.files.begin(&self.trunk);
-        self.programs.copy(&mut request, transfer, number + 1, &self.hello).await?;
-        let id = |pipe| PipeId { process: number, pipe };
+        self.programs
+            .copy(&mut request, transfer, number + 1, &self.hello)
+            .await?;
+        let id = |pipe| PipeId {
+            process: number,
+            pipe,
+        };
         open_files::make_room();
         let (input, stdin) = trunk::pipe()?;
         let (console, console_end) = trunk::pipe()?;
-        let frames = if request.output == Output::Separate { Some(trunk::pipe()?) } else { None };
+        let frames = if request.output == Output::Separate {
+            Some(trunk::pipe()?)
+        } else {
+            None
+        };
         let (answer, spawned) = oneshot::channel();
         let (open, ending) = watch::channel(false);
         let frames = {
@@ -265,12 +349,21 @@ impl HostConnection {
                 outputs.push(self.trunk.fill(id(Pipe::Frames), end));
                 frames
             });
-            entries
-                .insert(number, HostProcessEntry { state: HostProcessState::Requested(answer), outputs, _input: open });
+            entries.insert(
+                number,
+                HostProcessEntry {
+                    state: HostProcessState::Requested(answer),
+                    outputs,
+                    _input: open,
+                },
+            );
             frames
         };
         let spawn = far(self, request, name, makes_dir, frames.is_some());
-        self.trunk.control(ToRelay::Spawn { process: number, spawn });
+        self.trunk.control(ToRelay::Spawn {
+            process: number,
+            spawn,
+        });
         let process = tokio::select! {
             spawned = spawned => spawned.map_err(|_| self.lost())??,
             // If the relay spawns the process after this time-out, the process is killed.
@@ -278,18 +371,34 @@ impl HostConnection {
         };
         // Start forwarding input only now that the relay is ready to accept it.
         drop(self.trunk.drain(id(Pipe::Input), input, ending));
-        Ok(Spawned { process, stdin, frames, console: Some(console) })
+        Ok(Spawned {
+            process,
+            stdin,
+            frames,
+            console: Some(console),
+        })
     }
 
     fn handle(self: &Arc<Self>, message: FromRelay) {
         match message {
             // The relay sends its hello only once, and `greeting` has already read it.
             FromRelay::Hello(_) => {}
-            FromRelay::Spawned { process: number, outcome: Ok(pid) } => {
+            FromRelay::Spawned {
+                process: number,
+                outcome: Ok(pid),
+            } => {
                 let process = Arc::new(Process::new(number, pid, Arc::<Self>::clone(self)));
                 let mut entries = self.entries.lock();
-                let Some(entry) = entries.as_mut().and_then(|entries| entries.get_mut(&number)) else { return };
-                let requested = std::mem::replace(&mut entry.state, HostProcessState::Running(Arc::clone(&process)));
+                let Some(entry) = entries
+                    .as_mut()
+                    .and_then(|entries| entries.get_mut(&number))
+                else {
+                    return;
+                };
+                let requested = std::mem::replace(
+                    &mut entry.state,
+                    HostProcessState::Running(Arc::clone(&process)),
+                );
                 drop(entries);
                 if let HostProcessState::Requested(answer) = requested
                     && let Err(Ok(process)) = answer.send(Ok(process))
@@ -298,16 +407,28 @@ impl HostConnection {
                     process.kill();
                 }
             }
-            FromRelay::Spawned { process, outcome: Err(failure) } => {
+            FromRelay::Spawned {
+                process,
+                outcome: Err(failure),
+            } => {
                 self.trunk.forget(process);
-                if let Some(HostProcessEntry { state: HostProcessState::Requested(answer), .. }) = self.forget(process)
+                if let Some(HostProcessEntry {
+                    state: HostProcessState::Requested(answer),
+                    ..
+                }) = self.forget(process)
                 {
                     let _ = answer.send(Err(error(failure))); // The caller may have given up.
                 }
             }
-            FromRelay::Process { process, event: event @ ProcessEvent::Gone { .. } } => {
-                let Some(HostProcessEntry { state: HostProcessState::Running(process), outputs, .. }) =
-                    self.forget(process)
+            FromRelay::Process {
+                process,
+                event: event @ ProcessEvent::Gone { .. },
+            } => {
+                let Some(HostProcessEntry {
+                    state: HostProcessState::Running(process),
+                    outputs,
+                    ..
+                }) = self.forget(process)
                 else {
                     return;
                 };
@@ -319,13 +440,19 @@ impl HostConnection {
                 }
             }
             FromRelay::Written { number, outcome } => {
-                self.trunk.close_window(PipeId { process: number, pipe: Pipe::Input });
+                self.trunk.close_window(PipeId {
+                    process: number,
+                    pipe: Pipe::Input,
+                });
                 self.files.is_written(number, outcome);
             }
             // The caller may have stopped waiting for the files, in which case they are dropped.
-            FromRelay::Fetched { number, files } => {
-                drop(self.fetches.lock().remove(&number).map(|answer| answer.send(files)))
-            }
+            FromRelay::Fetched { number, files } => drop(
+                self.fetches
+                    .lock()
+                    .remove(&number)
+                    .map(|answer| answer.send(files)),
+            ),
             FromRelay::Crashed { process, report } => {
                 if let Some(process) = self.running(process) {
                     process.crashed_on_host(report);
@@ -353,12 +480,18 @@ impl HostConnection {
 
 impl ProcessKeeper for HostConnection {
     fn request(&self, tag: ProcessTag, request: ProcessRequest) {
-        self.trunk.control(ToRelay::Process { process: tag, request });
+        self.trunk.control(ToRelay::Process {
+            process: tag,
+            request,
+        });
     }
 
     fn silent(&self) -> io::Error {
         let limit = timeouts::display(keeper_answer());
-        io::Error::new(io::ErrorKind::TimedOut, format!("host `{}` has not answered for {limit}", self.host))
+        io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("host `{}` has not answered for {limit}", self.host),
+        )
     }
 
     fn address(&self) -> Option<HostAddress> {
@@ -380,14 +513,36 @@ fn is_gone(process: Arc<Process>, outputs: Vec<JoinHandle<()>>, event: ProcessEv
     });
 }
 
-fn far(to: &HostConnection, request: SpawnRequest, name: Option<&str>, makes_dir: bool, has_frames: bool) -> FarSpawn {
-    let SpawnRequest { program, arg0, args, env, current_dir, stdin, .. } = request;
-    let is_passed_on =
-        |name: &OsString| PASSED_ON.iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()));
-    let own = std::env::vars_os().filter(|(name, _)| is_passed_on(name)).map(|(name, value)| (name, Some(value)));
+fn far(
+    to: &HostConnection,
+    request: SpawnRequest,
+    name: Option<&str>,
+    makes_dir: bool,
+    has_frames: bool,
+) -> FarSpawn {
+    let SpawnRequest {
+        program,
+        arg0,
+        args,
+        env,
+        current_dir,
+        stdin,
+        ..
+    } = request;
+    let is_passed_on = |name: &OsString| {
+        PASSED_ON
+            .iter()
+            .any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
+    };
+    let own = std::env::vars_os()
+        .filter(|(name, _)| is_passed_on(name))
+        .map(|(name, value)| (name, Some(value)));
     let own = own.filter(|(name, _)| !command::sets_variable(&to.host, &name.to_string_lossy()));
     // Remove `PEER_PLACEMENT`, so that nodes on the host start their own peers on that same host.
-    let own = own.chain([(PLACEMENT.into(), None), (ip::VARIABLE.into(), Some(to.address.ip.to_string().into()))]);
+    let own = own.chain([
+        (PLACEMENT.into(), None),
+        (ip::VARIABLE.into(), Some(to.address.ip.to_string().into())),
+    ]);
     let asked = env.into_iter().map(|(name, value)| match value {
         EnvValue::Set(value) => (name, Some(value)),
         EnvValue::Remove => (name, None),

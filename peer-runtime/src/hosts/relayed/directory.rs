@@ -10,7 +10,9 @@ use std::time::Duration;
 use peer_base::util::name;
 use peer_base::util::timeouts::Deadline;
 use rustix::fs::FlockOperation::NonBlockingLockExclusive;
-use rustix::fs::{AtFlags, CWD, StatVfsMountFlags, Timespec, Timestamps, UTIME_NOW, flock, statvfs, utimensat};
+use rustix::fs::{
+    AtFlags, CWD, StatVfsMountFlags, Timespec, Timestamps, UTIME_NOW, flock, statvfs, utimensat,
+};
 
 use crate::hosts::wire::SPARE_DIRECTORY;
 use crate::os::{self, secure_dir};
@@ -45,11 +47,15 @@ impl Directory {
         let temporary = std::env::temp_dir();
         // A container image built from `scratch` has no temporary directory.
         let _ = fs::create_dir(&temporary);
-        let mut made = Self::make_in(&temporary).or_else(|error| match std::env::var_os("TMPDIR") {
-            None => Self::make_in(Path::new(SPARE_DIRECTORY)).map_err(|_| error),
-            Some(_) => Err(error),
-        })?;
-        if statvfs(&made.path)?.f_flag.contains(StatVfsMountFlags::NOEXEC) {
+        let mut made =
+            Self::make_in(&temporary).or_else(|error| match std::env::var_os("TMPDIR") {
+                None => Self::make_in(Path::new(SPARE_DIRECTORY)).map_err(|_| error),
+                Some(_) => Err(error),
+            })?;
+        if statvfs(&made.path)?
+            .f_flag
+            .contains(StatVfsMountFlags::NOEXEC)
+        {
             let executable = cached_build().unwrap_or_else(|| SPARE_DIRECTORY.into());
             made.programs = Some(Box::new(Self::make_in(&executable)?));
         }
@@ -70,7 +76,13 @@ impl Directory {
         let with_path = |error: io::Error| not_made(&path, &error);
         let lock = File::create(path.join(LOCK)).map_err(with_path)?;
         flock(&lock, NonBlockingLockExclusive).map_err(|error| with_path(error.into()))?;
-        Ok(Self { path, kept: HashSet::new(), in_order: false, programs: None, _lock: lock })
+        Ok(Self {
+            path,
+            kept: HashSet::new(),
+            in_order: false,
+            programs: None,
+            _lock: lock,
+        })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -101,14 +113,19 @@ impl Directory {
         if let Some(programs) = &self.programs {
             resources::remove(&programs.path)?;
         }
-        let is_empty = fs::read_dir(&self.path)?.flatten().all(|entry| entry.file_name() == OsStr::new(LOCK));
+        let is_empty = fs::read_dir(&self.path)?
+            .flatten()
+            .all(|entry| entry.file_name() == OsStr::new(LOCK));
         if !self.in_order && !is_empty {
             return Ok(());
         }
         if self.kept.is_empty() {
             return resources::remove(&self.path);
         }
-        for entry in fs::read_dir(&self.path)?.flatten().filter(|entry| !self.kept.contains(&entry.file_name())) {
+        for entry in fs::read_dir(&self.path)?
+            .flatten()
+            .filter(|entry| !self.kept.contains(&entry.file_name()))
+        {
             match entry.file_name() == OsStr::new(LOCK) {
                 true => fs::remove_file(entry.path())?,
                 false => resources::remove(&entry.path())?,
@@ -121,23 +138,37 @@ impl Directory {
 /// Returns the folder of this executable in the host's build cache. Returns `None` in a container, which has no cache.
 fn cached_build() -> Option<PathBuf> {
     let build = format!("{:032x}", os::build_id());
-    name::own_path().ancestors().find(|folder| folder.ends_with(&build)).map(Path::to_owned)
+    name::own_path()
+        .ancestors()
+        .find(|folder| folder.ends_with(&build))
+        .map(Path::to_owned)
 }
 
 /// Periodically marks this executable as in use, so that no machine that shares the cache removes it.
 pub(super) async fn keep_build_cached() {
     while let Some(build) = cached_build() {
         Deadline::after(BUILD_TOUCHED).passed().await;
-        let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
-        let times = Timestamps { last_access: now, last_modification: now };
+        let now = Timespec {
+            tv_sec: 0,
+            tv_nsec: UTIME_NOW,
+        };
+        let times = Timestamps {
+            last_access: now,
+            last_modification: now,
+        };
         // Update the timestamp off the I/O thread, because a file server may be slow. After an error, the next
         // iteration tries again.
-        let _ = tokio::task::spawn_blocking(move || utimensat(CWD, build, &times, AtFlags::empty())).await;
+        let _ =
+            tokio::task::spawn_blocking(move || utimensat(CWD, build, &times, AtFlags::empty()))
+                .await;
     }
 }
 
 fn not_made(path: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("cannot create `{}`: {error}", path.display()))
+    io::Error::new(
+        error.kind(),
+        format!("cannot create `{}`: {error}", path.display()),
+    )
 }
 
 /// Removes the directories of relays that were killed.
@@ -148,9 +179,18 @@ fn remove_abandoned(temporary: &Path) {
             continue;
         }
         let lock = path.join(LOCK);
-        let is_old = || lock.metadata().ok()?.modified().ok()?.elapsed().ok().map(|age| age > ABANDONED);
+        let is_old = || {
+            lock.metadata()
+                .ok()?
+                .modified()
+                .ok()?
+                .elapsed()
+                .ok()
+                .map(|age| age > ABANDONED)
+        };
         // Check the age first, because a new relay may not have locked its directory yet.
-        if is_old() == Some(true) && File::open(&lock).is_ok_and(|lock| flock(&lock, NonBlockingLockExclusive).is_ok())
+        if is_old() == Some(true)
+            && File::open(&lock).is_ok_and(|lock| flock(&lock, NonBlockingLockExclusive).is_ok())
         {
             let _ = resources::remove(&path); // The next relay tries again.
         }

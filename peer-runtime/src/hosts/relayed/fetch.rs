@@ -18,31 +18,47 @@ const LISTED: usize = 1_000;
 /// Reads the files in `directory`: logs first, and small files before large ones. Does not follow symbolic links inside
 /// `directory`.
 pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
-    let (mut folders, mut found, mut files, mut listed) = (VecDeque::from([PathBuf::new()]), Vec::new(), Vec::new(), 0);
+    let (mut folders, mut found, mut files, mut listed) =
+        (VecDeque::from([PathBuf::new()]), Vec::new(), Vec::new(), 0);
     while let Some(folder) = folders.pop_front() {
         // The directory may not exist if the node has never used it.
-        for entry in fs::read_dir(directory.join(&folder)).into_iter().flatten().flatten() {
+        for entry in fs::read_dir(directory.join(&folder))
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
             listed += 1;
             if listed > LISTED {
                 let content = Err(format!("the entries after the first {LISTED} of this node"));
-                files.push(FetchedFile { path: folder.into(), size: 0, content });
+                files.push(FetchedFile {
+                    path: folder.into(),
+                    size: 0,
+                    content,
+                });
                 break;
             }
             match (folder.join(entry.file_name()), entry.metadata()) {
                 (path, Ok(metadata)) if metadata.is_dir() => folders.push_back(path),
                 (path, Ok(metadata)) if metadata.is_file() => found.push((path, metadata.len())),
-                (path, _) => {
-                    files.push(FetchedFile { path: path.into(), size: 0, content: Err("not a regular file".into()) })
-                }
+                (path, _) => files.push(FetchedFile {
+                    path: path.into(),
+                    size: 0,
+                    content: Err("not a regular file".into()),
+                }),
             }
         }
     }
     found.sort_by_cached_key(|(path, size)| (!is_log(path), *size));
     let mut room = ALL_BYTES;
     for (path, size) in found {
-        let content = tail(&directory.join(&path), size, room.min(FILE_BYTES)).map_err(|error| error.to_string());
+        let content = tail(&directory.join(&path), size, room.min(FILE_BYTES))
+            .map_err(|error| error.to_string());
         room -= content.as_ref().map_or(0, |bytes| bytes.len() as u64);
-        files.push(FetchedFile { path: path.into(), size, content });
+        files.push(FetchedFile {
+            path: path.into(),
+            size,
+            content,
+        });
     }
     files
 }
@@ -51,7 +67,9 @@ pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
 /// any other file.
 fn tail(path: &Path, size: u64, limit: u64) -> io::Result<Vec<u8>> {
     if size > limit && (limit == 0 || !is_log(path)) {
-        return Err(io::Error::other(format!("too large: the file exceeds the limit of {limit} bytes")));
+        return Err(io::Error::other(format!(
+            "too large: the file exceeds the limit of {limit} bytes"
+        )));
     }
     let (mut file, mut bytes) = (File::open(path)?, Vec::new());
     file.seek(SeekFrom::Start(size.saturating_sub(limit)))?;

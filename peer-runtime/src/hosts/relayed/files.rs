@@ -21,7 +21,12 @@ impl Files {
     /// Starts a transfer. All its files share one flow-control window, so that even many small files cannot delay calls
     /// to nodes.
     pub(super) fn begin<'a>(&'a self, trunk: &'a Trunk) -> Transfer<'a> {
-        Transfer { files: self, trunk, window: Arc::new(Semaphore::new(WINDOW)), answers: Vec::new() }
+        Transfer {
+            files: self,
+            trunk,
+            window: Arc::new(Semaphore::new(WINDOW)),
+            answers: Vec::new(),
+        }
     }
 
     pub(super) fn is_written(&self, number: u64, written: Written) {
@@ -58,21 +63,41 @@ impl Transfer<'_> {
         let (sender, answer) = oneshot::channel();
         self.files.0.lock().insert(number, sender);
         self.answers.push(answer);
-        self.trunk.control(ToRelay::File { number, path: to.into(), mode, is_link });
-        let pipe = PipeId { process: number, pipe: Pipe::Input };
-        if self.trunk.send_bytes(pipe, content, &self.window).await { Ok(()) } else { Err(lost()) }
+        self.trunk.control(ToRelay::File {
+            number,
+            path: to.into(),
+            mode,
+            is_link,
+        });
+        let pipe = PipeId {
+            process: number,
+            pipe: Pipe::Input,
+        };
+        if self.trunk.send_bytes(pipe, content, &self.window).await {
+            Ok(())
+        } else {
+            Err(lost())
+        }
     }
 
     /// Waits until all files are written.
     pub(super) async fn finish(self) -> io::Result<Vec<Placed>> {
         let mut all = Vec::new();
         for answer in self.answers {
-            all.push(answer.await.map_err(|_| lost())?.map_err(io::Error::other)?);
+            all.push(
+                answer
+                    .await
+                    .map_err(|_| lost())?
+                    .map_err(io::Error::other)?,
+            );
         }
         Ok(all)
     }
 }
 
 fn lost() -> io::Error {
-    io::Error::new(io::ErrorKind::NotConnected, "the connection to the host was lost")
+    io::Error::new(
+        io::ErrorKind::NotConnected,
+        "the connection to the host was lost",
+    )
 }

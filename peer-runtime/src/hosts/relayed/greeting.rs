@@ -31,7 +31,8 @@ use crate::os;
 const HOST_WAIT: Duration = Duration::from_secs(50);
 /// The initial and the maximum delay before `ssh` tries to connect again. Each actual delay varies randomly around the
 /// current value.
-const SSH_RETRY: std::ops::RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3);
+const SSH_RETRY: std::ops::RangeInclusive<Duration> =
+    Duration::from_millis(100)..=Duration::from_secs(3);
 
 /// A connection to a relay that has sent its hello message.
 pub(super) struct Greeted {
@@ -64,9 +65,18 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
     }
 }
 
-async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -> Result<Greeted, HostFailure> {
+async fn attempt(
+    host: &Host,
+    peer: &str,
+    deadline: Deadline,
+    limit: Duration,
+) -> Result<Greeted, HostFailure> {
     let launcher_name = host.program().to_string_lossy().into_owned();
-    let of = if placement::is_placed(host) { " of PEER_PLACEMENT" } else { "" };
+    let of = if placement::is_placed(host) {
+        " of PEER_PLACEMENT"
+    } else {
+        ""
+    };
     let fail = |problem, said: &Said| HostFailure {
         host: format!("`{host}`{of}"),
         launcher: launcher_name.clone(),
@@ -77,14 +87,28 @@ async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -
     let other = |error: io::Error| fail(HostProblem::Other(error.to_string()), &said);
     let folder = match host.is_container() {
         // Copy the executable off the I/O thread, because it may be large.
-        true => tokio::task::spawn_blocking(portable::copy).await.map_err(io::Error::other).and_then(|copied| copied),
+        true => tokio::task::spawn_blocking(portable::copy)
+            .await
+            .map_err(io::Error::other)
+            .and_then(|copied| copied),
         false => Ok(PathBuf::new()),
     };
     let folder = folder.map_err(other)?;
-    let request = command::connector(host, Executable { folder: &folder, build: os::build_id() }, peer);
+    let request = command::connector(
+        host,
+        Executable {
+            folder: &folder,
+            build: os::build_id(),
+        },
+        peer,
+    );
     let spawned = LauncherProcess::spawn(request, host.is_per_peer()).await;
-    let (launcher, stdin, output) =
-        spawned.map_err(|error| fail(HostProblem::NotExecuted(error.kind(), error.to_string()), &said))?;
+    let (launcher, stdin, output) = spawned.map_err(|error| {
+        fail(
+            HostProblem::NotExecuted(error.kind(), error.to_string()),
+            &said,
+        )
+    })?;
     let said = launcher.said.clone();
     let mut stream = Stream::text(LIMIT);
     let greeted = tokio::select! {
@@ -95,7 +119,13 @@ async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -
         Ok((hello, input)) => {
             // Discard the launcher's output so far, because it cannot explain a later disconnect.
             said.clear();
-            return Ok(Greeted { launcher, hello, input, output, stream });
+            return Ok(Greeted {
+                launcher,
+                hello,
+                input,
+                output,
+                stream,
+            });
         }
         Err(problem) => problem,
     };
@@ -119,14 +149,20 @@ async fn hear(
     let input = os::watch(input, Interest::WRITABLE).map_err(failed)?;
     let (mut line, mut upload) = (Vec::new(), Upload::default());
     loop {
-        match stream.next().map_err(|problem| HostProblem::Other(problem.to_string()))? {
+        match stream
+            .next()
+            .map_err(|problem| HostProblem::Other(problem.to_string()))?
+        {
             // A login shell may print something first.
             Some(Item::Console(text)) => {
                 line.extend_from_slice(text);
                 while let Some(end) = line.iter().position(|byte| *byte == b'\n') {
                     let rest = line.split_off(end + 1);
                     if let Some(request) = line.strip_prefix(NEEDS.as_bytes()) {
-                        upload.answer(String::from_utf8_lossy(request).trim_end(), &input).await.map_err(failed)?;
+                        upload
+                            .answer(String::from_utf8_lossy(request).trim_end(), &input)
+                            .await
+                            .map_err(failed)?;
                     } else {
                         said.add(&line);
                     }
@@ -140,11 +176,14 @@ async fn hear(
             }
             Some(Item::Frame(frame)) => {
                 return match message::decode::<Relayed<FromRelay>>(frame) {
-                    Ok((Relayed::Control(FromRelay::Hello(hello)), _)) if hello.protocol == PROTOCOL => {
+                    Ok((Relayed::Control(FromRelay::Hello(hello)), _))
+                        if hello.protocol == PROTOCOL =>
+                    {
                         Ok((*hello, input.into_inner()))
                     }
                     _ => Err(HostProblem::Other(
-                        "peer's helper process on the host has another version of `peer`".to_owned(),
+                        "peer's helper process on the host has another version of `peer`"
+                            .to_owned(),
                     )),
                 };
             }

@@ -38,14 +38,37 @@ pub(super) struct LauncherProcess {
 
 impl LauncherProcess {
     /// Spawns a launcher. Returns it together with its standard input and standard output.
-    pub(super) async fn spawn(request: SpawnRequest, is_guard: bool) -> io::Result<(Self, OwnedFd, Reader)> {
-        let spawned = if is_guard { client::spawn_guard(request).await } else { client::spawn(request, None).await };
-        let Spawned { process, stdin, frames: Some(frames), console: Some(console) } = spawned? else {
+    pub(super) async fn spawn(
+        request: SpawnRequest,
+        is_guard: bool,
+    ) -> io::Result<(Self, OwnedFd, Reader)> {
+        let spawned = if is_guard {
+            client::spawn_guard(request).await
+        } else {
+            client::spawn(request, None).await
+        };
+        let Spawned {
+            process,
+            stdin,
+            frames: Some(frames),
+            console: Some(console),
+        } = spawned?
+        else {
             unreachable!("a launcher has separate outputs");
         };
         let (said, (read, is_read)) = (Said::default(), watch::channel(false));
         let listening = io_thread::spawn(said.clone().listen(console, read));
-        Ok((Self { process, is_guard, said, listening, is_read }, stdin, Reader::new(frames)?))
+        Ok((
+            Self {
+                process,
+                is_guard,
+                said,
+                listening,
+                is_read,
+            },
+            stdin,
+            Reader::new(frames)?,
+        ))
     }
 
     pub(super) fn pid(&self) -> u32 {
@@ -54,7 +77,11 @@ impl LauncherProcess {
 
     /// Kills the launcher. A guard gets SIGTERM instead, which makes it remove its host.
     pub(super) fn end(&self) {
-        if self.is_guard { self.process.signal(self.pid(), Signal::Term.number()) } else { self.process.kill() }
+        if self.is_guard {
+            self.process.signal(self.pid(), Signal::Term.number())
+        } else {
+            self.process.kill()
+        }
     }
 
     pub(super) async fn ended_within(&self, limit: Duration) -> Option<Reason> {
@@ -87,7 +114,10 @@ impl LauncherProcess {
                     .to_owned(),
             );
         }
-        self.said.text().lines().find_map(|line| Some(format!("cannot remove {}", line.strip_prefix(NOT_REMOVED)?)))
+        self.said
+            .text()
+            .lines()
+            .find_map(|line| Some(format!("cannot remove {}", line.strip_prefix(NOT_REMOVED)?)))
     }
 }
 

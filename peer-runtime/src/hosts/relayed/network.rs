@@ -14,7 +14,9 @@ use crate::os;
 /// Describes the network of this process.
 pub(super) fn describe() -> io::Result<Network> {
     // `SSH_CONNECTION` holds the client address, client port, server address and server port. Take the server address.
-    let ssh = env::var("SSH_CONNECTION").ok().and_then(|ends| ends.split(' ').nth(2)?.parse().ok());
+    let ssh = env::var("SSH_CONNECTION")
+        .ok()
+        .and_then(|ends| ends.split(' ').nth(2)?.parse().ok());
     let interfaces = os::interfaces();
     let ssh = ssh.map(|reached| prefer_ipv4(&interfaces, reached));
     let chosen = ip::of_variable().map_err(io::Error::other)?;
@@ -30,15 +32,23 @@ pub(super) fn describe() -> io::Result<Network> {
 /// If `reached` is an IPv6 address, returns an IPv4 address of the same interface if it has one, because many servers
 /// listen only on IPv4.
 fn prefer_ipv4(interfaces: &[(String, IpAddr)], reached: IpAddr) -> IpAddr {
-    let own = interfaces.iter().find(|(_, ip)| *ip == reached && ip.is_ipv6()).map(|(name, _)| name);
-    interfaces.iter().find(|(name, ip)| Some(name) == own && ip.is_ipv4()).map_or(reached, |(_, ip)| *ip)
+    let own = interfaces
+        .iter()
+        .find(|(_, ip)| *ip == reached && ip.is_ipv6())
+        .map(|(name, _)| name);
+    interfaces
+        .iter()
+        .find(|(name, ip)| Some(name) == own && ip.is_ipv4())
+        .map_or(reached, |(_, ip)| *ip)
 }
 
 /// Returns the address that other machines can most likely reach, which is the address of the interface with the
 /// default route.
 fn outward(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr {
     let others = interfaces.iter().filter(|(_, ip)| !ip.is_loopback());
-    others.min_by_key(|(name, ip)| (Some(&**name) != default, ip.is_ipv6())).map_or_else(ip::own, |(_, ip)| *ip)
+    others
+        .min_by_key(|(name, ip)| (Some(&**name) != default, ip.is_ipv6()))
+        .map_or_else(ip::own, |(_, ip)| *ip)
 }
 
 pub(super) fn address(host: &Host, there: &Network) -> HostAddress {
@@ -51,7 +61,10 @@ pub(super) fn address(host: &Host, there: &Network) -> HostAddress {
         _ if has_own_loopback => there.outward,
         _ => ip::own(),
     };
-    HostAddress { ip: there.chosen.unwrap_or(found), has_own_loopback }
+    HostAddress {
+        ip: there.chosen.unwrap_or(found),
+        has_own_loopback,
+    }
 }
 
 #[cfg(test)]
@@ -60,10 +73,24 @@ mod tests {
 
     #[test]
     fn the_default_route_and_ipv4_come_first() {
-        let all = [("lo", "127.0.0.1"), ("eth0", "fd00::2"), ("docker0", "172.17.0.1"), ("eth0", "192.0.2.20")];
+        let all = [
+            ("lo", "127.0.0.1"),
+            ("eth0", "fd00::2"),
+            ("docker0", "172.17.0.1"),
+            ("eth0", "192.0.2.20"),
+        ];
         let all = all.map(|(name, ip)| (name.to_owned(), ip.parse().unwrap()));
         assert_eq!(outward(&all, Some("eth0")), all[3].1);
-        assert_eq!([outward(&all, None), outward(&all[..2], None)], [all[2].1, all[1].1]);
-        assert_eq!([prefer_ipv4(&all, all[1].1), prefer_ipv4(&all[..3], all[1].1)], [all[3].1, all[1].1]);
+        assert_eq!(
+            [outward(&all, None), outward(&all[..2], None)],
+            [all[2].1, all[1].1]
+        );
+        assert_eq!(
+            [
+                prefer_ipv4(&all, all[1].1),
+                prefer_ipv4(&all[..3], all[1].1)
+            ],
+            [all[3].1, all[1].1]
+        );
     }
 }

@@ -25,11 +25,36 @@ impl NewFile {
     /// Writes the file unless it already exists, and reports the outcome to the origin. Blocks until the whole content
     /// has arrived.
     pub(super) fn write(self, trunk: &Trunk) {
-        let Self { number, path, mode, is_link, content } = self;
-        let pipe = PipeId { process: number, pipe: Pipe::Input };
-        let mut content = Arriving { trunk, pipe, pieces: content, piece: VecDeque::new() };
-        let place = if is_link { files::place_link } else { files::place };
-        let placed = place(&mut content, &path, mode.map(|file| Modes { file, directories: secure_dir::MODE }));
+        let Self {
+            number,
+            path,
+            mode,
+            is_link,
+            content,
+        } = self;
+        let pipe = PipeId {
+            process: number,
+            pipe: Pipe::Input,
+        };
+        let mut content = Arriving {
+            trunk,
+            pipe,
+            pieces: content,
+            piece: VecDeque::new(),
+        };
+        let place = if is_link {
+            files::place_link
+        } else {
+            files::place
+        };
+        let placed = place(
+            &mut content,
+            &path,
+            mode.map(|file| Modes {
+                file,
+                directories: secure_dir::MODE,
+            }),
+        );
         // Discard any unread content, because the origin always sends the whole file. This copy cannot fail.
         let _ = io::copy(&mut content, &mut io::sink());
         let outcome = placed.map_err(|error| format!("cannot write `{}`: {error}", path.display()));

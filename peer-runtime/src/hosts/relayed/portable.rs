@@ -34,7 +34,10 @@ const MODE: u32 = 0o755;
 /// folder.
 pub(super) fn copy() -> io::Result<PathBuf> {
     // The base directory is private to this user, so that no other user can replace the code that a container runs.
-    let base = resources::base().join(format!("peer-copies-{}", rustix::process::geteuid().as_raw()));
+    let base = resources::base().join(format!(
+        "peer-copies-{}",
+        rustix::process::geteuid().as_raw()
+    ));
     secure_dir::create_or_open(&base)?;
     let folder = base.join(format!("{:032x}", os::build_id()));
     if let Ok(made) = File::open(&folder) {
@@ -48,7 +51,10 @@ pub(super) fn copy() -> io::Result<PathBuf> {
         let _ = fs::remove_dir_all(&unfinished); // `remove_old` tries again.
         // The error is harmless if another process has created the same copy in the meantime.
         if !folder.join(EXECUTABLE).is_file() {
-            return Err(io::Error::new(error.kind(), format!("cannot create `{}`: {error}", folder.display())));
+            return Err(io::Error::new(
+                error.kind(),
+                format!("cannot create `{}`: {error}", folder.display()),
+            ));
         }
     }
     Ok(folder)
@@ -81,7 +87,10 @@ pub(super) fn files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
         files.push((LOADER.into(), fs::read(loader)?));
     }
     for library in os::libraries() {
-        files.push((library.file_name().unwrap_or_default().to_owned(), fs::read(library)?));
+        files.push((
+            library.file_name().unwrap_or_default().to_owned(),
+            fs::read(library)?,
+        ));
     }
     files.push((EXECUTABLE.into(), executable));
     Ok(files)
@@ -93,10 +102,18 @@ pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
     let file = FileHeader64::<Endianness>::parse(&**elf).ok()?;
     let endian = file.endian().ok()?;
     let headers = file.program_headers(endian, &**elf).ok()?;
-    let index = headers.iter().position(|header| header.p_type(endian) == PT_INTERP)?;
+    let index = headers
+        .iter()
+        .position(|header| header.p_type(endian) == PT_INTERP)?;
     let previous = OsStr::from_bytes(headers[index].interpreter(endian, &**elf).ok()??).into();
-    let (table, count, end) = (usize::try_from(file.e_phoff(endian)).ok()?, headers.len(), elf.len());
-    let (headers, _) = object::slice_from_bytes_mut::<ProgramHeader64<Endianness>>(&mut elf[table..], count).ok()?;
+    let (table, count, end) = (
+        usize::try_from(file.e_phoff(endian)).ok()?,
+        headers.len(),
+        elf.len(),
+    );
+    let (headers, _) =
+        object::slice_from_bytes_mut::<ProgramHeader64<Endianness>>(&mut elf[table..], count)
+            .ok()?;
     // The new path may be longer than the previous one, so it goes to the end of the file.
     let path = format!("{folder}/{LOADER}\0");
     headers[index].p_offset.set(endian, end as u64);

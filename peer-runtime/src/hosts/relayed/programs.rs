@@ -42,7 +42,10 @@ impl Programs {
         if !cargo::is_built(&request.program) && !is_release {
             return Ok(());
         }
-        let version = (request.program.clone(), std::fs::metadata(&request.program)?.modified()?);
+        let version = (
+            request.program.clone(),
+            std::fs::metadata(&request.program)?.modified()?,
+        );
         let mut all = self.0.lock().await;
         let copied = match all.get(&version) {
             Some(copied) => copied.clone(),
@@ -52,15 +55,24 @@ impl Programs {
                 let read = tokio::task::spawn_blocking(move || {
                     let mut bytes = std::fs::read(program)?;
                     // A program that is linked statically has no loader.
-                    let has_own_loader = folder.and_then(|folder| portable::set_loader(&mut bytes, &folder)).is_some();
+                    let has_own_loader = folder
+                        .and_then(|folder| portable::set_loader(&mut bytes, &folder))
+                        .is_some();
                     io::Result::Ok((bytes, has_own_loader))
                 });
                 let (bytes, has_own_loader) = read.await.map_err(io::Error::other)??;
                 let name = request.program.file_name().unwrap_or_default();
-                let path = Path::new(&relay.programs).join(number.to_string()).join(name);
-                transfer.add(number, path.clone(), Some(0o700), false, &bytes).await?;
+                let path = Path::new(&relay.programs)
+                    .join(number.to_string())
+                    .join(name);
+                transfer
+                    .add(number, path.clone(), Some(0o700), false, &bytes)
+                    .await?;
                 transfer.finish().await?;
-                let copied = CopiedProgram { path, has_own_loader };
+                let copied = CopiedProgram {
+                    path,
+                    has_own_loader,
+                };
                 all.insert(version, copied.clone());
                 copied
             }
@@ -86,5 +98,7 @@ fn use_own_loader(request: &mut SpawnRequest, folder: &str, of_host: Option<OsSt
     }
     let loader = Path::new(folder).join(LOADER);
     let program = std::mem::replace(&mut request.program, loader);
-    request.args.splice(0..0, ["--library-path".into(), path, program.into()]);
+    request
+        .args
+        .splice(0..0, ["--library-path".into(), path, program.into()]);
 }

@@ -46,13 +46,19 @@ static OWNER: AtomicU32 = AtomicU32::new(0);
 
 /// Returns the connection to the host of the peer `name`, and connects first if necessary. Returns `None` if the peer
 /// runs on this machine. Call it on the I/O thread.
-pub(crate) async fn connect(name: &str, options: &Resolved) -> Result<Option<Arc<HostConnection>>, HostFailure> {
-    let Some(key) = Key::of(options) else { return Ok(None) };
+pub(crate) async fn connect(
+    name: &str,
+    options: &Resolved,
+) -> Result<Option<Arc<HostConnection>>, HostFailure> {
+    let Some(key) = Key::of(options) else {
+        return Ok(None);
+    };
     let host = &key.host.clone();
     OWNER.store(std::process::id(), Ordering::Relaxed);
     let cell = {
         let mut hosts = HOSTS.lock();
-        let is_usable = |connected: &Connected| connected.as_ref().is_ok_and(|host| !host.is_lost());
+        let is_usable =
+            |connected: &Connected| connected.as_ref().is_ok_and(|host| !host.is_lost());
         hosts.retain(|(_, cell)| cell.get().is_none_or(is_usable));
         match hosts.iter().find(|(known, _)| *known == key) {
             Some((_, cell)) => Arc::clone(cell),
@@ -64,7 +70,10 @@ pub(crate) async fn connect(name: &str, options: &Resolved) -> Result<Option<Arc
         }
     };
     // Peers that start concurrently share one connection attempt and its result, even if it fails.
-    cell.get_or_init(|| start(host, name)).await.clone().map(Some)
+    cell.get_or_init(|| start(host, name))
+        .await
+        .clone()
+        .map(Some)
 }
 
 async fn start(host: &Host, peer: &str) -> Connected {
@@ -84,7 +93,11 @@ async fn start(host: &Host, peer: &str) -> Connected {
 }
 
 fn existing(key: &Key) -> Option<Arc<HostConnection>> {
-    let cell = HOSTS.lock().iter().find(|(known, _)| known == key).map(|(_, cell)| Arc::clone(cell))?;
+    let cell = HOSTS
+        .lock()
+        .iter()
+        .find(|(known, _)| known == key)
+        .map(|(_, cell)| Arc::clone(cell))?;
     cell.get()?.as_ref().ok().cloned()
 }
 
@@ -106,13 +119,24 @@ pub extern "C" fn leave_all() {
     if OWNER.load(Ordering::Relaxed) != std::process::id() {
         return;
     }
-    let hosts = HOSTS.try_lock().map(|mut hosts| std::mem::take(&mut *hosts)).unwrap_or_default();
-    let connected = hosts.iter().filter_map(|(_, cell)| cell.get()?.as_ref().ok());
-    let ending: Vec<u32> = connected.map(|connection| connection.begin_to_finish()).collect();
+    let hosts = HOSTS
+        .try_lock()
+        .map(|mut hosts| std::mem::take(&mut *hosts))
+        .unwrap_or_default();
+    let connected = hosts
+        .iter()
+        .filter_map(|(_, cell)| cell.get()?.as_ref().ok());
+    let ending: Vec<u32> = connected
+        .map(|connection| connection.begin_to_finish())
+        .collect();
     let begin = Instant::now();
     for process in ending.into_iter().flat_map(ProcessHandle::open) {
         // After an error or a time-out, the keeper kills the launcher.
-        let _ = ProcessHandle::poll(&[&process], Vec::new(), DISCONNECT.saturating_sub(begin.elapsed()));
+        let _ = ProcessHandle::poll(
+            &[&process],
+            Vec::new(),
+            DISCONNECT.saturating_sub(begin.elapsed()),
+        );
     }
 }
 
@@ -127,12 +151,19 @@ pub struct HostLease {
 impl HostLease {
     /// Returns the `HostLease` of the peer with these options, or `None` if the peer runs on this machine.
     pub(crate) fn of(options: &Resolved) -> Option<Self> {
-        Some(Self { key: Key::of(options)?, has_own_dir: options.own_dir })
+        Some(Self {
+            key: Key::of(options)?,
+            has_own_dir: options.own_dir,
+        })
     }
 
     /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is lost.
     pub async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
-        existing(&self.key).filter(|connection| !connection.is_lost())?.fetch(directory).await.ok()
+        existing(&self.key)
+            .filter(|connection| !connection.is_lost())?
+            .fetch(directory)
+            .await
+            .ok()
     }
 
     /// Like `try_leave`, but prints a failure on standard error. Used for peers that appear in no report.

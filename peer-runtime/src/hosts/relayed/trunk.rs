@@ -46,7 +46,11 @@ pub(super) struct Trunk {
 impl Trunk {
     pub(super) fn new() -> Self {
         let windows = Mutex::new(Some(HashMap::new()));
-        Self { outbox: Outbox::default(), sinks: Mutex::default(), windows }
+        Self {
+            outbox: Outbox::default(),
+            sinks: Mutex::default(),
+            windows,
+        }
     }
 
     pub(super) fn control<M: Serialize>(&self, message: M) {
@@ -85,7 +89,9 @@ impl Trunk {
     }
 
     async fn write(&self, pipe: PipeId, fd: OwnedFd, mut data: mpsc::UnboundedReceiver<Vec<u8>>) {
-        let Ok(sink) = os::watch(fd, Interest::WRITABLE) else { return };
+        let Ok(sink) = os::watch(fd, Interest::WRITABLE) else {
+            return;
+        };
         let mut is_open = true;
         while let Some(bytes) = data.recv().await {
             // If the pipe has no reader, discard the remaining data but still acknowledge it, so that the sender does
@@ -97,7 +103,12 @@ impl Trunk {
 
     /// Starts a task that sends the data from `fd`, which must be non-blocking, to the other side. The task stops at
     /// end of file, or when `ending` is true and no more data is available.
-    pub(super) fn drain(self: &Arc<Self>, pipe: PipeId, fd: OwnedFd, ending: watch::Receiver<bool>) -> JoinHandle<()> {
+    pub(super) fn drain(
+        self: &Arc<Self>,
+        pipe: PipeId,
+        fd: OwnedFd,
+        ending: watch::Receiver<bool>,
+    ) -> JoinHandle<()> {
         let window = self.open_window(pipe);
         let trunk = Arc::clone(self);
         io_thread::spawn(async move {
@@ -110,7 +121,12 @@ impl Trunk {
 
     /// Sends `bytes` as the complete content of `pipe`. Several pipes can share one flow-control window, which stays
     /// registered until [`close_window`](Self::close_window). Returns false if the connection is lost.
-    pub(super) async fn send_bytes(&self, pipe: PipeId, bytes: &[u8], window: &Arc<Semaphore>) -> bool {
+    pub(super) async fn send_bytes(
+        &self,
+        pipe: PipeId,
+        bytes: &[u8],
+        window: &Arc<Semaphore>,
+    ) -> bool {
         self.add_window(pipe, window);
         for piece in bytes.chunks(CHUNK) {
             if !self.send_piece(pipe, window, piece).await {
@@ -135,12 +151,20 @@ impl Trunk {
     }
 
     pub(super) fn close_window(&self, pipe: PipeId) {
-        self.windows.lock().as_mut().map(|windows| windows.remove(&pipe));
+        self.windows
+            .lock()
+            .as_mut()
+            .map(|windows| windows.remove(&pipe));
     }
 
     /// Sends at most [`CHUNK`] bytes, as soon as the other side has room. Returns false when the connection is lost.
     async fn send_piece(&self, pipe: PipeId, window: &Semaphore, piece: &[u8]) -> bool {
-        let Ok(room) = window.acquire_many(u32::try_from(piece.len()).unwrap_or(u32::MAX)).await else { return false };
+        let Ok(room) = window
+            .acquire_many(u32::try_from(piece.len()).unwrap_or(u32::MAX))
+            .await
+        else {
+            return false;
+        };
         room.forget();
         self.send(&Relayed::<()>::Data(pipe), piece);
         true
@@ -156,7 +180,13 @@ impl Trunk {
         self.sinks.lock().retain(|pipe, _| pipe.process != process);
     }
 
-    async fn read(&self, pipe: PipeId, reader: &Reader, window: &Semaphore, mut ending: watch::Receiver<bool>) {
+    async fn read(
+        &self,
+        pipe: PipeId,
+        reader: &Reader,
+        window: &Semaphore,
+        mut ending: watch::Receiver<bool>,
+    ) {
         let mut buffer = vec![0; CHUNK];
         let mut is_ending = false;
         loop {
@@ -203,7 +233,12 @@ impl Trunk {
                     Ok((Relayed::Control(message), _)) => control(message),
                     Ok((Relayed::Data(pipe), data)) => self.arrived(pipe, data),
                     Ok((Relayed::Taken(pipe, bytes), _)) => {
-                        if let Some(window) = self.windows.lock().as_ref().and_then(|windows| windows.get(&pipe)) {
+                        if let Some(window) = self
+                            .windows
+                            .lock()
+                            .as_ref()
+                            .and_then(|windows| windows.get(&pipe))
+                        {
                             window.add_permits(bytes as usize);
                         }
                     }

@@ -33,12 +33,21 @@ pub(super) struct Upload {
 impl Upload {
     /// Sends the next file. `request` is the host's request line, which names its CPU architecture, its decompression
     /// program, and the destination folder.
-    pub(super) async fn answer(&mut self, request: &str, input: &AsyncFd<OwnedFd>) -> io::Result<()> {
+    pub(super) async fn answer(
+        &mut self,
+        request: &str,
+        input: &AsyncFd<OwnedFd>,
+    ) -> io::Result<()> {
         let mut words = request.splitn(3, ' ');
         let [machine, unpacker, folder] = [(); 3].map(|()| words.next().unwrap_or_default());
-        let own = rustix::system::uname().machine().to_string_lossy().into_owned();
+        let own = rustix::system::uname()
+            .machine()
+            .to_string_lossy()
+            .into_owned();
         if machine != own {
-            return Err(io::Error::other(format!("its processor has another architecture: {machine}, not {own}")));
+            return Err(io::Error::other(format!(
+                "its processor has another architecture: {machine}, not {own}"
+            )));
         }
         if self.permit.is_none() {
             self.permit = UPLOADS.acquire().await.ok();
@@ -48,16 +57,34 @@ impl Upload {
             let folder = folder.to_owned();
             let read = move || match folder.ends_with(PORTABLE) {
                 true => portable::files(&folder),
-                false => Ok(vec![(EXECUTABLE.into(), std::fs::read(processes::own_executable())?)]),
+                false => Ok(vec![(
+                    EXECUTABLE.into(),
+                    std::fs::read(processes::own_executable())?,
+                )]),
             };
             // Read the files off the I/O thread, because they are large.
             self.files = tokio::task::spawn_blocking(read).await??.into();
         }
-        let lost = || io::Error::other(format!("the uploaded copy in `{folder}` has disappeared from the host"));
+        let lost = || {
+            io::Error::other(format!(
+                "the uploaded copy in `{folder}` has disappeared from the host"
+            ))
+        };
         let (name, content) = self.files.pop_front().ok_or_else(lost)?;
-        let packed = if unpacker == "zstd" { compress(&content).await } else { None };
-        let (unpacker, sent) = packed.as_ref().map_or(("cat", &content), |packed| ("zstd", packed));
-        let line = format!("{} {unpacker} {} {}\n", sent.len(), content.len(), name.display());
+        let packed = if unpacker == "zstd" {
+            compress(&content).await
+        } else {
+            None
+        };
+        let (unpacker, sent) = packed
+            .as_ref()
+            .map_or(("cat", &content), |packed| ("zstd", packed));
+        let line = format!(
+            "{} {unpacker} {} {}\n",
+            sent.len(),
+            content.len(),
+            name.display()
+        );
         let send = async {
             trunk::write_all(input, line.as_bytes()).await?;
             trunk::write_all(input, sent).await
@@ -74,9 +101,25 @@ impl Upload {
 /// used because it would add a C compilation to every build.
 async fn compress(content: &[u8]) -> Option<Vec<u8>> {
     let request = launch::beside(&("zstd", ["-1"]).into(), &Resolved::default());
-    let spawned = client::spawn(SpawnRequest { stdin: Stdin::Pipe, output: Output::Separate, ..request }, None).await;
-    let Spawned { process, stdin, frames, .. } = spawned.ok()?;
-    let (input, output) = (os::watch(stdin, Interest::WRITABLE).ok()?, Reader::new(frames?).ok()?);
+    let spawned = client::spawn(
+        SpawnRequest {
+            stdin: Stdin::Pipe,
+            output: Output::Separate,
+            ..request
+        },
+        None,
+    )
+    .await;
+    let Spawned {
+        process,
+        stdin,
+        frames,
+        ..
+    } = spawned.ok()?;
+    let (input, output) = (
+        os::watch(stdin, Interest::WRITABLE).ok()?,
+        Reader::new(frames?).ok()?,
+    );
     let (mut packed, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
     let write = async move { trunk::write_all(&input, content).await };
     let read = async {

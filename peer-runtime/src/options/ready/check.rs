@@ -52,12 +52,19 @@ impl Check {
             Box::pin(async move { Ok(attempt(check(ip)).await?.unclear) })
         };
         let closure = Arc::new(AssertUnwindSafe(Closure(Some(Box::new(call)))));
-        Self { closure, written_at: Location::caller(), ip: Ipv4Addr::LOCALHOST.into(), needs_ip }
+        Self {
+            closure,
+            written_at: Location::caller(),
+            ip: Ipv4Addr::LOCALHOST.into(),
+            needs_ip,
+        }
     }
 
     /// Calls the closure once. This runs user code, so never poll the future on the I/O thread.
     pub(crate) async fn call(&self) -> Result<Option<String>, String> {
-        let Closure(Some(closure)) = &**self.closure else { return Err("it was dropped".to_owned()) };
+        let Closure(Some(closure)) = &**self.closure else {
+            return Err("it was dropped".to_owned());
+        };
         closure(self.ip).await
     }
 }
@@ -73,7 +80,12 @@ impl Eq for Check {}
 
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the closure at {}:{}", self.written_at.file(), self.written_at.line())
+        write!(
+            f,
+            "the closure at {}:{}",
+            self.written_at.file(),
+            self.written_at.line()
+        )
     }
 }
 

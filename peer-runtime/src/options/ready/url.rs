@@ -48,13 +48,24 @@ impl Server {
 impl Url {
     pub(crate) fn new(text: &str) -> Self {
         let text = text.trim();
-        let is_scheme = |scheme: &str| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'+');
-        let (scheme, rest) = text.split_once("://").filter(|(scheme, _)| is_scheme(scheme)).unwrap_or(("http", text));
+        let is_scheme = |scheme: &str| {
+            scheme
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'+')
+        };
+        let (scheme, rest) = text
+            .split_once("://")
+            .filter(|(scheme, _)| is_scheme(scheme))
+            .unwrap_or(("http", text));
         let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        let (user, authority) = authority.rsplit_once('@').map_or((None, authority), |(user, rest)| (Some(user), rest));
+        let (user, authority) = authority
+            .rsplit_once('@')
+            .map_or((None, authority), |(user, rest)| (Some(user), rest));
         let request = match &*scheme.to_ascii_lowercase() {
             "http" => request(user, authority, path),
-            "https" => Err("`peer` does not speak TLS; use `Ready::Tcp`, or `Ready::Check` with an HTTPS client"),
+            "https" => Err(
+                "`peer` does not speak TLS; use `Ready::Tcp`, or `Ready::Check` with an HTTPS client",
+            ),
             _ => Err("the scheme must be `http`"),
         };
         let shown = match rest.rsplit_once('@') {
@@ -73,7 +84,9 @@ fn request(user: Option<&str>, authority: &str, path: &str) -> Result<HttpReques
         _ => (authority, None),
     };
     let server = server(host).filter(|_| !authority.is_empty()).ok_or(FORM)?;
-    let number = port.map_or(Some(DEFAULT_PORT), |port| port.parse().ok()).filter(|port| *port != 0);
+    let number = port
+        .map_or(Some(DEFAULT_PORT), |port| port.parse().ok())
+        .filter(|port| *port != 0);
     let number = number.ok_or("the port must be a number from 1 to 65535")?;
     let host = if host.is_empty() { "localhost" } else { host };
     let port = port.map(|_| format!(":{number}")).unwrap_or_default();
@@ -85,7 +98,11 @@ fn request(user: Option<&str>, authority: &str, path: &str) -> Result<HttpReques
         "GET {root}{path} HTTP/1.1\r\nHost: {host}{port}\r\nUser-Agent: peer\r\nAccept: */*\r\n{authorization}\
         Connection: close\r\n\r\n"
     );
-    Ok(HttpRequest { server, port: number, text })
+    Ok(HttpRequest {
+        server,
+        port: number,
+        text,
+    })
 }
 
 fn server(host: &str) -> Option<Server> {
@@ -96,13 +113,29 @@ fn server(host: &str) -> Option<Server> {
     // `[::]` in its URL.
     if let Some(inner) = host.strip_prefix('[') {
         let ip: Ipv6Addr = inner.strip_suffix(']')?.parse().ok()?;
-        return Some(if ip.is_unspecified() { Server::Localhost } else { Server::Ip(ip.into()) });
+        return Some(if ip.is_unspecified() {
+            Server::Localhost
+        } else {
+            Server::Ip(ip.into())
+        });
     }
-    if host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+    if host
+        .bytes()
+        .all(|byte| byte.is_ascii_digit() || byte == b'.')
+    {
         let ip: Ipv4Addr = host.parse().ok()?;
-        return Some(Server::Ip(if ip.is_unspecified() { Ipv4Addr::LOCALHOST } else { ip }.into()));
+        return Some(Server::Ip(
+            if ip.is_unspecified() {
+                Ipv4Addr::LOCALHOST
+            } else {
+                ip
+            }
+            .into(),
+        ));
     }
-    let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+    let is_name = host
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
     is_name.then(|| Server::Name(host.to_owned()))
 }
 
@@ -127,20 +160,59 @@ mod tests {
 
     #[test]
     fn a_url_is_read_as_people_type_it() {
-        let (v4, v6) = (Server::Ip(Ipv4Addr::LOCALHOST.into()), Server::Ip(Ipv6Addr::LOCALHOST.into()));
+        let (v4, v6) = (
+            Server::Ip(Ipv4Addr::LOCALHOST.into()),
+            Server::Ip(Ipv6Addr::LOCALHOST.into()),
+        );
         for (url, server, port, path, host) in [
-            ("http://127.0.0.1:81/health", &v4, 81, "/health", "127.0.0.1:81"),
-            (" HTTP://LocalHost:81\n", &Server::Localhost, 81, "/", "LocalHost:81"),
-            ("localhost:81/a?next=http://b#top", &Server::Localhost, 81, "/a?next=http://b", "localhost:81"),
-            (":81/a b/ö%20\r\nX", &Server::Localhost, 81, "/a%20b/%C3%B6%20%0D%0AX", "localhost:81"),
+            (
+                "http://127.0.0.1:81/health",
+                &v4,
+                81,
+                "/health",
+                "127.0.0.1:81",
+            ),
+            (
+                " HTTP://LocalHost:81\n",
+                &Server::Localhost,
+                81,
+                "/",
+                "LocalHost:81",
+            ),
+            (
+                "localhost:81/a?next=http://b#top",
+                &Server::Localhost,
+                81,
+                "/a?next=http://b",
+                "localhost:81",
+            ),
+            (
+                ":81/a b/ö%20\r\nX",
+                &Server::Localhost,
+                81,
+                "/a%20b/%C3%B6%20%0D%0AX",
+                "localhost:81",
+            ),
             ("0.0.0.0:81?full", &v4, 81, "/?full", "0.0.0.0:81"),
             ("http://[::1]:81/", &v6, 81, "/", "[::1]:81"),
             ("[::1]", &v6, 80, "/", "[::1]"),
-            ("http://db_1.test/@me", &Server::Name("db_1.test".to_owned()), 80, "/@me", "db_1.test"),
+            (
+                "http://db_1.test/@me",
+                &Server::Name("db_1.test".to_owned()),
+                80,
+                "/@me",
+                "db_1.test",
+            ),
         ] {
             let request = Url::new(url).request.unwrap();
             assert_eq!((&request.server, request.port), (server, port), "{url}");
-            assert!(request.text.starts_with(&format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n")), "{}", request.text);
+            assert!(
+                request
+                    .text
+                    .starts_with(&format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n")),
+                "{}",
+                request.text
+            );
         }
     }
 
@@ -159,7 +231,10 @@ mod tests {
             ("http://localhost:65536", "port"),
             ("http:/localhost", "port"),
         ] {
-            assert!(Url::new(url).request.err().unwrap().contains(problem), "{url}");
+            assert!(
+                Url::new(url).request.err().unwrap().contains(problem),
+                "{url}"
+            );
         }
     }
 
@@ -167,7 +242,15 @@ mod tests {
     fn a_password_is_sent_and_never_shown() {
         let url = Url::new("http://me:p%40ss@localhost:81/a");
         assert_eq!(format!("{url:?}"), r#""http://***@localhost:81/a""#);
-        assert!(url.request.unwrap().text.contains("Authorization: Basic bWU6cEBzcw==\r\n"));
-        assert_eq!(format!("{:?}", Url::new("http://me:p/ss@localhost")), r#""http://***@localhost""#);
+        assert!(
+            url.request
+                .unwrap()
+                .text
+                .contains("Authorization: Basic bWU6cEBzcw==\r\n")
+        );
+        assert_eq!(
+            format!("{:?}", Url::new("http://me:p/ss@localhost")),
+            r#""http://***@localhost""#
+        );
     }
 }

@@ -42,35 +42,61 @@ impl SymbolTable {
         // SAFETY: this creates a new read-only mapping of the running executable, which is never removed. The kernel
         // forbids writes to that file, so the bytes cannot change.
         let image: &'static [u8] = unsafe {
-            let start = libc::mmap(std::ptr::null_mut(), size, libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0);
+            let start = libc::mmap(
+                std::ptr::null_mut(),
+                size,
+                libc::PROT_READ,
+                libc::MAP_PRIVATE,
+                file.as_raw_fd(),
+                0,
+            );
             (start != libc::MAP_FAILED).then(|| std::slice::from_raw_parts(start.cast(), size))?
         };
-        let sections = Header::parse(image).ok()?.sections(NativeEndian, image).ok()?;
+        let sections = Header::parse(image)
+            .ok()?
+            .sections(NativeEndian, image)
+            .ok()?;
         let table = sections.symbols(NativeEndian, image, SHT_SYMTAB).ok()?;
         // A stripped executable has no names.
-        let names = sections.section(table.string_section()).and_then(|it| it.data(NativeEndian, image));
+        let names = sections
+            .section(table.string_section())
+            .and_then(|it| it.data(NativeEndian, image));
         let section = |name: &[u8]| Some(sections.section_by_name(NativeEndian, name)?.1);
         let constructors = section(b".init_array")?.sh_addr(NativeEndian) as usize;
-        let bias = (&raw const __init_array_start).addr().wrapping_sub(constructors);
+        let bias = (&raw const __init_array_start)
+            .addr()
+            .wrapping_sub(constructors);
         let constants = section(b".rodata")?.data(NativeEndian, image).ok()?;
-        Some(Self { symbols: table.symbols(), names: names.unwrap_or_default(), bias, constants })
+        Some(Self {
+            symbols: table.symbols(),
+            names: names.unwrap_or_default(),
+            bias,
+            constants,
+        })
     }
 
     /// The symbols that have `word` at the offset `field`.
     fn having(&self, field: usize, word: u32) -> impl Iterator<Item = &'static Symbol> {
         let symbols = self.symbols;
-        let words: &[u32] = object::slice_from_all_bytes(object::bytes_of_slice(symbols)).unwrap_or_default();
+        let words: &[u32] =
+            object::slice_from_all_bytes(object::bytes_of_slice(symbols)).unwrap_or_default();
         let next = move |from: usize| Some(from + find_word(&words[from..], word)?);
-        let offsets = std::iter::successors(next(0), move |last| next(last + 1)).map(|at| at * size_of::<u32>());
-        offsets.filter(move |at| at % size_of::<Symbol>() == field).map(|at| &symbols[at / size_of::<Symbol>()])
+        let offsets = std::iter::successors(next(0), move |last| next(last + 1))
+            .map(|at| at * size_of::<u32>());
+        offsets
+            .filter(move |at| at % size_of::<Symbol>() == field)
+            .map(|at| &symbols[at / size_of::<Symbol>()])
     }
 
     fn name_at(&self, function: usize) -> Option<&'static [u8]> {
         let value = function.wrapping_sub(self.bias);
-        let mut symbols =
-            self.having(offset_of!(Symbol, st_value), u32::from_ne_bytes(*value.to_ne_bytes().first_chunk()?));
-        let symbol =
-            symbols.find(|it| it.st_type() == object::elf::STT_FUNC && it.st_value(NativeEndian) as usize == value)?;
+        let mut symbols = self.having(
+            offset_of!(Symbol, st_value),
+            u32::from_ne_bytes(*value.to_ne_bytes().first_chunk()?),
+        );
+        let symbol = symbols.find(|it| {
+            it.st_type() == object::elf::STT_FUNC && it.st_value(NativeEndian) as usize == value
+        })?;
         let name = self.names.get(symbol.st_name(NativeEndian) as usize..)?;
         Some(&name[..find(name, &[0])?])
     }
@@ -85,7 +111,9 @@ fn find_word(words: &[u32], word: u32) -> Option<usize> {
 
 /// Whether `text` is among the constants of this executable.
 pub fn has_constant(text: &str) -> bool {
-    TABLE.as_ref().is_some_and(|table| find(table.constants, text.as_bytes()).is_some())
+    TABLE
+        .as_ref()
+        .is_some_and(|table| find(table.constants, text.as_bytes()).is_some())
 }
 
 /// Whether the mangled name of one of these functions contains one of `parts`.
@@ -93,7 +121,12 @@ pub fn name_contains(functions: &[usize], parts: &'static [&'static str]) -> boo
     static NAMES: Mutex<BTreeMap<usize, &'static [u8]>> = Mutex::new(BTreeMap::new());
     let Some(table) = &*TABLE else { return false };
     functions.iter().any(|function| {
-        let name = *NAMES.lock().entry(*function).or_insert_with(|| table.name_at(*function).unwrap_or_default());
-        parts.iter().any(|part| find(name, part.as_bytes()).is_some())
+        let name = *NAMES
+            .lock()
+            .entry(*function)
+            .or_insert_with(|| table.name_at(*function).unwrap_or_default());
+        parts
+            .iter()
+            .any(|part| find(name, part.as_bytes()).is_some())
     })
 }

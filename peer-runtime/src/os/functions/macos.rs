@@ -6,7 +6,9 @@ use crate::os::find;
 
 /// Whether `text` is among the constants of this executable. Its debug information is in other files.
 pub fn has_constant(text: &str) -> bool {
-    std::env::current_exe().and_then(std::fs::read).is_ok_and(|image| find(&image, text.as_bytes()).is_some())
+    std::env::current_exe()
+        .and_then(std::fs::read)
+        .is_ok_and(|image| find(&image, text.as_bytes()).is_some())
 }
 
 /// Whether the mangled name of one of these functions contains one of `parts`.
@@ -17,6 +19,10 @@ pub fn name_contains(functions: &[usize], parts: &'static [&'static str]) -> boo
         let mut info: libc::Dl_info = std::mem::zeroed();
         libc::dladdr(std::ptr::without_provenance(*address), &raw mut info) != 0
             && !info.dli_sname.is_null()
-            && parts.iter().any(|part| CStr::from_ptr(info.dli_sname).to_string_lossy().contains(part))
+            && parts.iter().any(|part| {
+                CStr::from_ptr(info.dli_sname)
+                    .to_string_lossy()
+                    .contains(part)
+            })
     })
 }

@@ -17,7 +17,9 @@ pub fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     let written = |fd| {
         let link = Proc::Id(pid).descriptor(fd);
         // The permission bits of the link show the mode in which the file was opened.
-        fs::symlink_metadata(&link).ok().filter(|link| link.mode() & libc::S_IWUSR != 0)?;
+        fs::symlink_metadata(&link)
+            .ok()
+            .filter(|link| link.mode() & libc::S_IWUSR != 0)?;
         Some((fd.unsigned_abs(), fs::read_link(&link).ok()?, link))
     };
     Proc::Id(pid).descriptors().filter_map(written).collect()

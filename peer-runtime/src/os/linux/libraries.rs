@@ -16,7 +16,11 @@ pub(crate) fn libraries() -> Vec<PathBuf> {
 
 /// The `dl_iterate_phdr` callback. Adds the path of a loaded object to `found`, and skips the executable, whose name is
 /// empty.
-unsafe extern "C" fn add_library(info: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
+unsafe extern "C" fn add_library(
+    info: *mut libc::dl_phdr_info,
+    _: usize,
+    found: *mut c_void,
+) -> c_int {
     // SAFETY: the loader passes a valid `info`, whose name ends with a zero; `found` is what `libraries` passed.
     unsafe {
         let name = CStr::from_ptr((*info).dlpi_name).to_bytes();

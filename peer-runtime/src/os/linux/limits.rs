@@ -27,10 +27,22 @@ type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
     let trees: Vec<Vec<u32>> = pids.iter().map(|pid| tree(*pid, PROCESSES)).collect();
     let mut namespaces = Namespaces::new();
-    let mut all: Vec<Limits> = trees.iter().map(|tree| of_tree(tree, &mut namespaces)).collect();
+    let mut all: Vec<Limits> = trees
+        .iter()
+        .map(|tree| of_tree(tree, &mut namespaces))
+        .collect();
 
-    let has_queue = |limits: &Limits| limits.listeners.iter().any(|listener| listener.unaccepted > 0);
-    let queued: Vec<_> = trees.iter().zip(&mut all).filter(|(_, limits)| has_queue(limits)).collect();
+    let has_queue = |limits: &Limits| {
+        limits
+            .listeners
+            .iter()
+            .any(|listener| listener.unaccepted > 0)
+    };
+    let queued: Vec<_> = trees
+        .iter()
+        .zip(&mut all)
+        .filter(|(_, limits)| has_queue(limits))
+        .collect();
     wait_for_turns(queued.iter().flat_map(|(tree, _)| tree.iter().copied()));
     namespaces.clear();
     for (tree, limits) in queued {
@@ -51,24 +63,46 @@ pub(super) fn tree(root: u32, most: usize) -> Vec<u32> {
 }
 
 fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
-    let processes: Vec<MeasuredProcess> = pids.iter().map(|pid| MeasuredProcess::read(*pid)).collect();
+    let processes: Vec<MeasuredProcess> =
+        pids.iter().map(|pid| MeasuredProcess::read(*pid)).collect();
     let nearest = |usage: &dyn Fn(&MeasuredProcess) -> Option<Usage>| {
-        processes.iter().filter_map(usage).max_by_key(|usage| (usage.percent(), usage.used))
+        processes
+            .iter()
+            .filter_map(usage)
+            .max_by_key(|usage| (usage.percent(), usage.used))
     };
     let memory = [
-        (MemoryLimit::AddressSpace, nearest(&|process| process.memory("VmSize", "Max address space"))),
-        (MemoryLimit::Data, nearest(&|process| process.memory("VmData", "Max data size"))),
+        (
+            MemoryLimit::AddressSpace,
+            nearest(&|process| process.memory("VmSize", "Max address space")),
+        ),
+        (
+            MemoryLimit::Data,
+            nearest(&|process| process.memory("VmData", "Max data size")),
+        ),
         (
             MemoryLimit::ControlGroup,
-            control_group(Path::new("/sys/fs/cgroup"), &Proc::Id(pids[0]).text("cgroup").unwrap_or_default()),
+            control_group(
+                Path::new("/sys/fs/cgroup"),
+                &Proc::Id(pids[0]).text("cgroup").unwrap_or_default(),
+            ),
         ),
     ];
     // Deduplicate by inode, since a child may have inherited a listening socket.
-    let listeners: BTreeMap<u64, Listener> = processes.iter().flat_map(|it| it.listeners(namespaces)).collect();
+    let listeners: BTreeMap<u64, Listener> = processes
+        .iter()
+        .flat_map(|it| it.listeners(namespaces))
+        .collect();
     Limits {
         descriptors: nearest(&MeasuredProcess::descriptors),
-        resident: processes.iter().filter_map(|process| process.status.bytes("VmRSS")).max(),
-        memory: memory.into_iter().filter_map(|(kind, usage)| Some((kind, usage?))).collect(),
+        resident: processes
+            .iter()
+            .filter_map(|process| process.status.bytes("VmRSS"))
+            .max(),
+        memory: memory
+            .into_iter()
+            .filter_map(|(kind, usage)| Some((kind, usage?)))
+            .collect(),
         listeners: listeners.into_values().collect(),
         open_ports: None,
     }
@@ -78,8 +112,14 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
 /// container's proxy may own the socket of a node. Returns `None` if the process has exited, or belongs to another user.
 pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
     let process = Proc::Id(pid);
-    let listeners = process.tcp_table().into_iter().filter(|row| row.state == TcpState::Listening);
-    let ports = listeners.chain(process.udp_table()).map(|row| row.local.port()).collect();
+    let listeners = process
+        .tcp_table()
+        .into_iter()
+        .filter(|row| row.state == TcpState::Listening);
+    let ports = listeners
+        .chain(process.udp_table())
+        .map(|row| row.local.port())
+        .collect();
     process.network_namespace().is_ok().then_some(ports)
 }
 
@@ -94,31 +134,77 @@ struct MeasuredProcess {
 impl MeasuredProcess {
     fn read(pid: u32) -> Self {
         let files = Proc::Id(pid);
-        let (status, limits) = (files.status().unwrap_or_default(), files.limits().unwrap_or_default());
-        Self { files, status, limits, descriptors: files.descriptors().collect() }
+        let (status, limits) = (
+            files.status().unwrap_or_default(),
+            files.limits().unwrap_or_default(),
+        );
+        Self {
+            files,
+            status,
+            limits,
+            descriptors: files.descriptors().collect(),
+        }
     }
 
     /// Returns the number of open descriptors and the limit `RLIMIT_NOFILE`. The kernel applies the limit to descriptor
     /// numbers, so only descriptors numbered below the limit are counted.
     fn descriptors(&self) -> Option<Usage> {
-        let limit = self.limits.number("Max open files").filter(|_| !self.descriptors.is_empty())?;
-        Some(Usage { used: self.descriptors.iter().filter(|fd| (**fd as u64) < limit).count() as u64, limit })
+        let limit = self
+            .limits
+            .number("Max open files")
+            .filter(|_| !self.descriptors.is_empty())?;
+        Some(Usage {
+            used: self
+                .descriptors
+                .iter()
+                .filter(|fd| (**fd as u64) < limit)
+                .count() as u64,
+            limit,
+        })
     }
 
     fn memory(&self, field: &str, limit: &str) -> Option<Usage> {
-        Some(Usage { used: self.status.bytes(field)?, limit: self.limits.number(limit)? })
+        Some(Usage {
+            used: self.status.bytes(field)?,
+            limit: self.limits.number(limit)?,
+        })
     }
 
     fn listeners(&self, namespaces: &mut Namespaces) -> Vec<(u64, Listener)> {
-        let sockets: Vec<u64> = self.descriptors.iter().filter_map(|fd| self.files.socket(*fd)).collect();
-        let Some(namespace) = self.files.network_namespace().ok().filter(|_| !sockets.is_empty()) else {
+        let sockets: Vec<u64> = self
+            .descriptors
+            .iter()
+            .filter_map(|fd| self.files.socket(*fd))
+            .collect();
+        let Some(namespace) = self
+            .files
+            .network_namespace()
+            .ok()
+            .filter(|_| !sockets.is_empty())
+        else {
             return Vec::new();
         };
         let all = namespaces.entry(namespace).or_insert_with(|| {
-            let rows = self.files.tcp_table().into_iter().filter(|row| row.state == TcpState::Listening);
-            rows.map(|row| (row.inode, Listener { port: row.local.port(), unaccepted: row.queued })).collect()
+            let rows = self
+                .files
+                .tcp_table()
+                .into_iter()
+                .filter(|row| row.state == TcpState::Listening);
+            rows.map(|row| {
+                (
+                    row.inode,
+                    Listener {
+                        port: row.local.port(),
+                        unaccepted: row.queued,
+                    },
+                )
+            })
+            .collect()
         });
-        sockets.into_iter().filter_map(|inode| Some((inode, *all.get(&inode)?))).collect()
+        sockets
+            .into_iter()
+            .filter_map(|inode| Some((inode, *all.get(&inode)?)))
+            .collect()
     }
 }
 
@@ -128,7 +214,12 @@ fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
     let of_line = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
         let (mount, limit, used, caches) = match controllers {
-            "" => (mount.to_owned(), "memory.max", "memory.current", ["active_file", "inactive_file"]),
+            "" => (
+                mount.to_owned(),
+                "memory.max",
+                "memory.current",
+                ["active_file", "inactive_file"],
+            ),
             "memory" => (
                 mount.join("memory"),
                 "memory.limit_in_bytes",
@@ -142,10 +233,19 @@ fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
             let number = |name| file(name).trim().parse::<u64>().ok();
             let limit = number(limit).filter(|limit| *limit < UNLIMITED)?;
             let statistics = Fields(file("memory.stat"));
-            let cached = caches.iter().filter_map(|name| statistics.number(name)).sum();
-            Some(Usage { used: number(used)?.saturating_sub(cached), limit })
+            let cached = caches
+                .iter()
+                .filter_map(|name| statistics.number(name))
+                .sum();
+            Some(Usage {
+                used: number(used)?.saturating_sub(cached),
+                limit,
+            })
         };
-        Path::new(path.trim_start_matches('/')).ancestors().filter_map(usage).max_by_key(|usage| usage.percent())
+        Path::new(path.trim_start_matches('/'))
+            .ancestors()
+            .filter_map(usage)
+            .max_by_key(|usage| usage.percent())
     };
     membership.lines().find_map(of_line)
 }
@@ -163,9 +263,23 @@ mod tests {
         let _clients = [(); 3].map(|()| TcpStream::connect(address).unwrap());
         let _accepted = server.accept().unwrap();
         let own = read_limits(&[std::process::id()]).remove(0);
-        let found: Vec<_> = own.listeners.iter().filter(|listener| listener.port == address.port()).collect();
-        assert_eq!(found, [&Listener { port: address.port(), unaccepted: 2 }]);
-        assert!(own.descriptors.is_some_and(|it| (5..it.limit).contains(&it.used)) && own.resident > Some(1 << 20));
+        let found: Vec<_> = own
+            .listeners
+            .iter()
+            .filter(|listener| listener.port == address.port())
+            .collect();
+        assert_eq!(
+            found,
+            [&Listener {
+                port: address.port(),
+                unaccepted: 2
+            }]
+        );
+        assert!(
+            own.descriptors
+                .is_some_and(|it| (5..it.limit).contains(&it.used))
+                && own.resident > Some(1 << 20)
+        );
     }
 
     #[test]
@@ -183,7 +297,13 @@ mod tests {
             descriptors: vec![0, 1, 2, 1000],
         };
         assert_eq!(process.descriptors(), Some(Usage { used: 3, limit: 3 }));
-        assert_eq!(process.memory("VmSize", "Max address space"), Some(Usage { used: 2 << 20, limit: 4 << 20 }));
+        assert_eq!(
+            process.memory("VmSize", "Max address space"),
+            Some(Usage {
+                used: 2 << 20,
+                limit: 4 << 20
+            })
+        );
         assert_eq!(process.memory("VmData", "Max data size"), None);
     }
 
@@ -194,7 +314,10 @@ mod tests {
             ("ci/job/test/memory.max", "max\n"),
             ("ci/job/memory.max", "1000\n"),
             ("ci/job/memory.current", "990\n"),
-            ("ci/job/memory.stat", "anon 400\ninactive_file 500\nactive_file 90\n"),
+            (
+                "ci/job/memory.stat",
+                "anon 400\ninactive_file 500\nactive_file 90\n",
+            ),
             ("ci/memory.max", "9000\n"),
             ("ci/memory.current", "990\n"),
             ("memory/free/memory.limit_in_bytes", "9223372036854771712\n"),
@@ -205,8 +328,20 @@ mod tests {
             fs::create_dir_all(mount.join(file).parent().unwrap()).unwrap();
             fs::write(mount.join(file), text).unwrap();
         }
-        assert_eq!(control_group(&mount, "0::/ci/job/test\n"), Some(Usage { used: 400, limit: 1000 }));
-        assert_eq!(control_group(&mount, "5:cpu:/ci\n4:memory:/old\n0::/\n"), Some(Usage { used: 70, limit: 100 }));
+        assert_eq!(
+            control_group(&mount, "0::/ci/job/test\n"),
+            Some(Usage {
+                used: 400,
+                limit: 1000
+            })
+        );
+        assert_eq!(
+            control_group(&mount, "5:cpu:/ci\n4:memory:/old\n0::/\n"),
+            Some(Usage {
+                used: 70,
+                limit: 100
+            })
+        );
         assert_eq!(control_group(&mount, "4:memory:/free\n0::/\n"), None);
         fs::remove_dir_all(mount).unwrap();
     }

@@ -33,13 +33,18 @@ pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<Fil
     let options = access.custom_flags(libc::O_NONBLOCK | libc::O_NOFOLLOW);
     let fifo = loop {
         match options.open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => match mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR)
-            {
-                Ok(()) | Err(Errno::EXIST) => {}
-                Err(error) => return Err(error.into()),
-            },
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                match mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR) {
+                    Ok(()) | Err(Errno::EXIST) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
             opened => break opened?,
         }
     };
-    if fifo.metadata()?.file_type().is_fifo() { Ok(fifo) } else { Err(io::Error::other("it is not a fifo")) }
+    if fifo.metadata()?.file_type().is_fifo() {
+        Ok(fifo)
+    } else {
+        Err(io::Error::other("it is not a fifo"))
+    }
 }

@@ -6,13 +6,23 @@ use crate::os::procfs::{self, Proc, RunState};
 pub(crate) fn available_memory() -> Option<u64> {
     // In a container, `/proc/meminfo` shows the memory of the whole machine. This file has the container's own limit,
     // or `max`. The used part of the limit is not subtracted: most of it is cache, which the kernel can free.
-    let limit = std::fs::read_to_string("/sys/fs/cgroup/memory.max").unwrap_or_default().trim().parse().ok();
-    procfs::counters("meminfo").bytes("MemAvailable").into_iter().chain(limit).min()
+    let limit = std::fs::read_to_string("/sys/fs/cgroup/memory.max")
+        .unwrap_or_default()
+        .trim()
+        .parse()
+        .ok();
+    procfs::counters("meminfo")
+        .bytes("MemAvailable")
+        .into_iter()
+        .chain(limit)
+        .min()
 }
 
 /// How many processes the kernel has killed for lack of memory.
 pub(crate) fn out_of_memory_kills() -> u64 {
-    procfs::counters("vmstat").number("oom_kill").unwrap_or_default()
+    procfs::counters("vmstat")
+        .number("oom_kill")
+        .unwrap_or_default()
 }
 
 /// Where the kernel writes core files, as core(5) describes.
@@ -23,7 +33,9 @@ pub fn core_pattern() -> Option<String> {
 /// Whether the kernel is writing a core file for the process. The kernel marks the process as exiting only after the
 /// core file is written.
 pub(crate) fn is_dumping_core(pid: u32) -> bool {
-    Proc::Id(pid).status().is_ok_and(|status| status.number("CoreDumping") == Some(1))
+    Proc::Id(pid)
+        .status()
+        .is_ok_and(|status| status.number("CoreDumping") == Some(1))
 }
 
 /// Whether a crash signal is pending for the process, or its main thread is in a ptrace stop that the tracer has not
@@ -31,12 +43,19 @@ pub(crate) fn is_dumping_core(pid: u32) -> bool {
 pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
     let status = Proc::Id(pid).status().unwrap_or_default();
     let pending = (status.signals("SigPnd") | status.signals("ShdPnd")) & !status.signals("SigBlk");
-    crate::os::CRASH_SIGNALS.iter().any(|signal| pending >> (signal - 1) & 1 == 1)
+    crate::os::CRASH_SIGNALS
+        .iter()
+        .any(|signal| pending >> (signal - 1) & 1 == 1)
         || is_traced && status.state() == Some(RunState::Traced)
 }
 
 /// Whether this thread is known to lack a capability, such as `SYS_ADMIN`.
 pub(crate) fn lacks_capability(name: &str) -> bool {
-    let (wanted, own) = (rustix::thread::CapabilitySet::from_name(name), rustix::thread::capabilities(None).ok());
-    wanted.zip(own).is_some_and(|(wanted, own)| !own.effective.contains(wanted))
+    let (wanted, own) = (
+        rustix::thread::CapabilitySet::from_name(name),
+        rustix::thread::capabilities(None).ok(),
+    );
+    wanted
+        .zip(own)
+        .is_some_and(|(wanted, own)| !own.effective.contains(wanted))
 }

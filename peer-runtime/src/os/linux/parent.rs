@@ -12,7 +12,11 @@ use crate::os::procfs::Proc;
 /// process.
 pub fn stderr_of_parent() -> Option<File> {
     let parent = std::os::unix::process::parent_id();
-    let identity = |process: Proc| fs::metadata(process.descriptor(2)).ok().map(|file| (file.dev(), file.ino()));
+    let identity = |process: Proc| {
+        fs::metadata(process.descriptor(2))
+            .ok()
+            .map(|file| (file.dev(), file.ino()))
+    };
     (identity(Proc::Id(parent))? != identity(Proc::Own)?).then(|| open(parent, OFlags::NONBLOCK))?
 }
 
@@ -22,13 +26,32 @@ pub fn stderr_of(pid: u32) -> Option<File> {
 }
 
 fn open(pid: u32, flags: OFlags) -> Option<File> {
-    let (path, pid) = (Proc::Id(pid).descriptor(2), Pid::from_raw(pid.try_into().ok()?)?);
+    let (path, pid) = (
+        Proc::Id(pid).descriptor(2),
+        Pid::from_raw(pid.try_into().ok()?)?,
+    );
     // Reopen the file if possible, and otherwise duplicate its descriptor. A socket cannot be reopened. A regular file
     // must not be reopened: it would get a separate offset, and its owner would overwrite what this process writes.
     let reopen = || {
-        let file = OpenOptions::new().append(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK).open(&path).ok()?;
-        fcntl_setfl(&file, OFlags::APPEND | flags).ok().map(|()| file)
+        let file = OpenOptions::new()
+            .append(true)
+            .custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK)
+            .open(&path)
+            .ok()?;
+        fcntl_setfl(&file, OFlags::APPEND | flags)
+            .ok()
+            .map(|()| file)
     };
-    let duplicate = || pidfd_getfd(pidfd_open(pid, PidfdFlags::empty()).ok()?, 2, PidfdGetfdFlags::empty()).ok();
-    (!fs::metadata(&path).ok()?.is_file()).then(reopen).flatten().or_else(|| duplicate().map(File::from))
+    let duplicate = || {
+        pidfd_getfd(
+            pidfd_open(pid, PidfdFlags::empty()).ok()?,
+            2,
+            PidfdGetfdFlags::empty(),
+        )
+        .ok()
+    };
+    (!fs::metadata(&path).ok()?.is_file())
+        .then(reopen)
+        .flatten()
+        .or_else(|| duplicate().map(File::from))
 }

@@ -13,7 +13,10 @@ pub(crate) fn is_listed_for_udp(port: u16) -> io::Result<bool> {
     // A machine without IPv6 lacks the second table.
     let tables = Proc::Own.text("net/udp")? + &Proc::Own.text("net/udp6").unwrap_or_default();
     let port = format!(":{port:04X}");
-    Ok(tables.lines().filter_map(|socket| socket.split_whitespace().nth(1)).any(|local| local.ends_with(&port)))
+    Ok(tables
+        .lines()
+        .filter_map(|socket| socket.split_whitespace().nth(1))
+        .any(|local| local.ends_with(&port)))
 }
 
 /// Returns the port range from which the kernel picks the local ports of outgoing connections.
@@ -50,7 +53,9 @@ pub(crate) fn default_interface() -> Option<String> {
 fn default_route(routes: &str) -> Option<&str> {
     routes.lines().find_map(|route| {
         let mut columns = route.split_whitespace();
-        columns.next().filter(|_| columns.next() == Some("00000000"))
+        columns
+            .next()
+            .filter(|_| columns.next() == Some("00000000"))
     })
 }
 
@@ -59,7 +64,10 @@ fn default_route(routes: &str) -> Option<&str> {
 #[cfg(hosts)]
 pub(crate) fn network_identity() -> String {
     let kernel = sysctl("kernel/random/boot_id").unwrap_or_else(|_| name::full_host());
-    format!("{kernel}\n{}", Proc::Own.network_namespace().unwrap_or_default().display())
+    format!(
+        "{kernel}\n{}",
+        Proc::Own.network_namespace().unwrap_or_default().display()
+    )
 }
 
 #[cfg(test)]
@@ -68,14 +76,23 @@ mod tests {
 
     #[test]
     fn the_kernel_formats_are_parsed() {
-        assert_eq!([ephemeral("32768\t60999\n"), ephemeral("")], [Some(32_768..=60_999), None]);
-        assert_eq!(reserved("20000,61000-61009\n"), [20_000..=20_000, 61_000..=61_009]);
+        assert_eq!(
+            [ephemeral("32768\t60999\n"), ephemeral("")],
+            [Some(32_768..=60_999), None]
+        );
+        assert_eq!(
+            reserved("20000,61000-61009\n"),
+            [20_000..=20_000, 61_000..=61_009]
+        );
         assert_eq!(reserved("\n"), []);
     }
 
     #[cfg(hosts)]
     #[test]
     fn the_default_route_is_found() {
-        assert_eq!(default_route("docker0\t000011AC\t00000000\neth0\t00000000\t01011FAC"), Some("eth0"));
+        assert_eq!(
+            default_route("docker0\t000011AC\t00000000\neth0\t00000000\t01011FAC"),
+            Some("eth0")
+        );
     }
 }

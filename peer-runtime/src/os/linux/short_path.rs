@@ -13,7 +13,11 @@ pub(crate) struct ShortPath(OwnedFd);
 
 impl ShortPath {
     pub(crate) fn to(file: &Path) -> io::Result<Self> {
-        Ok(Self(rustix::fs::open(file, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?))
+        Ok(Self(rustix::fs::open(
+            file,
+            OFlags::PATH | OFlags::CLOEXEC,
+            Mode::empty(),
+        )?))
     }
 
     pub(crate) fn path(&self) -> PathBuf {

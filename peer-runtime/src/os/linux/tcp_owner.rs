@@ -14,9 +14,13 @@ pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     let socket = SockRef::from(socket);
     let address = |address: io::Result<socket2::SockAddr>| {
         // Drop the IPv6 scope id, since the kernel's TCP table does not include it.
-        address.ok()?.as_socket().map(|address| SocketAddr::new(address.ip(), address.port()))
+        address
+            .ok()?
+            .as_socket()
+            .map(|address| SocketAddr::new(address.ip(), address.port()))
     };
-    let (Some(ours), Some(theirs)) = (address(socket.local_addr()), address(socket.peer_addr())) else {
+    let (Some(ours), Some(theirs)) = (address(socket.local_addr()), address(socket.peer_addr()))
+    else {
         return Ok(false);
     };
     let mut rows = Proc::Own.tcp_table_of_family(ours.is_ipv4()).into_iter();
@@ -26,8 +30,14 @@ pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
 
 /// Whether the process or one of its descendants has the socket with this inode number open.
 fn has(pid: u32, inode: u64) -> bool {
-    Proc::Id(pid).sockets().iter().any(|(_, open)| *open == inode)
-        || listed_children(pid).into_iter().flatten().any(|child| has(child, inode))
+    Proc::Id(pid)
+        .sockets()
+        .iter()
+        .any(|(_, open)| *open == inode)
+        || listed_children(pid)
+            .into_iter()
+            .flatten()
+            .any(|child| has(child, inode))
 }
 
 #[cfg(test)]
@@ -46,7 +56,11 @@ mod tests {
         let is_found = std::thread::scope(|scope| {
             let launch = || {
                 // The `Command` is dropped after the spawn, so that only the child keeps the socket open.
-                let mut child = Command::new("cat").stdin(theirs).stdout(Stdio::null()).spawn().unwrap();
+                let mut child = Command::new("cat")
+                    .stdin(theirs)
+                    .stdout(Stdio::null())
+                    .spawn()
+                    .unwrap();
                 let is_found = is_connected_to(&ours, std::process::id());
                 child.kill().and_then(|()| child.wait()).unwrap();
                 is_found.unwrap()

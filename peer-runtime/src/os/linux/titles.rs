@@ -18,18 +18,34 @@ pub fn read_processes(pids: &[u32]) -> Vec<Vec<Process>> {
         let (files, mut connections) = (Proc::of(pid), Vec::new());
         if let Ok(namespace) = files.network_namespace() {
             for (_, inode) in files.sockets() {
-                connections.extend(namespaces.entry(namespace.clone()).or_insert_with(|| by_inode(files)).get(&inode));
+                connections.extend(
+                    namespaces
+                        .entry(namespace.clone())
+                        .or_insert_with(|| by_inode(files))
+                        .get(&inode),
+                );
             }
         }
         let words = files.strings("cmdline").unwrap_or_default().join(&b' ');
-        Process { pid, title: String::from_utf8_lossy(&words).trim().to_owned(), connections }
+        Process {
+            pid,
+            title: String::from_utf8_lossy(&words).trim().to_owned(),
+            connections,
+        }
     };
-    pids.iter().map(|pid| tree(*pid, PROCESSES).into_iter().map(&mut read).collect()).collect()
+    pids.iter()
+        .map(|pid| tree(*pid, PROCESSES).into_iter().map(&mut read).collect())
+        .collect()
 }
 
 /// The connections in the network namespace of a process. An IPv6 socket reports IPv4 addresses in a mapped form.
 fn by_inode(process: Proc) -> HashMap<u64, [SocketAddr; 2]> {
-    let canonical = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
-    let rows = process.tcp_table().into_iter().filter(|row| row.state != TcpState::Listening);
-    rows.map(|row| (row.inode, [row.local, row.remote].map(canonical))).collect()
+    let canonical =
+        |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
+    let rows = process
+        .tcp_table()
+        .into_iter()
+        .filter(|row| row.state != TcpState::Listening);
+    rows.map(|row| (row.inode, [row.local, row.remote].map(canonical)))
+        .collect()
 }

@@ -13,10 +13,15 @@ const TURN: Duration = Duration::from_millis(50);
 const STARVED: Duration = Duration::from_secs(2);
 
 /// Blocks until each process is idle, is gone, or has used [`TURN`] of CPU time.
-#[expect(clippy::disallowed_methods, reason = "the kernel sends no event when another process runs or goes to sleep")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the kernel sends no event when another process runs or goes to sleep"
+)]
 pub(super) fn wait_for_turns(pids: impl Iterator<Item = u32>) {
     let deadline = Deadline::after(STARVED);
-    let mut turns: Vec<_> = pids.filter_map(|pid| Some((pid, Turn::new(Activity::read(pid)?)))).collect();
+    let mut turns: Vec<_> = pids
+        .filter_map(|pid| Some((pid, Turn::new(Activity::read(pid)?))))
+        .collect();
     while !turns.is_empty() && !deadline.left().is_zero() {
         std::thread::sleep(LOOK_AGAIN);
         turns.retain_mut(|(pid, turn)| Activity::read(*pid).is_some_and(|now| !turn.is_over(now)));
@@ -31,14 +36,18 @@ struct Turn {
 
 impl Turn {
     fn new(first: Activity) -> Self {
-        Self { first, latest: first }
+        Self {
+            first,
+            latest: first,
+        }
     }
 
     /// Records a new reading, and returns whether the process has had its turn. One idle reading is not enough: the
     /// threads are read one after another, so a reading can miss work that one thread hands to another.
     fn is_over(&mut self, now: Activity) -> bool {
         let before = std::mem::replace(&mut self.latest, now);
-        !(before.is_runnable || now.is_runnable) || now.cpu_time.saturating_sub(self.first.cpu_time) >= TURN
+        !(before.is_runnable || now.is_runnable)
+            || now.cpu_time.saturating_sub(self.first.cpu_time) >= TURN
     }
 }
 
@@ -48,7 +57,10 @@ mod tests {
 
     /// Returns the index of the reading that ends the turn. A reading has the CPU time in milliseconds.
     fn end(readings: &[(bool, u64)]) -> Option<usize> {
-        let activity = |&(is_runnable, millis): &_| Activity { is_runnable, cpu_time: Duration::from_millis(millis) };
+        let activity = |&(is_runnable, millis): &_| Activity {
+            is_runnable,
+            cpu_time: Duration::from_millis(millis),
+        };
         let mut turn = Turn::new(activity(&readings[0]));
         (1..readings.len()).find(|at| turn.is_over(activity(&readings[*at])))
     }
@@ -61,11 +73,17 @@ mod tests {
     #[test]
     fn two_idle_readings_in_a_row_end_a_turn() {
         assert_eq!(end(&[(false, 0), (false, 0)]), Some(1));
-        assert_eq!(end(&[(false, 0), (true, 0), (false, 10), (false, 10)]), Some(3));
+        assert_eq!(
+            end(&[(false, 0), (true, 0), (false, 10), (false, 10)]),
+            Some(3)
+        );
     }
 
     #[test]
     fn a_process_that_spins_has_had_its_turn_after_some_cpu_time() {
-        assert_eq!(end(&[(true, 900), (true, 940), (true, 950), (true, 990)]), Some(2));
+        assert_eq!(
+            end(&[(true, 900), (true, 940), (true, 950), (true, 990)]),
+            Some(2)
+        );
     }
 }

@@ -70,7 +70,8 @@ pub(crate) fn is_listed_for_udp(_: u16) -> io::Result<bool> {
 
 #[cfg(feature = "erlang")]
 pub(crate) fn is_connected_to(_: &std::os::fd::OwnedFd, _: u32) -> io::Result<bool> {
-    let why = "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";
+    let why =
+        "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";
     Err(io::Error::new(io::ErrorKind::Unsupported, why))
 }
 

@@ -11,5 +11,9 @@ pub(crate) const LOCK_RETRY: Duration = Duration::from_millis(20);
 
 pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
     // Use a different file name, because a glibc build on the same machine expects a fifo at `path`.
-    access.write(true).create(true).custom_flags(libc::O_NOFOLLOW).open(path.with_extension("lock"))
+    access
+        .write(true)
+        .create(true)
+        .custom_flags(libc::O_NOFOLLOW)
+        .open(path.with_extension("lock"))
 }

@@ -16,14 +16,30 @@ pub(crate) struct UserEntry {
 
 /// Finds a user by number, or else by name.
 pub(crate) fn find(user: &str) -> Option<UserEntry> {
-    let (name, mut strings, mut found) = (CString::new(user).ok()?, vec![0; ENTRY], std::ptr::null_mut());
+    let (name, mut strings, mut found) = (
+        CString::new(user).ok()?,
+        vec![0; ENTRY],
+        std::ptr::null_mut(),
+    );
     // SAFETY: all zeroes is a valid `passwd`. Each function writes at most the length that it is given. If the user
     // is found, the entry points to C strings in `strings`.
     unsafe {
         let mut entry: libc::passwd = std::mem::zeroed();
         match user.parse() {
-            Ok(uid) => libc::getpwuid_r(uid, &raw mut entry, strings.as_mut_ptr(), ENTRY, &raw mut found),
-            Err(_) => libc::getpwnam_r(name.as_ptr(), &raw mut entry, strings.as_mut_ptr(), ENTRY, &raw mut found),
+            Ok(uid) => libc::getpwuid_r(
+                uid,
+                &raw mut entry,
+                strings.as_mut_ptr(),
+                ENTRY,
+                &raw mut found,
+            ),
+            Err(_) => libc::getpwnam_r(
+                name.as_ptr(),
+                &raw mut entry,
+                strings.as_mut_ptr(),
+                ENTRY,
+                &raw mut found,
+            ),
         };
         if found.is_null() {
             return None;
@@ -31,11 +47,24 @@ pub(crate) fn find(user: &str) -> Option<UserEntry> {
         let mut count = c_int::try_from(libc::sysconf(libc::_SC_NGROUPS_MAX)).ok()?;
         let mut groups = vec![entry.pw_gid; usize::try_from(count).ok()?];
         // If the user has more groups than a process can have, this lists the first ones.
-        libc::getgrouplist(entry.pw_name, entry.pw_gid as _, groups.as_mut_ptr().cast(), &raw mut count);
+        libc::getgrouplist(
+            entry.pw_name,
+            entry.pw_gid as _,
+            groups.as_mut_ptr().cast(),
+            &raw mut count,
+        );
         groups.truncate(usize::try_from(count).ok()?);
         groups.shrink_to_fit();
-        let [name, home] =
-            [entry.pw_name, entry.pw_dir].map(|it| OsStr::from_bytes(CStr::from_ptr(it).to_bytes()).into());
-        Some(UserEntry { credentials: Credentials { uid: entry.pw_uid, gid: entry.pw_gid, groups }, name, home })
+        let [name, home] = [entry.pw_name, entry.pw_dir]
+            .map(|it| OsStr::from_bytes(CStr::from_ptr(it).to_bytes()).into());
+        Some(UserEntry {
+            credentials: Credentials {
+                uid: entry.pw_uid,
+                gid: entry.pw_gid,
+                groups,
+            },
+            name,
+            home,
+        })
     }
 }

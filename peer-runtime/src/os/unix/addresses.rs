@@ -6,7 +6,10 @@ use std::ptr;
 
 /// Returns the addresses of all interfaces that are up, except link-local IPv6 addresses.
 pub(crate) fn addresses() -> Vec<IpAddr> {
-    interfaces().into_iter().map(|(_, address)| address).collect()
+    interfaces()
+        .into_iter()
+        .map(|(_, address)| address)
+        .collect()
 }
 
 /// Returns the same addresses as `addresses`, each with the name of its interface.
@@ -22,18 +25,31 @@ pub(crate) fn interfaces() -> Vec<(String, IpAddr)> {
         let mut next = list;
         while let Some(interface) = next.as_ref() {
             next = interface.ifa_next;
-            let Some(address) = interface.ifa_addr.as_ref() else { continue };
+            let Some(address) = interface.ifa_addr.as_ref() else {
+                continue;
+            };
             if interface.ifa_flags & libc::IFF_UP.cast_unsigned() == 0 {
                 continue;
             }
-            let name = CStr::from_ptr(interface.ifa_name).to_string_lossy().into_owned();
+            let name = CStr::from_ptr(interface.ifa_name)
+                .to_string_lossy()
+                .into_owned();
             match i32::from(address.sa_family) {
                 libc::AF_INET => {
-                    let address = interface.ifa_addr.cast::<libc::sockaddr_in>().read_unaligned();
-                    found.push((name, IpAddr::V4(Ipv4Addr::from_bits(u32::from_be(address.sin_addr.s_addr)))));
+                    let address = interface
+                        .ifa_addr
+                        .cast::<libc::sockaddr_in>()
+                        .read_unaligned();
+                    found.push((
+                        name,
+                        IpAddr::V4(Ipv4Addr::from_bits(u32::from_be(address.sin_addr.s_addr))),
+                    ));
                 }
                 libc::AF_INET6 => {
-                    let address = interface.ifa_addr.cast::<libc::sockaddr_in6>().read_unaligned();
+                    let address = interface
+                        .ifa_addr
+                        .cast::<libc::sockaddr_in6>()
+                        .read_unaligned();
                     found.push((name, IpAddr::V6(Ipv6Addr::from(address.sin6_addr.s6_addr))));
                 }
                 _ => {}

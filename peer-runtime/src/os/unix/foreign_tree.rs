@@ -27,13 +27,24 @@ type Visit<'a> = dyn FnMut(&Path, TreeEntry<'_>) -> io::Result<()> + 'a;
 
 /// Visits the entry `name` of `parent`, and then all below it. `path` is the name that `visit` gets for it. Skips
 /// sockets, pipes, devices and entries that vanish. After an error, it goes on, and returns the first one.
-fn walk(parent: BorrowedFd<'_>, name: &OsStr, path: &Path, visit: &mut Visit<'_>) -> io::Result<()> {
+fn walk(
+    parent: BorrowedFd<'_>,
+    name: &OsStr,
+    path: &Path,
+    visit: &mut Visit<'_>,
+) -> io::Result<()> {
     let found = rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
     match FileType::from_raw_mode(found.st_mode) {
         FileType::Directory | FileType::RegularFile => {}
         FileType::Symlink => {
             let target = rustix::fs::readlinkat(parent, name, Vec::new())?;
-            return visit(path, TreeEntry::Link { target: OsStr::from_bytes(target.as_bytes()), owner: found.st_uid });
+            return visit(
+                path,
+                TreeEntry::Link {
+                    target: OsStr::from_bytes(target.as_bytes()),
+                    owner: found.st_uid,
+                },
+            );
         }
         _ => return Ok(()),
     }
@@ -63,12 +74,19 @@ pub(crate) fn hand_over(directory: &Path, user: &Credentials) -> io::Result<()> 
     if !directory.exists() {
         return Ok(());
     }
-    walk(CWD, directory.as_os_str(), directory, &mut |_, entry| match entry {
-        TreeEntry::Open(file, found) if found.uid() != user.uid && (found.is_dir() || found.nlink() == 1) => {
-            fchown(file, Some(user.uid), Some(user.gid))
-        }
-        _ => Ok(()),
-    })
+    walk(
+        CWD,
+        directory.as_os_str(),
+        directory,
+        &mut |_, entry| match entry {
+            TreeEntry::Open(file, found)
+                if found.uid() != user.uid && (found.is_dir() || found.nlink() == 1) =>
+            {
+                fchown(file, Some(user.uid), Some(user.gid))
+            }
+            _ => Ok(()),
+        },
+    )
 }
 
 /// Moves a directory, also to another file system.
@@ -83,9 +101,12 @@ pub(crate) fn relocate(from: &Path, to: &Path) -> io::Result<()> {
 
 /// The copy belongs to this user, and others cannot enter it. Links keep their owner, which shows who has made them.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let plain = |found: &Metadata| std::os::unix::fs::PermissionsExt::from_mode(found.mode() & 0o777);
+    let plain =
+        |found: &Metadata| std::os::unix::fs::PermissionsExt::from_mode(found.mode() & 0o777);
     walk(CWD, from.as_os_str(), to, &mut |path, entry| match entry {
-        TreeEntry::Link { target, owner } => symlink(target, path).and_then(|()| lchown(path, Some(owner), None)),
+        TreeEntry::Link { target, owner } => {
+            symlink(target, path).and_then(|()| lchown(path, Some(owner), None))
+        }
         TreeEntry::Open(..) if path == to => peer_base::os::secure_dir::create(path),
         TreeEntry::Open(_, found) if found.is_dir() => {
             fs::create_dir(path).and_then(|()| fs::set_permissions(path, plain(found)))

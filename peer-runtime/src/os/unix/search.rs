@@ -2,5 +2,13 @@
 
 pub fn contains(bytes: &[u8], wanted: &str) -> bool {
     // SAFETY: both pointers are valid for their lengths, and `memmem` only reads.
-    !unsafe { libc::memmem(bytes.as_ptr().cast(), bytes.len(), wanted.as_ptr().cast(), wanted.len()) }.is_null()
+    !unsafe {
+        libc::memmem(
+            bytes.as_ptr().cast(),
+            bytes.len(),
+            wanted.as_ptr().cast(),
+            wanted.len(),
+        )
+    }
+    .is_null()
 }

@@ -14,7 +14,11 @@ static PROCESS: AtomicU32 = AtomicU32::new(0);
 pub fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
     SOCKET.store(writer.into_raw_fd(), Ordering::SeqCst);
     PROCESS.store(std::process::id(), Ordering::SeqCst);
-    for signal in signals.iter().map(|signal| signal.as_raw()).filter(|signal| handler(*signal) == libc::SIG_DFL) {
+    for signal in signals
+        .iter()
+        .map(|signal| signal.as_raw())
+        .filter(|signal| handler(*signal) == libc::SIG_DFL)
+    {
         // SAFETY: the handler makes only async-signal-safe calls.
         unsafe { libc::signal(signal, caught as *const () as usize) };
     }
@@ -41,7 +45,15 @@ extern "C" fn caught(signal: c_int) {
     }
     let (byte, flags) = ([signal as u8], libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL);
     // SAFETY: the buffer has one byte, and the socket is never closed.
-    if unsafe { libc::send(SOCKET.load(Ordering::SeqCst), byte.as_ptr().cast(), 1, flags) } != 1 {
+    if unsafe {
+        libc::send(
+            SOCKET.load(Ordering::SeqCst),
+            byte.as_ptr().cast(),
+            1,
+            flags,
+        )
+    } != 1
+    {
         die_of(signal);
     }
 }

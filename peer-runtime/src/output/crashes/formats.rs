@@ -36,13 +36,22 @@ pub(crate) enum Sign {
 
 /// The messages of PostgreSQL's main process.
 pub(super) const RESETS: [(&str, Sign); 2] = [
-    ("terminating any other active server processes", Sign::ResetBegins),
-    ("all server processes terminated; reinitializing", Sign::ResetEnds),
+    (
+        "terminating any other active server processes",
+        Sign::ResetBegins,
+    ),
+    (
+        "all server processes terminated; reinitializing",
+        Sign::ResetEnds,
+    ),
 ];
 
 impl Sign {
     pub(super) fn of(line: &str) -> Option<Self> {
-        let reset = RESETS.iter().find(|(message, _)| line.ends_with(message)).map(|(_, sign)| *sign);
+        let reset = RESETS
+            .iter()
+            .find(|(message, _)| line.ends_with(message))
+            .map(|(_, sign)| *sign);
         line.starts_with("Error: ").then_some(Self::Error).or(reset)
     }
 }
@@ -81,7 +90,10 @@ pub(super) struct Format {
 /// The first format that accepts a line wins.
 pub(super) const FORMATS: &[Format] = &[
     // Rust
-    Format { markers: &["panicked", "panic.file", "panic.location"], parse: rust_panic },
+    Format {
+        markers: &["panicked", "panic.file", "panic.location"],
+        parse: rust_panic,
+    },
     Format {
         markers: &[" has overflowed its stack"],
         parse: |line| whole_if(line.before.starts_with("thread"), Abort, MayEnd, line),
@@ -91,7 +103,10 @@ pub(super) const FORMATS: &[Format] = &[
         parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
     },
     // Sanitizers
-    Format { markers: &["Sanitizer: "], parse: sanitizer },
+    Format {
+        markers: &["Sanitizer: "],
+        parse: sanitizer,
+    },
     Format {
         markers: &[": runtime error: "],
         parse: |line| whole_if(has_line_and_column(line.before), Sanitizer, Survives, line),
@@ -109,7 +124,10 @@ pub(super) const FORMATS: &[Format] = &[
         markers: &[" detected ***"],
         parse: |line| whole_if(line.before.starts_with("*** "), Abort, MayEnd, line),
     },
-    Format { markers: &["(): "], parse: |line| whole_if(HEAP_FUNCTIONS.contains(&line.before), Abort, MayEnd, line) },
+    Format {
+        markers: &["(): "],
+        parse: |line| whole_if(HEAP_FUNCTIONS.contains(&line.before), Abort, MayEnd, line),
+    },
     Format {
         markers: &[
             "double free or corruption",
@@ -122,28 +140,50 @@ pub(super) const FORMATS: &[Format] = &[
         parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
     },
     // Go
-    Format { markers: &["panic: ", "fatal error: "], parse: go },
+    Format {
+        markers: &["panic: ", "fatal error: "],
+        parse: go,
+    },
     Format {
         markers: &["SIG"],
-        parse: |line| line.after.split_once(": ").filter(|(name, _)| SIGNALS.contains(name)).and_then(|_| go(line)),
+        parse: |line| {
+            line.after
+                .split_once(": ")
+                .filter(|(name, _)| SIGNALS.contains(name))
+                .and_then(|_| go(line))
+        },
     },
-    Format { markers: &["http: panic serving "], parse: |line| whole_if(true, Exception, Survives, line) },
+    Format {
+        markers: &["http: panic serving "],
+        parse: |line| whole_if(true, Exception, Survives, line),
+    },
     // Java
     Format {
         markers: &["Exception in thread \""],
         parse: |line| {
-            let fate = if line.after.starts_with("main\"") { MayEnd } else { Survives };
+            let fate = if line.after.starts_with("main\"") {
+                MayEnd
+            } else {
+                Survives
+            };
             whole_if(line.before.is_empty(), Exception, fate, line)
         },
     },
     Format {
         markers: &["A fatal error has been detected by the Java Runtime"],
         parse: |line| {
-            (line.before == "# ")
-                .then(|| (Report::new(Abort, MayEnd, line.whole.trim_matches(['#', ':'])), Rest::Nothing))
+            (line.before == "# ").then(|| {
+                (
+                    Report::new(Abort, MayEnd, line.whole.trim_matches(['#', ':'])),
+                    Rest::Nothing,
+                )
+            })
         },
     },
-    Format { markers: &[OUT_OF_HEAP], parse: |line| whole_if(line.before.is_empty(), Exception, MayEnd, line) },
+    Format {
+        markers: &[OUT_OF_HEAP],
+        parse: |line| whole_if(line.before.is_empty(), Exception, MayEnd, line),
+    },
     // Python
     Format {
         markers: &["Traceback (most recent call last):"],
@@ -152,7 +192,10 @@ pub(super) const FORMATS: &[Format] = &[
             is_first.then(|| (Report::new(Exception, Survives, ""), Rest::Traceback))
         },
     },
-    Format { markers: &["Fatal Python error: "], parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line) },
+    Format {
+        markers: &["Fatal Python error: "],
+        parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
+    },
     // Node.js, which prints its version when it exits for an error. It underlines the source line, and then shows
     // whatever was thrown.
     Format {
@@ -166,19 +209,38 @@ pub(super) const FORMATS: &[Format] = &[
     Format {
         markers: &["Error: ", "Error ["],
         parse: |line| {
-            let is_class = line.before.trim_start_matches('[').chars().all(|c| c.is_ascii_alphanumeric());
-            is_class.then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("Node.js v")))
+            let is_class = line
+                .before
+                .trim_start_matches('[')
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric());
+            is_class.then(|| {
+                (
+                    Report::new(Exception, MayEnd, line.whole),
+                    Rest::Proof("Node.js v"),
+                )
+            })
         },
     },
     Format {
         markers: &["(Use `node --trace-uncaught"],
         parse: |_| {
-            Some((Report::new(Exception, MayEnd, "an uncaught value that is no `Error`"), Rest::Proof("Node.js v")))
+            Some((
+                Report::new(Exception, MayEnd, "an uncaught value that is no `Error`"),
+                Rest::Proof("Node.js v"),
+            ))
         },
     },
     Format {
         markers: &["Allocation failed - "],
-        parse: |line| whole_if(line.before.starts_with("FATAL ERROR: "), Abort, MayEnd, line),
+        parse: |line| {
+            whole_if(
+                line.before.starts_with("FATAL ERROR: "),
+                Abort,
+                MayEnd,
+                line,
+            )
+        },
     },
     // Shells, which print the C library's description of a crash signal. The last one is musl's for SIGFPE.
     Format {
@@ -195,7 +257,10 @@ pub(super) const FORMATS: &[Format] = &[
         parse: shell,
     },
     // PostgreSQL and redis; nginx; the `ExitStatus` of Rust
-    Format { markers: &[" terminated by signal ", " exited on signal ", "signal: "], parse: child_signal },
+    Format {
+        markers: &[" terminated by signal ", " exited on signal ", "signal: "],
+        parse: child_signal,
+    },
 ];
 
 fn whole_if(is_it: bool, kind: Kind, fate: Fate, line: MarkedLine<'_>) -> Option<(Report, Rest)> {
@@ -203,24 +268,49 @@ fn whole_if(is_it: bool, kind: Kind, fate: Fate, line: MarkedLine<'_>) -> Option
 }
 
 fn go(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
-    line.before.is_empty().then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("goroutine ")))
+    line.before.is_empty().then(|| {
+        (
+            Report::new(Exception, MayEnd, line.whole),
+            Rest::Proof("goroutine "),
+        )
+    })
 }
 
 fn rust_panic(MarkedLine { whole, .. }: MarkedLine<'_>) -> Option<(Report, Rest)> {
-    let fate = if whole.contains("thread 'main'") { MayEnd } else { Survives };
+    let fate = if whole.contains("thread 'main'") {
+        MayEnd
+    } else {
+        Survives
+    };
     if whole.ends_with(logged_panic::COLOR_EYRE) {
         return Some((Report::new(Panic, fate, ""), Rest::MessageAndLocation));
     }
-    let printed = printed_panic::printed_location(whole).map(|location| (location.to_owned(), None));
+    let printed =
+        printed_panic::printed_location(whole).map(|location| (location.to_owned(), None));
     let (location, message) = printed.or_else(|| logged_panic::logged(whole))?;
-    let report = Report { location: Some(location), ..Report::new(Panic, fate, message.unwrap_or_default()) };
-    Some((report, if message.is_some() { Rest::Nothing } else { Rest::Message }))
+    let report = Report {
+        location: Some(location),
+        ..Report::new(Panic, fate, message.unwrap_or_default())
+    };
+    Some((
+        report,
+        if message.is_some() {
+            Rest::Nothing
+        } else {
+            Rest::Message
+        },
+    ))
 }
 
 /// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`. With `log_exe_name`, the name
 /// of the executable comes first: `==kv==4711==ERROR: ..`.
 fn sanitizer(MarkedLine { whole, before, .. }: MarkedLine<'_>) -> Option<(Report, Rest)> {
-    let (header, rest) = whole.split_at(before.rfind("==").filter(|_| before.starts_with("==")).map_or(0, |at| at + 2));
+    let (header, rest) = whole.split_at(
+        before
+            .rfind("==")
+            .filter(|_| before.starts_with("=="))
+            .map_or(0, |at| at + 2),
+    );
     let pid = header.rsplit("==").nth(1).unwrap_or_default();
     let (level, message) = rest.split_once(": ")?;
     let fate = match (pid.parse(), level) {
@@ -235,13 +325,20 @@ fn sanitizer(MarkedLine { whole, before, .. }: MarkedLine<'_>) -> Option<(Report
 
 fn has_line_and_column(text: &str) -> bool {
     let mut parts = text.rsplitn(3, ':');
-    parts.by_ref().take(2).all(|part| part.parse::<u32>().is_ok()) && parts.next().is_some_and(|it| !it.contains(": "))
+    parts
+        .by_ref()
+        .take(2)
+        .all(|part| part.parse::<u32>().is_ok())
+        && parts.next().is_some_and(|it| !it.contains(": "))
 }
 
 /// dash prints only the name of the signal. bash prints the pid before it, and the command behind it.
 fn shell(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
     let is_dash = line.before.is_empty() && matches!(line.after, "" | " (core dumped)");
-    let pid = line.before.strip_suffix(' ').and_then(|before| before.rsplit_once(": "));
+    let pid = line
+        .before
+        .strip_suffix(' ')
+        .and_then(|before| before.rsplit_once(": "));
     let fills_column = line.whole.len() - line.before.len() - line.after.len() >= BASH_COLUMN;
     let is_column = line.after.starts_with("  ") || fills_column && line.before.contains(": line ");
     let is_bash = pid.is_some_and(|(_, pid)| pid.trim().parse::<u32>().is_ok()) && is_column;
@@ -249,8 +346,17 @@ fn shell(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
 }
 
 fn child_signal(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
-    let (number, rest) =
-        line.after.split_at(line.after.find(|c: char| !c.is_ascii_digit()).unwrap_or(line.after.len()));
-    let is_named = !line.whole[line.before.len()..].starts_with("signal: ") || rest.starts_with(" (SIG");
-    whole_if(is_named && Reason::Killed(number.parse().ok()?).is_crash_signal(), Child, Survives, line)
+    let (number, rest) = line.after.split_at(
+        line.after
+            .find(|c: char| !c.is_ascii_digit())
+            .unwrap_or(line.after.len()),
+    );
+    let is_named =
+        !line.whole[line.before.len()..].starts_with("signal: ") || rest.starts_with(" (SIG");
+    whole_if(
+        is_named && Reason::Killed(number.parse().ok()?).is_crash_signal(),
+        Child,
+        Survives,
+        line,
+    )
 }

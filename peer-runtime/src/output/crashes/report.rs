@@ -48,7 +48,12 @@ pub struct Report {
 
 impl Report {
     pub(super) fn new(kind: Kind, fate: Fate, message: &str) -> Self {
-        let mut report = Self { kind, fate, location: None, message: String::new() };
+        let mut report = Self {
+            kind,
+            fate,
+            location: None,
+            message: String::new(),
+        };
         report.set_message(message);
         report
     }
@@ -59,8 +64,11 @@ impl Report {
 
     /// Whether this is only the standard library's notice that the previous panic cannot unwind.
     pub(crate) fn is_follow_up(&self) -> bool {
-        self.location.as_ref().is_some_and(|location| location.contains(PANICKING))
-            && (self.message.is_empty() || peer_node::diag::panic::ABORTING.contains(&&*self.message))
+        self.location
+            .as_ref()
+            .is_some_and(|location| location.contains(PANICKING))
+            && (self.message.is_empty()
+                || peer_node::diag::panic::ABORTING.contains(&&*self.message))
     }
 
     /// Whether a process that dies of this crash ends with `exit`.
@@ -78,7 +86,9 @@ impl Report {
 
     /// A key that is equal for repetitions of one report, even if they differ in numbers such as ports or addresses.
     pub fn site(&self) -> String {
-        self.location.clone().unwrap_or_else(|| self.message.replace(|c: char| c.is_ascii_digit(), ""))
+        self.location
+            .clone()
+            .unwrap_or_else(|| self.message.replace(|c: char| c.is_ascii_digit(), ""))
     }
 }
 
@@ -90,7 +100,9 @@ impl fmt::Display for Report {
             (_, Some(location)) => write!(f, "panicked at {location}: {message}"),
             (Kind::Panic | Kind::Exception, None) => write!(f, "printed an exception: {message}"),
             (Kind::Sanitizer, None) => write!(f, "printed a sanitizer's report: {message}"),
-            (Kind::Abort | Kind::Child, None) => write!(f, "printed that a process has crashed: {message}"),
+            (Kind::Abort | Kind::Child, None) => {
+                write!(f, "printed that a process has crashed: {message}")
+            }
         }
     }
 }

@@ -12,7 +12,9 @@ fn read_in_pieces(text: &str, size: usize) -> Vec<Report> {
         Found::Withdrawn => drop(reports.pop()),
         Found::Sign(_) => {}
     };
-    text.as_bytes().chunks(size).for_each(|piece| reader.read(piece, &mut found));
+    text.as_bytes()
+        .chunks(size)
+        .for_each(|piece| reader.read(piece, &mut found));
     reader.finish(&mut found);
     reports
 }
@@ -20,12 +22,15 @@ fn read_in_pieces(text: &str, size: usize) -> Vec<Report> {
 #[track_caller]
 fn read(text: &str) -> Vec<Report> {
     let whole = read_in_pieces(text, usize::MAX);
-    [1, 7, 50].into_iter().for_each(|size| assert_eq!(read_in_pieces(text, size), whole, "in pieces of {size}"));
+    [1, 7, 50]
+        .into_iter()
+        .for_each(|size| assert_eq!(read_in_pieces(text, size), whole, "in pieces of {size}"));
     whole
 }
 
 const ASAN: &str = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x60\n    #0 0x55 in main a.c:5\n";
-const ASAN_SUMMARY: &str = "SUMMARY: AddressSanitizer: heap-use-after-free a.c:5 in main\nShadow bytes:\n";
+const ASAN_SUMMARY: &str =
+    "SUMMARY: AddressSanitizer: heap-use-after-free a.c:5 in main\nShadow bytes:\n";
 const GROUP: &str = "  + Exception Group Traceback (most recent call last):
   |   File \"kv.py\", line 6, in <module>
   | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)
@@ -36,9 +41,13 @@ const GROUP: &str = "  + Exception Group Traceback (most recent call last):
 
 #[test]
 fn each_format_gives_one_report() {
-    let python =
-        |frame| format!("Traceback (most recent call last):\n  File \"kv.py\", line 2, in {frame}\n    vote()\n");
-    let chain = "KeyError: 1\n\nDuring handling of the above exception, another exception occurred:\n\n";
+    let python = |frame| {
+        format!(
+            "Traceback (most recent call last):\n  File \"kv.py\", line 2, in {frame}\n    vote()\n"
+        )
+    };
+    let chain =
+        "KeyError: 1\n\nDuring handling of the above exception, another exception occurred:\n\n";
     let rows = [
         ("thread 'main' (7) panicked at src/kv.rs:3:4:\nno quorum\nof 5".to_owned(), Panic, MayEnd, "no quorum"),
         ("\nthread 'kv' panicked at src/kv.rs:3:4:\r\nTypeError: x\r\n".into(), Panic, Survives, "TypeError: x"),
@@ -87,7 +96,10 @@ fn each_format_gives_one_report() {
     for (text, kind, fate, end) in rows {
         let reports = read(&format!("up\n{text}"));
         let is_it = |it: &Report| (it.kind, it.fate) == (kind, fate) && it.message.ends_with(end);
-        assert!(matches!(&reports[..], [report] if is_it(report)), "{text}\n{reports:?}");
+        assert!(
+            matches!(&reports[..], [report] if is_it(report)),
+            "{text}\n{reports:?}"
+        );
     }
 }
 
@@ -102,7 +114,10 @@ fn common_panic_hooks_are_understood() {
         "\x1b[31mThe application panicked (crashed).\x1b[0m\nMessage:  no quorum\nLocation: src/kv.rs:3",
         "ERROR kv: panicked at src/kv.rs:3:5:\nno quorum\nthread 'kv' panicked at src/kv.rs:3:5:\nno quorum",
     ] {
-        let found: Vec<_> = read(text).iter().map(|report| report.to_string().replace(":3:5", ":3")).collect();
+        let found: Vec<_> = read(text)
+            .iter()
+            .map(|report| report.to_string().replace(":3:5", ":3"))
+            .collect();
         assert_eq!(found, ["panicked at src/kv.rs:3: no quorum"], "{text}");
     }
 }
@@ -137,11 +152,19 @@ fn the_output_of_a_healthy_server_has_no_report() {
 #[test]
 fn a_report_explains_only_its_own_exit() {
     let explained = |text| {
-        let exits =
-            [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6), Reason::Killed(11), Reason::Exited(139)];
+        let exits = [
+            Reason::Exited(1),
+            Reason::Exited(101),
+            Reason::Killed(6),
+            Reason::Killed(11),
+            Reason::Exited(139),
+        ];
         exits.map(|exit| u8::from(read(text)[0].explains(&exit)))
     };
-    assert_eq!(explained("thread 'kv' panicked at src/kv.rs:3:4:"), [0, 1, 1, 0, 0]);
+    assert_eq!(
+        explained("thread 'kv' panicked at src/kv.rs:3:4:"),
+        [0, 1, 1, 0, 0]
+    );
     assert_eq!(explained("Exception in thread \"main\" x"), [1, 0, 1, 0, 0]);
     assert_eq!(explained("Exception in thread \"kv\" x"), [0; 5]);
     assert_eq!(explained("Segmentation fault"), [0, 0, 1, 1, 1]);
@@ -150,8 +173,13 @@ fn a_report_explains_only_its_own_exit() {
 #[test]
 fn an_underline_in_a_message_does_not_end_its_report() {
     let python = "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\ndb.Syntax: selec\n  ^\n";
-    let chained = format!("{python}\nDuring handling of the above exception, another exception occurred:\n\n{python}");
-    for text in [&*chained, "panic: syntax:\n\tselec\n\t^\n\ngoroutine 1 [running]:\n"] {
+    let chained = format!(
+        "{python}\nDuring handling of the above exception, another exception occurred:\n\n{python}"
+    );
+    for text in [
+        &*chained,
+        "panic: syntax:\n\tselec\n\t^\n\ngoroutine 1 [running]:\n",
+    ] {
         assert_eq!(read(text).len(), 1, "{text}");
     }
 }

@@ -8,12 +8,20 @@ use crate::output::lines::Splitter;
 fn print(journal: &Mutex<Journal>, numbers: Range<usize>) -> Vec<String> {
     let text: String = numbers.map(|number| format!("{number:<999}\n")).collect();
     let push = |piece| journal.lock().push(Source::Console, Duration::ZERO, piece);
-    text.as_bytes().chunks(77_777).filter_map(push).map(|loss| loss.to_string()).collect()
+    text.as_bytes()
+        .chunks(77_777)
+        .filter_map(push)
+        .map(|loss| loss.to_string())
+        .collect()
 }
 
 /// Reads the whole journal. Returns the number of each line, and `None` for each loss.
 fn read(journal: &Mutex<Journal>) -> Vec<Option<usize>> {
-    let (mut reader, mut numbers, end) = (LineReader::at(0, Splitter::default()), Vec::new(), journal.lock().end());
+    let (mut reader, mut numbers, end) = (
+        LineReader::at(0, Splitter::default()),
+        Vec::new(),
+        journal.lock().end(),
+    );
     loop {
         match reader.next(journal, end, true) {
             Next::Line(line) => numbers.push(Some(line.text().trim_end().parse().unwrap())),
@@ -27,10 +35,23 @@ fn read(journal: &Mutex<Journal>) -> Vec<Option<usize>> {
 #[test]
 fn only_much_output_needs_a_file() {
     let journal = Mutex::<Journal>::default();
-    assert_eq!(journal.lock().segments.each_ref().map(|segment| segment.records.capacity()), [0, 0]);
+    assert_eq!(
+        journal
+            .lock()
+            .segments
+            .each_ref()
+            .map(|segment| segment.records.capacity()),
+        [0, 0]
+    );
     assert!(print(&journal, 0..2_000).is_empty() && journal.lock().file.is_none());
     assert!(print(&journal, 2_000..9_000).is_empty() && journal.lock().file.is_some());
-    assert!(journal.lock().segments.iter().all(|segment| segment.records.capacity() <= 2 * SEGMENT));
+    assert!(
+        journal
+            .lock()
+            .segments
+            .iter()
+            .all(|segment| segment.records.capacity() <= 2 * SEGMENT)
+    );
     assert_eq!(read(&journal), (0..9_000).map(Some).collect::<Vec<_>>());
 }
 
@@ -38,23 +59,47 @@ fn only_much_output_needs_a_file() {
 fn a_reader_meets_a_loss_once_and_continues_with_whole_lines() {
     let read_only = File::open(std::env::current_exe().unwrap()).unwrap();
     let spools = [
-        (Journal { room: 3 << 20, ..Journal::default() }, "more than the limit of 2 GiB"),
-        (Journal { file: Some(read_only), ..Journal::default() }, "cannot write it to a file in"),
+        (
+            Journal {
+                room: 3 << 20,
+                ..Journal::default()
+            },
+            "more than the limit of 2 GiB",
+        ),
+        (
+            Journal {
+                file: Some(read_only),
+                ..Journal::default()
+            },
+            "cannot write it to a file in",
+        ),
     ];
     for (journal, why) in spools {
         let journal = Mutex::new(journal);
         let losses = print(&journal, 0..9_000);
-        assert!(matches!(&losses[..], [loss] if loss.contains(why)), "{losses:?}");
+        assert!(
+            matches!(&losses[..], [loss] if loss.contains(why)),
+            "{losses:?}"
+        );
         let numbers = read(&journal);
-        let [before, after] = numbers.split(Option::is_none).collect::<Vec<_>>()[..] else { panic!("{numbers:?}") };
+        let [before, after] = numbers.split(Option::is_none).collect::<Vec<_>>()[..] else {
+            panic!("{numbers:?}")
+        };
         assert_eq!(before, (0..before.len()).map(Some).collect::<Vec<_>>());
-        assert_eq!(after, (9_000 - after.len()..9_000).map(Some).collect::<Vec<_>>());
+        assert_eq!(
+            after,
+            (9_000 - after.len()..9_000).map(Some).collect::<Vec<_>>()
+        );
         assert!(after.len() > 1_000);
 
         let next = journal.lock().begin_process().0;
         print(&journal, 0..3);
         let end = journal.lock().end();
         assert!(LineReader::all(&journal, &[0, next]).is_err());
-        assert_eq!(LineReader::all(&journal, &[next, end]).unwrap().len(), 3, "a later process has lost nothing");
+        assert_eq!(
+            LineReader::all(&journal, &[next, end]).unwrap().len(),
+            3,
+            "a later process has lost nothing"
+        );
     }
 }

@@ -2,10 +2,20 @@ use super::*;
 use crate::output::journal::Journal;
 
 /// Prints as a peer with this journal does.
-fn printer<'a>(transcript: &'a Transcript, node: &'a str, journal: Journal) -> impl Fn(Source, &str) + 'a {
+fn printer<'a>(
+    transcript: &'a Transcript,
+    node: &'a str,
+    journal: Journal,
+) -> impl Fn(Source, &str) + 'a {
     let journal = Arc::new(Mutex::new(journal));
     move |source, text| {
-        let (stored, _) = Excerpt::append(&journal, &mut journal.lock(), source, Duration::ZERO, text.as_bytes());
+        let (stored, _) = Excerpt::append(
+            &journal,
+            &mut journal.lock(),
+            source,
+            Duration::ZERO,
+            text.as_bytes(),
+        );
         transcript.printed(node, text.as_bytes(), stored);
     }
 }
@@ -28,7 +38,14 @@ fn a_report_has_the_lines_that_were_shown_live() {
     transcript.mute(true);
     a(Source::Console, "o\nlast");
     transcript.flush();
-    let expected = ["a | one", "a | between", "b | [peer] killed", "b | unfinished", "a | two", "a | last"];
+    let expected = [
+        "a | one",
+        "a | between",
+        "b | [peer] killed",
+        "b | unfinished",
+        "a | two",
+        "a | last",
+    ];
     let kept = transcript.kept_with([], true, usize::MAX);
     assert_eq!(texts(&kept), expected);
     assert_eq!(*shown.lock(), expected[..4]);
@@ -39,14 +56,27 @@ fn a_report_has_the_lines_that_were_shown_live() {
 #[test]
 fn every_line_is_whole_or_counted_as_dropped() {
     // The first transcript reaches its own limit and reads the journal's file. The second journal has no file.
-    for (kept, journal) in [(4 << 20, Journal::default()), (usize::MAX, Journal::with_room(0))] {
+    for (kept, journal) in [
+        (4 << 20, Journal::default()),
+        (usize::MAX, Journal::with_room(0)),
+    ] {
         let transcript = Transcript::limited(None, LONGEST, kept);
         let print = printer(&transcript, "a", journal);
-        let text: String = (0..6_000).map(|number| format!("{number:<999}\n")).collect();
-        text.as_bytes().chunks(77_777).for_each(|piece| print(Source::Console, str::from_utf8(piece).unwrap()));
+        let text: String = (0..6_000)
+            .map(|number| format!("{number:<999}\n"))
+            .collect();
+        text.as_bytes()
+            .chunks(77_777)
+            .for_each(|piece| print(Source::Console, str::from_utf8(piece).unwrap()));
         let kept = transcript.kept();
-        let numbers: Vec<usize> = kept[1..].iter().map(|line| line.text.trim_end().parse().unwrap()).collect();
-        assert_eq!(kept[0].text, format!("({} earlier lines were dropped)", numbers[0]));
+        let numbers: Vec<usize> = kept[1..]
+            .iter()
+            .map(|line| line.text.trim_end().parse().unwrap())
+            .collect();
+        assert_eq!(
+            kept[0].text,
+            format!("({} earlier lines were dropped)", numbers[0])
+        );
         assert_eq!(numbers, (numbers[0]..6_000).collect::<Vec<_>>());
         assert!(numbers.len() > 3_500);
     }
@@ -56,10 +86,23 @@ fn every_line_is_whole_or_counted_as_dropped() {
 fn the_end_of_an_endless_line_is_kept() {
     let transcript = Transcript::limited(None, 1_000, 3_000);
     let print = printer(&transcript, "a", Journal::default());
-    ["x", "y", "z"].iter().for_each(|letter| print(Source::Console, &letter.repeat(1_000)));
+    ["x", "y", "z"]
+        .iter()
+        .for_each(|letter| print(Source::Console, &letter.repeat(1_000)));
     transcript.flush();
-    let kept: Vec<_> = transcript.kept().into_iter().map(|line| line.text).collect();
-    assert_eq!(kept, ["(earlier output was dropped)".to_owned(), "y".repeat(1_000), "z".repeat(1_000)]);
+    let kept: Vec<_> = transcript
+        .kept()
+        .into_iter()
+        .map(|line| line.text)
+        .collect();
+    assert_eq!(
+        kept,
+        [
+            "(earlier output was dropped)".to_owned(),
+            "y".repeat(1_000),
+            "z".repeat(1_000)
+        ]
+    );
 }
 
 #[test]
@@ -69,15 +112,23 @@ fn a_peer_that_outlives_its_scope_completes_its_line() {
     print(Source::Console, "loading... ");
     transcript.flush();
     print(Source::Console, "FATAL\nbye\n");
-    assert_eq!(texts(&transcript.kept()), ["a | loading... ", "a | FATAL", "a | bye"]);
+    assert_eq!(
+        texts(&transcript.kept()),
+        ["a | loading... ", "a | FATAL", "a | bye"]
+    );
 }
 
 #[test]
 fn the_newest_lines_need_no_older_reads() {
     let transcript = Transcript::of_test(None);
     let print = printer(&transcript, "a", Journal::default());
-    ["1\n2", "2\n3", "3\n", "44\n"].iter().for_each(|text| print(Source::Console, text));
-    assert_eq!(texts(&transcript.kept_with([], false, 2)), ["(2 earlier lines were dropped)", "a | 33", "a | 44"]);
+    ["1\n2", "2\n3", "3\n", "44\n"]
+        .iter()
+        .for_each(|text| print(Source::Console, text));
+    assert_eq!(
+        texts(&transcript.kept_with([], false, 2)),
+        ["(2 earlier lines were dropped)", "a | 33", "a | 44"]
+    );
 }
 
 #[test]
@@ -85,7 +136,9 @@ fn a_new_line_is_whole_although_it_began_long_ago() {
     for rest in ["FAILED\n", "FAILED"] {
         let transcript = Transcript::of_test(None);
         let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
-        ["old\n", "migrating", "... "].iter().for_each(|text| a(Source::Console, text));
+        ["old\n", "migrating", "... "]
+            .iter()
+            .for_each(|text| a(Source::Console, text));
         (0..9).for_each(|_| b(Source::Console, "tick\n"));
         a(Source::Console, rest);
         transcript.flush();
@@ -97,10 +150,19 @@ fn a_new_line_is_whole_although_it_began_long_ago() {
 
 #[test]
 fn a_detached_transcript_releases_a_journal_that_has_lost_output() {
-    let (transcript, journal) = (Transcript::of_test(None), Arc::new(Mutex::new(Journal::with_room(0))));
+    let (transcript, journal) = (
+        Transcript::of_test(None),
+        Arc::new(Mutex::new(Journal::with_room(0))),
+    );
     let bytes = [b'x'; 60_000];
     for _ in 0..100 {
-        let (stored, _) = Excerpt::append(&journal, &mut journal.lock(), Source::Console, Duration::ZERO, &bytes);
+        let (stored, _) = Excerpt::append(
+            &journal,
+            &mut journal.lock(),
+            Source::Console,
+            Duration::ZERO,
+            &bytes,
+        );
         transcript.printed("a", &bytes, stored);
     }
     transcript.detach();
@@ -110,7 +172,13 @@ fn a_detached_transcript_releases_a_journal_that_has_lost_output() {
 #[test]
 fn a_detached_transcript_keeps_the_lines_and_not_the_journal() {
     let (transcript, journal) = (Transcript::of_test(None), Arc::<Mutex<Journal>>::default());
-    let (stored, _) = Excerpt::append(&journal, &mut journal.lock(), Source::Console, Duration::ZERO, b"up\n");
+    let (stored, _) = Excerpt::append(
+        &journal,
+        &mut journal.lock(),
+        Source::Console,
+        Duration::ZERO,
+        b"up\n",
+    );
     transcript.printed("a", b"up\n", stored);
     assert_eq!(Arc::strong_count(&journal), 2);
     transcript.detach();

@@ -20,13 +20,21 @@ type Ends = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);
 pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS], Ends)> {
     os::open_files::make_room();
     let mut options = File::options();
-    options.read(true).custom_flags((os::OPEN_TO_ENTER | rustix::fs::OFlags::DIRECTORY).bits().cast_signed());
+    options.read(true).custom_flags(
+        (os::OPEN_TO_ENTER | rustix::fs::OFlags::DIRECTORY)
+            .bits()
+            .cast_signed(),
+    );
     let directory = match &request.current_dir {
         None => options.open(".")?,
         Some(path) => options.open(path).map_err(|error| {
             // If this process has run out of file descriptors, return the error unchanged, because the directory is not
             // the cause.
-            if name::is_short(&error) { error } else { not_entered(&error) }
+            if name::is_short(&error) {
+                error
+            } else {
+                not_entered(&error)
+            }
         })?,
     };
     let (stdin_read, stdin) = match request.stdin {
@@ -36,7 +44,10 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
     };
     let (mut frames, mut console) = (None, None);
     let (out, err) = match request.output {
-        Output::Inherited => (copy(rustix::stdio::stdout())?, copy(rustix::stdio::stderr())?),
+        Output::Inherited => (
+            copy(rustix::stdio::stdout())?,
+            copy(rustix::stdio::stderr())?,
+        ),
         Output::Separate => {
             let (read, out) = pipe()?;
             frames = Some(read);
@@ -51,14 +62,20 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
             (out, err)
         }
     };
-    for fd in [Some(&stdin), frames.as_ref(), console.as_ref()].into_iter().flatten() {
+    for fd in [Some(&stdin), frames.as_ref(), console.as_ref()]
+        .into_iter()
+        .flatten()
+    {
         rustix::io::ioctl_fionbio(fd, true)?;
         if let Some(user) = &request.user {
             // On Linux, only the owner of a pipe can open it again as `/dev/stderr`. Other systems refuse the change.
             let _ = std::os::unix::fs::fchown(fd, Some(user.uid), Some(user.gid));
         }
     }
-    Ok(([directory.into(), stdin_read, out, err], (stdin, frames, console)))
+    Ok((
+        [directory.into(), stdin_read, out, err],
+        (stdin, frames, console),
+    ))
 }
 
 /// Copies a standard descriptor of this process; opens `/dev/null` if it is closed.

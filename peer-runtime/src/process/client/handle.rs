@@ -14,7 +14,9 @@ use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{Deadline, keeper_answer};
 use peer_inspect::{CrashWatch, Tracing};
-use peer_keeper::wire::{CheckDepth, Condition, CrashedChild, Exit, LeakedProcess, ProcessEvent, ProcessRequest};
+use peer_keeper::wire::{
+    CheckDepth, Condition, CrashedChild, Exit, LeakedProcess, ProcessEvent, ProcessRequest,
+};
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
@@ -86,8 +88,13 @@ pub struct Process {
 impl Process {
     pub(crate) fn new(tag: ProcessTag, pid: u32, keeper: Arc<dyn ProcessKeeper>) -> Self {
         let (exit, gone) = (watch::channel(None).0, watch::channel(None).0);
-        let (turn, pausing, is_to_end, ran_out_of_memory, keeper_error, crash_watch, far_crash) = Default::default();
-        let killed_before = if keeper.is_here() { memory::killed() } else { 0 };
+        let (turn, pausing, is_to_end, ran_out_of_memory, keeper_error, crash_watch, far_crash) =
+            Default::default();
+        let killed_before = if keeper.is_here() {
+            memory::killed()
+        } else {
+            0
+        };
         Self {
             tag,
             pid,
@@ -135,14 +142,19 @@ impl Process {
     /// Whether the process has exited, or the kernel is ending it. Unlike [`condition`](Self::condition), this never
     /// inspects its threads.
     pub(crate) fn is_exiting(&self) -> bool {
-        self.has_ended() || self.is_here() && (os::is_dumping_core(self.pid) || processes::is_exiting(self.pid))
+        self.has_ended()
+            || self.is_here() && (os::is_dumping_core(self.pid) || processes::is_exiting(self.pid))
     }
 
     /// Checks whether the process itself is exiting or has exited. For a local process this asks the kernel, which
     /// knows before the keeper does.
     pub(crate) fn condition(&self, depth: CheckDepth) -> Condition {
         if self.has_ended() || !self.is_here() {
-            return if self.has_ended() { Condition::Ending } else { Condition::Healthy };
+            return if self.has_ended() {
+                Condition::Ending
+            } else {
+                Condition::Healthy
+            };
         }
         if !processes::can_inspect(self.pid) {
             return if self.crash_watch.get().is_some_and(CrashWatch::is_fatal) {
@@ -154,11 +166,15 @@ impl Process {
         // A crash has three stages: the signal is pending, the handler runs, and the process exits. Check them in that
         // order, so that a crash that advances during the checks is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
-        let of_handler = self.crash_watch.get().map_or(Condition::Healthy, |watch| watch.look_for_handler(depth));
+        let of_handler = self
+            .crash_watch
+            .get()
+            .map_or(Condition::Healthy, |watch| watch.look_for_handler(depth));
         if matches!(of_handler, Condition::InCrashHandler(_)) {
             return of_handler;
         }
-        let is_fatal = self.crash_watch.get().is_some_and(CrashWatch::is_fatal) || os::is_dumping_core(self.pid);
+        let is_fatal = self.crash_watch.get().is_some_and(CrashWatch::is_fatal)
+            || os::is_dumping_core(self.pid);
         match is_fatal || processes::is_exiting(self.pid) {
             true => Condition::Ending,
             false if is_suspect => Condition::Suspect,
@@ -173,8 +189,12 @@ impl Process {
         }
         let (sender, answer) = oneshot::channel();
         self.examining.lock().push_back(sender);
-        self.keeper.request(self.tag, ProcessRequest::Examine(depth));
-        io_thread::within(Deadline::after(EXAMINED), answer).await.and_then(Result::ok).unwrap_or(Condition::Unknown)
+        self.keeper
+            .request(self.tag, ProcessRequest::Examine(depth));
+        io_thread::within(Deadline::after(EXAMINED), answer)
+            .await
+            .and_then(Result::ok)
+            .unwrap_or(Condition::Unknown)
     }
 
     /// Returns the CPU time of the process, if one of its threads has work to do. Always `None` on another host.
@@ -218,7 +238,8 @@ impl Process {
     /// Starts watching the process for a crash. With [`Tracing::Lasting`], the keeper has kept the process stopped
     /// since the spawn, so this method also resumes it.
     pub(super) fn watch_and_release(&self, tracing: Tracing) {
-        self.crash_watch.get_or_init(|| CrashWatch::begin(self.pid, tracing));
+        self.crash_watch
+            .get_or_init(|| CrashWatch::begin(self.pid, tracing));
         if tracing == Tracing::Lasting {
             self.keeper.request(self.tag, ProcessRequest::Release);
         }
@@ -231,7 +252,9 @@ impl Process {
 
     /// Returns a note on how tracing may have changed the process's behaviour, and how to turn tracing off.
     pub(crate) fn tracing_remark(&self) -> Option<String> {
-        self.crash_watch.get().map_or_else(|| self.far_remark.lock().clone(), CrashWatch::remark)
+        self.crash_watch
+            .get()
+            .map_or_else(|| self.far_remark.lock().clone(), CrashWatch::remark)
     }
 
     /// Returns the crash location of a traced process that exited for `reason`. Call it once the process is
@@ -255,7 +278,13 @@ impl Process {
     }
 
     pub async fn ended(&self) -> Reason {
-        let exit = self.exit.subscribe().wait_for(Option::is_some).await.ok().and_then(|exit| exit.clone());
+        let exit = self
+            .exit
+            .subscribe()
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|exit| exit.clone());
         exit.unwrap_or(Reason::ConnectionClosed)
     }
 
@@ -270,7 +299,13 @@ impl Process {
 
     /// Waits until the process and all its descendants have exited. Returns the processes that it leaked.
     pub(crate) async fn gone(&self) -> Vec<LeakedProcess> {
-        let gone = self.gone.subscribe().wait_for(Option::is_some).await.ok().and_then(|leaked| leaked.clone());
+        let gone = self
+            .gone
+            .subscribe()
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|leaked| leaked.clone());
         gone.unwrap_or_default()
     }
 
@@ -281,20 +316,26 @@ impl Process {
 
     /// Sends `signal` to the single process `pid`, which is either this process or one of its descendants.
     pub(crate) fn signal(&self, pid: u32, signal: i32) {
-        self.keeper.request(self.tag, ProcessRequest::Signal { pid, signal });
+        self.keeper
+            .request(self.tag, ProcessRequest::Signal { pid, signal });
     }
 
     /// Stops the process and all its descendants, and waits until all are stopped.
     pub(crate) async fn pause(&self) -> io::Result<()> {
-        self.stop_or_continue(|turn| ProcessRequest::Pause { turn }).await
+        self.stop_or_continue(|turn| ProcessRequest::Pause { turn })
+            .await
     }
 
     /// Resumes the processes that [`pause`](Self::pause) stopped.
     pub(crate) async fn resume(&self) -> io::Result<()> {
-        self.stop_or_continue(|turn| ProcessRequest::Resume { turn }).await
+        self.stop_or_continue(|turn| ProcessRequest::Resume { turn })
+            .await
     }
 
-    async fn stop_or_continue(&self, request: impl FnOnce(u32) -> ProcessRequest) -> io::Result<()> {
+    async fn stop_or_continue(
+        &self,
+        request: impl FnOnce(u32) -> ProcessRequest,
+    ) -> io::Result<()> {
         let mut turn = self.turn.lock().await;
         *turn = turn.wrapping_add(1);
         let (sender, answer) = oneshot::channel();
@@ -327,13 +368,21 @@ impl Process {
                 self.keeper_error.get_or_init(|| why);
                 self.lost(Reason::KeeperLost);
             }
-            ProcessEvent::Examined { condition, tracing_remark } => {
+            ProcessEvent::Examined {
+                condition,
+                tracing_remark,
+            } => {
                 *self.far_remark.lock() = tracing_remark;
                 // The send fails if the caller has stopped waiting.
-                let _ = self.examining.lock().pop_front().map(|waiter| waiter.send(condition));
+                let _ = self
+                    .examining
+                    .lock()
+                    .pop_front()
+                    .map(|waiter| waiter.send(condition));
             }
             ProcessEvent::Paused { turn, errno } => {
-                if let Some((_, sender)) = self.pausing.lock().take_if(|(asked, _)| *asked == turn) {
+                if let Some((_, sender)) = self.pausing.lock().take_if(|(asked, _)| *asked == turn)
+                {
                     // The send fails if the caller has stopped waiting.
                     let _ = sender.send(errno);
                 }

@@ -70,7 +70,11 @@ pub fn interrupted() {
 pub(crate) async fn remove_at_exit(directory: PathBuf) {
     let request = ToKeeper::RemoveAtExit(directory.into());
     // If no keeper can start, the next spawn reports that.
-    let _ = io_thread::run(async move { Keeper::current().map(|keeper| keeper.socket.request(&request)) }).await;
+    let _ =
+        io_thread::run(
+            async move { Keeper::current().map(|keeper| keeper.socket.request(&request)) },
+        )
+        .await;
 }
 
 type KeeperAnswer = oneshot::Sender<io::Result<Arc<Process>>>;
@@ -99,7 +103,10 @@ static CURRENT: Mutex<Option<Arc<Keeper>>> = Mutex::new(None);
 impl Keeper {
     pub(super) fn current() -> io::Result<Arc<Self>> {
         let mut current = CURRENT.lock();
-        if let Some(keeper) = current.as_ref().filter(|keeper| keeper.entries.lock().is_some()) {
+        if let Some(keeper) = current
+            .as_ref()
+            .filter(|keeper| keeper.entries.lock().is_some())
+        {
             return Ok(Arc::clone(keeper));
         }
         let keeper = Self::start()?;
@@ -118,10 +125,12 @@ impl Keeper {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .map_err(|error| match Errno::from_io_error(&error).and_then(shortage) {
-                Some(_) => error,
-                None => no_keeper(format!("cannot start the keeper: {error}")),
-            })?;
+            .map_err(
+                |error| match Errno::from_io_error(&error).and_then(shortage) {
+                    Some(_) => error,
+                    None => no_keeper(format!("cannot start the keeper: {error}")),
+                },
+            )?;
         let keeper = Arc::new(Self {
             socket: Arc::new(KeeperSocket::new(ours.into(), child.id())?),
             process: Mutex::new(Some(child)),
@@ -129,7 +138,10 @@ impl Keeper {
             lost: watch::channel(false).0,
             unable: OnceLock::new(),
         });
-        keeper.socket.request(&ToKeeper::Keep { origin: std::process::id(), runner: RUNNER.get().copied() });
+        keeper.socket.request(&ToKeeper::Keep {
+            origin: std::process::id(),
+            runner: RUNNER.get().copied(),
+        });
         if interrupt::has_happened() {
             keeper.socket.request(&ToKeeper::Interrupted);
         }
@@ -168,14 +180,21 @@ impl Keeper {
         let entries = self.entries.lock();
         loop {
             let tag = os::new_tag(UnwrapErr(SysRng).random());
-            if entries.as_ref().is_none_or(|entries| !entries.contains_key(&tag)) {
+            if entries
+                .as_ref()
+                .is_none_or(|entries| !entries.contains_key(&tag))
+            {
                 return tag;
             }
         }
     }
 
     /// Spawns a process, and returns its handle once the process has executed its program.
-    pub(super) async fn spawn(&self, spawn: Spawn, descriptors: [OwnedFd; DESCRIPTORS]) -> io::Result<Arc<Process>> {
+    pub(super) async fn spawn(
+        &self,
+        spawn: Spawn,
+        descriptors: [OwnedFd; DESCRIPTORS],
+    ) -> io::Result<Arc<Process>> {
         let (answer, spawned) = oneshot::channel();
         let tag = spawn.tag;
         let outgoing = Outgoing::new(Some(tag), &ToKeeper::Spawn(spawn), descriptors.into())?;
@@ -194,9 +213,17 @@ impl Keeper {
         let mut stream = Stream::frames(LIMIT);
         while let Some(message) = self.socket.next(&mut stream).await {
             match message {
-                FromKeeper::Spawned { tag, outcome: Ok(pid) } => self.spawned(tag, pid),
-                FromKeeper::Spawned { tag, outcome: Err(why) } => self.refused(tag, spawn_error(why)),
-                FromKeeper::Created { tag, segment } => self.running(tag).iter().for_each(|it| it.created(segment)),
+                FromKeeper::Spawned {
+                    tag,
+                    outcome: Ok(pid),
+                } => self.spawned(tag, pid),
+                FromKeeper::Spawned {
+                    tag,
+                    outcome: Err(why),
+                } => self.refused(tag, spawn_error(why)),
+                FromKeeper::Created { tag, segment } => {
+                    self.running(tag).iter().for_each(|it| it.created(segment))
+                }
                 FromKeeper::Unable { why } => self.failed(why),
                 FromKeeper::Process { tag, event } => {
                     let process = self.running(tag);
@@ -223,12 +250,15 @@ impl Keeper {
     }
 
     fn spawned(self: &Arc<Self>, tag: ProcessTag, pid: u32) {
-        let process = Arc::new(Process::new(tag, pid, Arc::<KeeperSocket>::clone(&self.socket)));
-        let asked = self
-            .entries
-            .lock()
-            .as_mut()
-            .and_then(|entries| entries.insert(tag, ProcessEntry::Running(Arc::clone(&process))));
+        let process = Arc::new(Process::new(
+            tag,
+            pid,
+            Arc::<KeeperSocket>::clone(&self.socket),
+        ));
+        let asked =
+            self.entries.lock().as_mut().and_then(|entries| {
+                entries.insert(tag, ProcessEntry::Running(Arc::clone(&process)))
+            });
         if let Some(ProcessEntry::Requested(answer)) = asked
             && let Err(Ok(process)) = answer.send(Ok(process))
         {
@@ -258,11 +288,19 @@ impl Keeper {
     /// Handles the loss of the keeper, and kills any of its children and their descendants that are still running.
     fn lost(&self) {
         // There is nothing to do if `end_keeper` has already shut the keeper down.
-        let Some(mut keeper) = self.process.lock().take() else { return };
+        let Some(mut keeper) = self.process.lock().take() else {
+            return;
+        };
         let entries = self.entries.lock().take().unwrap_or_default();
         self.lost.send_replace(true);
         // Search by tag, because the keeper may have spawned processes that it never reported.
-        let roots = Roots::Tags(entries.keys().copied().filter(|tag| *tag > process_tag::UNIQUE).collect());
+        let roots = Roots::Tags(
+            entries
+                .keys()
+                .copied()
+                .filter(|tag| *tag > process_tag::UNIQUE)
+                .collect(),
+        );
         let mut running = Vec::new();
         for entry in entries.into_values() {
             match entry {
@@ -270,7 +308,11 @@ impl Keeper {
                 ProcessEntry::Running(process) => running.push(process),
             }
         }
-        let unkept: Vec<u32> = running.iter().filter(|it| !it.has_ended()).map(|it| it.pid).collect();
+        let unkept: Vec<u32> = running
+            .iter()
+            .filter(|it| !it.has_ended())
+            .map(|it| it.pid)
+            .collect();
         for process in &running {
             process.lost(Reason::KeeperLost);
         }
@@ -303,7 +345,10 @@ fn claim_segments(running: &[Arc<Process>], unkept: &[u32]) {
             unkept.contains(&pid) && row.is_of(process.pid, process.spawned)
                 || process.has_tagged(pid) && row.is_of(pid, processes::start_time(pid))
         };
-        running.iter().filter(is_creator).for_each(|process| process.created(row.segment));
+        running
+            .iter()
+            .filter(is_creator)
+            .for_each(|process| process.created(row.segment));
     }
 }
 
@@ -315,7 +360,13 @@ pub extern "C" fn end_keeper() {
     // Use `try_lock`, because in a forked child these mutexes may stay locked forever.
     let current = CURRENT.try_lock().and_then(|current| current.clone());
     let Some(keeper) = current else { return };
-    let Some(mut process) = keeper.process.try_lock().and_then(|mut process| process.take()) else { return };
+    let Some(mut process) = keeper
+        .process
+        .try_lock()
+        .and_then(|mut process| process.take())
+    else {
+        return;
+    };
     // In a forked child, `try_wait` fails: the keeper is not its child.
     if matches!(process.try_wait(), Ok(None)) && keeper.socket.finish().is_ok_and(|ended| ended) {
         // The keeper has exited, so this wait neither blocks nor fails.

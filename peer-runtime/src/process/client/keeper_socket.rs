@@ -54,7 +54,12 @@ impl Outgoing {
         let mut frame = Vec::new();
         // Report an oversized request as `E2BIG`, which is also the kernel's error for arguments of this size.
         message::append(&mut frame, LIMIT, message, &[]).map_err(|_| Errno::TOOBIG)?;
-        Ok(Self { tag, frame, sent: 0, descriptors })
+        Ok(Self {
+            tag,
+            frame,
+            sent: 0,
+            descriptors,
+        })
     }
 }
 
@@ -70,7 +75,12 @@ impl KeeperSocket {
     /// Wraps `socket`, which must be non-blocking. Call it on the I/O thread.
     pub(super) fn new(socket: OwnedFd, keeper: u32) -> io::Result<Self> {
         let socket = os::watch(socket, Interest::READABLE | Interest::WRITABLE)?;
-        Ok(Self { keeper, socket, queue: Mutex::default(), queued: Notify::new() })
+        Ok(Self {
+            keeper,
+            socket,
+            queue: Mutex::default(),
+            queued: Notify::new(),
+        })
     }
 
     /// Sends a request without descriptors. If the keeper is gone, this has no effect: its children are ending anyway.
@@ -119,7 +129,12 @@ impl KeeperSocket {
                 control.push(SendAncillaryMessage::ScmRights(&fds));
             }
             let rest = IoSlice::new(&outgoing.frame[outgoing.sent..]);
-            match sendmsg(self.socket.get_ref(), &[rest], &mut control, os::SEND_QUIETLY) {
+            match sendmsg(
+                self.socket.get_ref(),
+                &[rest],
+                &mut control,
+                os::SEND_QUIETLY,
+            ) {
                 Ok(written) => {
                     outgoing.sent += written;
                     outgoing.descriptors.clear();
@@ -141,15 +156,21 @@ impl KeeperSocket {
         loop {
             self.queued.notified().await;
             while !self.queue.lock().is_empty() {
-                let Ok(mut ready) = self.socket.writable().await else { return };
+                let Ok(mut ready) = self.socket.writable().await else {
+                    return;
+                };
                 let mut queue = self.queue.lock();
-                let Some(first) = queue.front_mut() else { break };
+                let Some(first) = queue.front_mut() else {
+                    break;
+                };
                 match self.write(first) {
                     Ok(true) => drop(queue.pop_front()),
                     Ok(false) => ready.clear_ready(),
                     // Give up if the keeper is gone or the frame was partly sent, since a partial frame corrupts the
                     // stream.
-                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe || first.sent > 0 => return,
+                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe || first.sent > 0 => {
+                        return;
+                    }
                     Err(error) => {
                         let tag = queue.pop_front().and_then(|refused| refused.tag);
                         drop(queue);

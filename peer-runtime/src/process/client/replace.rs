@@ -7,6 +7,12 @@ use std::process::Command;
 
 /// Executes `program` with additional variables. Returns only if that fails.
 pub(crate) fn replace(program: &OsStr, args: &[OsString], env: &[(&str, &OsStr)]) -> io::Error {
-    let error = Command::new(program).args(args).envs(env.iter().copied()).exec();
-    io::Error::new(error.kind(), format!("cannot execute `{}`: {error}", program.display()))
+    let error = Command::new(program)
+        .args(args)
+        .envs(env.iter().copied())
+        .exec();
+    io::Error::new(
+        error.kind(),
+        format!("cannot execute `{}`: {error}", program.display()),
+    )
 }

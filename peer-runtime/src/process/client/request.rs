@@ -62,7 +62,18 @@ impl SpawnRequest {
     pub(crate) fn new(program: impl Into<PathBuf>, args: Vec<OsString>) -> Self {
         let (arg0, env, current_dir, namespaces, intercept, user) = Default::default();
         let (program, stdin, output) = (program.into(), Stdin::Null, Output::Separate);
-        Self { program, arg0, args, env, current_dir, stdin, output, namespaces, intercept, user }
+        Self {
+            program,
+            arg0,
+            args,
+            env,
+            current_dir,
+            stdin,
+            output,
+            namespaces,
+            intercept,
+            user,
+        }
     }
 
     /// Returns the value that an environment variable will have in the new process. `inherited` is its value in the
@@ -79,11 +90,16 @@ impl SpawnRequest {
     pub(super) fn to_wire(&self, tag: ProcessTag, name: Option<&str>) -> io::Result<Spawn> {
         let bytes = |word: &OsStr| word.as_bytes().to_vec();
         let program = self.program.as_os_str();
-        let args = std::iter::once(self.arg0.as_deref().unwrap_or(program)).chain(self.args.iter().map(|arg| &**arg));
-        let own = std::env::vars_os().filter(|(name, _)| !self.env.iter().any(|(changed, _)| changed == name));
-        let own = own.filter_map(|(name, value)| valgrind::without_valgrind(&name, value).map(|value| (name, value)));
-        let mut env: Vec<Vec<u8>> =
-            own.map(|(name, value)| [name.as_bytes(), b"=", value.as_bytes()].concat()).collect();
+        let args = std::iter::once(self.arg0.as_deref().unwrap_or(program))
+            .chain(self.args.iter().map(|arg| &**arg));
+        let own = std::env::vars_os()
+            .filter(|(name, _)| !self.env.iter().any(|(changed, _)| changed == name));
+        let own = own.filter_map(|(name, value)| {
+            valgrind::without_valgrind(&name, value).map(|value| (name, value))
+        });
+        let mut env: Vec<Vec<u8>> = own
+            .map(|(name, value)| [name.as_bytes(), b"=", value.as_bytes()].concat())
+            .collect();
         // If a name is set twice, the last value counts.
         let mut set: HashMap<_, _> = HashMap::new();
         for (name, value) in &self.env {
@@ -100,8 +116,10 @@ impl SpawnRequest {
         if program == processes::own_executable()
             && let Some((name, folder)) = loader::variable()
         {
-            let (prefix, path) =
-                (format!("{name}="), loader::library_path(folder, self.variable(name, std::env::var_os(name))));
+            let (prefix, path) = (
+                format!("{name}="),
+                loader::library_path(folder, self.variable(name, std::env::var_os(name))),
+            );
             env.retain(|variable| !variable.starts_with(prefix.as_bytes()));
             env.push([prefix.as_bytes(), path.as_bytes()].concat());
         }
@@ -110,8 +128,14 @@ impl SpawnRequest {
             tag,
             name: name.map(name::socket_name),
             program: bytes(program),
-            args: args.map(bytes).map(CString::new).collect::<Result<_, _>>()?,
-            env: env.into_iter().map(CString::new).collect::<Result<_, _>>()?,
+            args: args
+                .map(bytes)
+                .map(CString::new)
+                .collect::<Result<_, _>>()?,
+            env: env
+                .into_iter()
+                .map(CString::new)
+                .collect::<Result<_, _>>()?,
             umask: processes::own_umask(),
             open_files: os::open_files::chosen(),
             directory_matters: self.current_dir.is_some(),
@@ -126,11 +150,14 @@ impl SpawnRequest {
 
 /// Retries a spawn for up to a second while the program file is open for writing. Even after the test has closed the
 /// file, a child that another thread is spawning may still hold a copy of the descriptor.
-pub(super) async fn again_while_busy<T, F: Future<Output = io::Result<T>>>(spawn: impl Fn() -> F) -> io::Result<T> {
+pub(super) async fn again_while_busy<T, F: Future<Output = io::Result<T>>>(
+    spawn: impl Fn() -> F,
+) -> io::Result<T> {
     let [mut pause, longest] = BUSY_AGAIN;
     loop {
         match spawn().await {
-            Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy && pause <= longest => {}
+            Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy && pause <= longest => {
+            }
             spawned => return spawned,
         }
         Deadline::after(pause).passed().await;
@@ -146,15 +173,25 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
         Step::Name | Step::Fork | Step::Execute => error,
         Step::Intercept => io::Error::new(
             io::ErrorKind::ResourceBusy,
-            format!("the kernel refuses the seccomp listener that the option `disk` needs, as does `clock`: {error}"),
+            format!(
+                "the kernel refuses the seccomp listener that the option `disk` needs, as does `clock`: {error}"
+            ),
         ),
-        Step::Network => io::Error::new(io::ErrorKind::NetworkDown, format!("cannot join its network: {error}")),
-        Step::User => io::Error::other(format!("cannot become the user that the option `user` names: {error}")),
+        Step::Network => io::Error::new(
+            io::ErrorKind::NetworkDown,
+            format!("cannot join its network: {error}"),
+        ),
+        Step::User => io::Error::other(format!(
+            "cannot become the user that the option `user` names: {error}"
+        )),
         Step::Directory => not_entered(&error),
     }
 }
 
 pub(super) fn not_entered(error: &io::Error) -> io::Error {
     // `execve` never fails with this error kind, so callers can tell this error from a failure to execute the program.
-    io::Error::new(io::ErrorKind::NotADirectory, format!("cannot enter its directory: {error}"))
+    io::Error::new(
+        io::ErrorKind::NotADirectory,
+        format!("cannot enter its directory: {error}"),
+    )
 }

@@ -16,18 +16,26 @@ use crate::process::client::request::SpawnRequest;
 /// boots faster, and a debugger can attach to it.
 pub(super) fn choose(request: &SpawnRequest, is_relayed: bool) -> Tracing {
     let variable = |name: &str| match request.env.iter().rfind(|(key, _)| key == name) {
-        Some((_, EnvValue::Set(value))) if !value.is_empty() => Some(value.to_string_lossy().into_owned()),
+        Some((_, EnvValue::Set(value))) if !value.is_empty() => {
+            Some(value.to_string_lossy().into_owned())
+        }
         Some(_) => None,
         None => setting::text(name),
     };
     let is_wanted = variable("PEER_TRACE").map(|value| !setting::is_off(&value));
     // A thread can have only one tracer. Do not trace if a debugger, or a sanitizer's leak check, needs to attach.
-    let is_debugged = debugged().is_some() || variable("PEER_DEBUG").is_some_and(|node| !setting::is_off(&node));
+    let is_debugged =
+        debugged().is_some() || variable("PEER_DEBUG").is_some_and(|node| !setting::is_off(&node));
     if is_wanted == Some(false) || is_debugged {
         return Tracing::Never;
     }
-    let is_lasting = is_wanted.unwrap_or(is_relayed || request.program != processes::own_executable())
+    let is_lasting = is_wanted
+        .unwrap_or(is_relayed || request.program != processes::own_executable())
         && !variable("LD_PRELOAD").is_some_and(|libraries| libraries.contains("san"))
         && is_traceable(&request.program);
-    if is_lasting { Tracing::Lasting } else { Tracing::OnSuspicion }
+    if is_lasting {
+        Tracing::Lasting
+    } else {
+        Tracing::OnSuspicion
+    }
 }

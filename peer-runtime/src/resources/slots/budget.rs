@@ -12,7 +12,8 @@ const PER_NODE: u64 = 128 << 20;
 
 /// Returns four nodes per core, or fewer if there is less than 128 MiB of free memory for each node.
 pub(super) fn default_budget() -> u32 {
-    let cores = thread::available_parallelism().map_or(1, |cores| u64::try_from(cores.get()).unwrap_or(1));
+    let cores =
+        thread::available_parallelism().map_or(1, |cores| u64::try_from(cores.get()).unwrap_or(1));
     budget(cores, os::available_memory())
 }
 

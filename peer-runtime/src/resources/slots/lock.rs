@@ -54,7 +54,11 @@ pub(super) struct Cancel {
 impl Cancel {
     pub(super) fn new() -> io::Result<Self> {
         let (event, trigger) = io::pipe()?;
-        Ok(Self { is_cancelled: AtomicBool::new(false), event, trigger })
+        Ok(Self {
+            is_cancelled: AtomicBool::new(false),
+            event,
+            trigger,
+        })
     }
 
     pub(super) fn cancel(&self) {
@@ -106,17 +110,28 @@ pub(super) fn take<P: AsRef<Path>>(
 
 /// Waits until some locks may have become free, or until `limit` has elapsed. Returns the paths of the locks to retry,
 /// and removes them from `watched`.
-fn wait<'a>(watched: &mut Vec<(&'a Path, File)>, cancel: &Cancel, limit: Duration) -> io::Result<Vec<&'a Path>> {
+fn wait<'a>(
+    watched: &mut Vec<(&'a Path, File)>,
+    cancel: &Cancel,
+    limit: Duration,
+) -> io::Result<Vec<&'a Path>> {
     let mut polls = vec![PollFd::new(&cancel.event, PollFlags::IN)];
     // No flags are needed, because `poll` always reports a hang-up.
-    polls.extend(watched.iter().map(|(_, reader)| PollFd::new(reader, PollFlags::empty())));
+    polls.extend(
+        watched
+            .iter()
+            .map(|(_, reader)| PollFd::new(reader, PollFlags::empty())),
+    );
     // A duration too long for `Timespec` means no limit.
     let is_late = match poll(&mut polls, Timespec::try_from(limit).ok().as_ref()) {
         Ok(ready) => ready == 0,
         Err(Errno::INTR) => false,
         Err(error) => return Err(error.into()),
     };
-    let is_ready = polls.iter().skip(1).map(|poll| is_late || !poll.revents().is_empty());
+    let is_ready = polls
+        .iter()
+        .skip(1)
+        .map(|poll| is_late || !poll.revents().is_empty());
     let mut is_ready = is_ready.collect::<Vec<_>>().into_iter();
     let ready = watched.extract_if(.., |_| is_ready.next() == Some(true));
     Ok(ready.map(|(path, _)| path).collect())
@@ -133,5 +148,8 @@ fn failed(verb: &str, path: &Path, error: &io::Error) -> io::Error {
     } else {
         "remove this file's directory while no test is running"
     };
-    io::Error::other(format!("cannot {verb} `{}`: {error}; {remedy}", path.display()))
+    io::Error::other(format!(
+        "cannot {verb} `{}`: {error}; {remedy}",
+        path.display()
+    ))
 }

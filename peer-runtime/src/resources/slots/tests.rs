@@ -31,8 +31,18 @@ impl Folder {
     fn child(&self, test: &str) -> Child {
         let mut command = Command::new(std::env::current_exe().unwrap());
         let (_crate, module) = module_path!().split_once("::").unwrap();
-        command.args(["--ignored", "--exact", &format!("{module}::{test}"), "--nocapture"]);
-        command.env(DIRECTORY, &self.0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap()
+        command.args([
+            "--ignored",
+            "--exact",
+            &format!("{module}::{test}"),
+            "--nocapture",
+        ]);
+        command
+            .env(DIRECTORY, &self.0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap()
     }
 }
 
@@ -47,14 +57,19 @@ fn slots_of_parent(budget: u32) -> Slots {
 }
 
 fn take(slots: &Slots, weight: u32) -> Taken {
-    slots.take(weight, &Cancel::new().unwrap(), &mut |_| {}).unwrap().expect("not cancelled")
+    slots
+        .take(weight, &Cancel::new().unwrap(), &mut |_| {})
+        .unwrap()
+        .expect("not cancelled")
 }
 
 #[track_caller]
 fn within<T: Send + 'static>(what: &str, wait: impl FnOnce() -> T + Send + 'static) -> T {
     let (done, result) = mpsc::channel();
     thread::spawn(move || done.send(wait()));
-    result.recv_timeout(DEADLINE).unwrap_or_else(|error| panic!("waited for {what}: {error}"))
+    result
+        .recv_timeout(DEADLINE)
+        .unwrap_or_else(|error| panic!("waited for {what}: {error}"))
 }
 
 #[test]
@@ -62,7 +77,12 @@ fn within<T: Send + 'static>(what: &str, wait: impl FnOnce() -> T + Send + 'stat
 fn driven_holder() {
     let taken = take(&slots_of_parent(2), 2);
     let copy = taken.locks[1].as_fd().try_clone_to_owned().unwrap();
-    let mut child = Command::new("sleep").arg("1000").stdin(copy).stdout(Stdio::null()).spawn().unwrap();
+    let mut child = Command::new("sleep")
+        .arg("1000")
+        .stdin(copy)
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
     println!("ready {}", child.id());
     child.wait().unwrap();
 }
@@ -73,7 +93,9 @@ fn the_death_of_a_holder_is_a_release() {
     let slots = Arc::new(folder.slots(2));
     let mut holder = folder.child("driven_holder");
     let lines = BufReader::new(holder.stdout.as_mut().unwrap()).lines();
-    let sleeper = lines.map_while(Result::ok).find_map(|line| line.split_once("ready ").map(|(_, pid)| pid.to_owned()));
+    let sleeper = lines
+        .map_while(Result::ok)
+        .find_map(|line| line.split_once("ready ").map(|(_, pid)| pid.to_owned()));
     let sleeper = sleeper.expect("the holder runs");
     let waiting = Arc::clone(&slots);
     let one = thread::spawn(move || take(&waiting, 1));
@@ -85,8 +107,17 @@ fn the_death_of_a_holder_is_a_release() {
     assert!(Lock::try_take(&slots.files[1]).unwrap().is_none());
     let waiting = Arc::clone(&slots);
     let other = thread::spawn(move || take(&waiting, 1));
-    assert!(Command::new("sh").args(["-c", "kill -KILL $0", &sleeper]).status().unwrap().success());
-    drop((one, within("the slot of the child", move || other.join()).unwrap()));
+    assert!(
+        Command::new("sh")
+            .args(["-c", "kill -KILL $0", &sleeper])
+            .status()
+            .unwrap()
+            .success()
+    );
+    drop((
+        one,
+        within("the slot of the child", move || other.join()).unwrap(),
+    ));
     assert_eq!(within("both slots", move || take(&slots, 2)).locks.len(), 2);
 }
 
@@ -104,7 +135,9 @@ fn a_slot_is_free_although_its_fifo_is_open() {
             let _ = waits.send(());
             Duration::MAX
         };
-        lock::take(&slots.files[..1], 1, &Cancel::new().unwrap(), &mut patience).unwrap().is_some()
+        lock::take(&slots.files[..1], 1, &Cancel::new().unwrap(), &mut patience)
+            .unwrap()
+            .is_some()
     });
     waiting.recv_timeout(DEADLINE).unwrap();
     drop(taken);
@@ -117,10 +150,14 @@ fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
     let folder = Folder::new();
     // The exclusive test has a smaller budget than the others.
     let (slots, few) = (Arc::new(folder.slots(4)), Arc::new(folder.slots(2)));
-    let (enough, held) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
+    let (enough, held) = (
+        Arc::new(AtomicBool::new(false)),
+        Arc::new(AtomicU32::new(0)),
+    );
     let light: Vec<_> = (0..5)
         .map(|_| {
-            let (slots, enough, held) = (Arc::clone(&slots), Arc::clone(&enough), Arc::clone(&held));
+            let (slots, enough, held) =
+                (Arc::clone(&slots), Arc::clone(&enough), Arc::clone(&held));
             thread::spawn(move || {
                 while !enough.load(Ordering::SeqCst) {
                     let _one = take(&slots, 1);
@@ -160,7 +197,10 @@ fn a_cancelled_wait_ends_and_holds_nothing() {
     for thread in waiting {
         assert!(within("a cancelled wait", move || thread.join()).unwrap());
     }
-    assert!(slots.take(1, &cancel, &mut |_| {}).unwrap().is_none(), "later ones, too");
+    assert!(
+        slots.take(1, &cancel, &mut |_| {}).unwrap().is_none(),
+        "later ones, too"
+    );
     let others = within("the other slots", move || take(&slots, 2));
     drop((one, others));
 }
@@ -177,7 +217,13 @@ fn a_weight_is_at_least_one_and_at_most_the_budget() {
     assert_eq!(take(&many, 2).locks.len(), 2);
     drop(all);
     let alone = take(&few, ALONE);
-    assert!(Lock::try_take(&many.files[3]).unwrap().is_none(), "beyond the smaller budget");
+    assert!(
+        Lock::try_take(&many.files[3]).unwrap().is_none(),
+        "beyond the smaller budget"
+    );
     drop(alone);
-    assert_eq!((folder.slots(0).budget, folder.slots(u32::MAX).budget), (1, 256));
+    assert_eq!(
+        (folder.slots(0).budget, folder.slots(u32::MAX).budget),
+        (1, 256)
+    );
 }

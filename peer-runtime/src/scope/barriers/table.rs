@@ -60,7 +60,10 @@ impl Drop for Timer {
 
 impl Meeting {
     pub(super) fn answers(self, verdict: &BarrierOutcome) -> Answers {
-        self.waiting.into_iter().map(|waiting| (waiting.answer, verdict.clone())).collect()
+        self.waiting
+            .into_iter()
+            .map(|waiting| (waiting.answer, verdict.clone()))
+            .collect()
     }
 
     pub(super) fn has(&self, who: &Who) -> bool {
@@ -83,16 +86,32 @@ impl Meeting {
 impl Table {
     /// Records that the participant `one` has arrived at the barrier `name`. `nodes` lists all participating nodes.
     /// Returns the outcomes to deliver, or an empty list while the barrier is still waiting.
-    pub(super) fn arrive(&mut self, name: &str, members: Members, one: Waiting, nodes: &[&str]) -> Answers {
+    pub(super) fn arrive(
+        &mut self,
+        name: &str,
+        members: Members,
+        one: Waiting,
+        nodes: &[&str],
+    ) -> Answers {
         if let Some(refused) = self.refusal(&one.who, name, members) {
             return vec![(one.answer, BarrierOutcome::Broken(refused))];
         }
         let at = self.find(name).unwrap_or_else(|at| {
-            self.meetings.insert(at, (name.to_owned(), Meeting { members, waiting: Vec::new() }));
+            self.meetings.insert(
+                at,
+                (
+                    name.to_owned(),
+                    Meeting {
+                        members,
+                        waiting: Vec::new(),
+                    },
+                ),
+            );
             at
         });
         let meeting = &mut self.meetings[at].1;
-        let disagreement = (meeting.members != members).then(|| disagreement(meeting, &one.label, members));
+        let disagreement =
+            (meeting.members != members).then(|| disagreement(meeting, &one.label, members));
         meeting.waiting.push(one);
         if disagreement.is_none() && !meeting.is_complete(nodes) {
             return Vec::new();
@@ -103,7 +122,8 @@ impl Table {
 
     /// The index of the barrier, or the index at which to insert it.
     fn find(&self, name: &str) -> Result<usize, usize> {
-        self.meetings.binary_search_by(|(other, _)| other.as_str().cmp(name))
+        self.meetings
+            .binary_search_by(|(other, _)| other.as_str().cmp(name))
     }
 
     fn refusal(&self, who: &Who, name: &str, members: Members) -> Option<Broken> {
@@ -111,8 +131,16 @@ impl Table {
         if let Some(why) = &self.closed {
             return Some(Broken::new(Break::Ended, why));
         }
-        if self.meetings.iter().map(|(_, meeting)| meeting.waiting.len()).sum::<usize>() >= ROOM {
-            return Some(refused("the scope has reached its limit of 65,536 concurrent waits at barriers"));
+        if self
+            .meetings
+            .iter()
+            .map(|(_, meeting)| meeting.waiting.len())
+            .sum::<usize>()
+            >= ROOM
+        {
+            return Some(refused(
+                "the scope has reached its limit of 65,536 concurrent waits at barriers",
+            ));
         }
         let counted = matches!(members, Members::Count(_));
         if *who == Who::Origin && members == Members::Nodes {
@@ -125,11 +153,15 @@ impl Table {
                 .hint(hint),
             );
         }
-        let is_there = |at: usize| self.meetings[at].1.members == members && self.meetings[at].1.has(who);
+        let is_there =
+            |at: usize| self.meetings[at].1.members == members && self.meetings[at].1.has(who);
         if !counted && self.find(name).is_ok_and(is_there) {
             let hint = "to count each arrival separately, use `.parties(n)`";
             return Some(
-                refused("this participant is already waiting at this barrier, and counts only once").hint(hint),
+                refused(
+                    "this participant is already waiting at this barrier, and counts only once",
+                )
+                .hint(hint),
             );
         }
         None
@@ -137,22 +169,34 @@ impl Table {
 
     pub(super) fn set_timer(&mut self, name: &str, who: &Who, id: u64, timer: Option<Timer>) {
         let Ok(at) = self.find(name) else { return };
-        if let Some(waiting) = self.meetings[at].1.waiting.iter_mut().find(|one| one.id == id && one.who == *who) {
+        if let Some(waiting) = self.meetings[at]
+            .1
+            .waiting
+            .iter_mut()
+            .find(|one| one.id == id && one.who == *who)
+        {
             waiting.timer = timer;
         }
     }
 
     pub(super) fn withdraw(&mut self, who: &Who, id: u64) {
         for (_, meeting) in &mut self.meetings {
-            meeting.waiting.retain(|waiting| waiting.id != id || waiting.who != *who);
+            meeting
+                .waiting
+                .retain(|waiting| waiting.id != id || waiting.who != *who);
         }
-        self.meetings.retain(|(_, meeting)| !meeting.waiting.is_empty());
+        self.meetings
+            .retain(|(_, meeting)| !meeting.waiting.is_empty());
     }
 
     /// Removes and returns the barrier `name`, if the participant `who` is still waiting there with the arrival `id`.
     pub(super) fn take_with(&mut self, name: &str, who: &Who, id: u64) -> Option<Meeting> {
         let at = self.find(name).ok()?;
-        let waits = self.meetings[at].1.waiting.iter().any(|waiting| waiting.id == id && waiting.who == *who);
+        let waits = self.meetings[at]
+            .1
+            .waiting
+            .iter()
+            .any(|waiting| waiting.id == id && waiting.who == *who);
         waits.then(|| self.meetings.remove(at).1)
     }
 
@@ -162,20 +206,30 @@ impl Table {
             Members::All | Members::Nodes => true,
             Members::Count(_) => meeting.has_node(node),
         };
-        self.meetings.extract_if(.., |(_, meeting)| is_concerned(meeting)).map(|(_, meeting)| meeting).collect()
+        self.meetings
+            .extract_if(.., |(_, meeting)| is_concerned(meeting))
+            .map(|(_, meeting)| meeting)
+            .collect()
     }
 
     pub(super) fn take_all(&mut self) -> Vec<Meeting> {
-        self.meetings.drain(..).map(|(_, meeting)| meeting).collect()
+        self.meetings
+            .drain(..)
+            .map(|(_, meeting)| meeting)
+            .collect()
     }
 
     /// Whether the node waits at the barrier `name`.
     pub(super) fn has_arrived(&self, node: &str, name: &str) -> bool {
-        self.find(name).is_ok_and(|at| self.meetings[at].1.has_node(node))
+        self.find(name)
+            .is_ok_and(|at| self.meetings[at].1.has_node(node))
     }
 
     pub(super) fn waits(&self, matches: impl Fn(&Waiting) -> bool) -> Vec<Wait> {
-        let all = self.meetings.iter().flat_map(|(name, meeting)| meeting.waiting.iter().map(move |one| (name, one)));
+        let all = self
+            .meetings
+            .iter()
+            .flat_map(|(name, meeting)| meeting.waiting.iter().map(move |one| (name, one)));
         let wait = |(name, one): (&String, &Waiting)| Wait {
             who: one.who.clone(),
             name: name.clone(),
@@ -186,10 +240,16 @@ impl Table {
 }
 
 fn disagreement(meeting: &Meeting, label: &str, members: Members) -> Broken {
-    let mut said: Vec<String> =
-        meeting.waiting.iter().map(|one| format!("{} says {}", one.label, described(meeting.members))).collect();
+    let mut said: Vec<String> = meeting
+        .waiting
+        .iter()
+        .map(|one| format!("{} says {}", one.label, described(meeting.members)))
+        .collect();
     said.push(format!("{label} says {}", described(members)));
-    let text = format!("the participants disagree on who takes part:\n{}", said.join("\n"));
+    let text = format!(
+        "the participants disagree on who takes part:\n{}",
+        said.join("\n")
+    );
     Broken::new(Break::Refused, text).hint("use the same barrier options in all participants")
 }
 

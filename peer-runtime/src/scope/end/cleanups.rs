@@ -30,12 +30,25 @@ impl Cleanups {
 
     /// Runs the newest first. Each has its own thread, so that it can use a runtime and its panic ends no other.
     pub(crate) fn run(&self, has_passed: bool) -> io::Result<()> {
-        let CleanupsState { waiting, .. } =
-            std::mem::replace(&mut *self.0.lock(), CleanupsState { waiting: Vec::new(), has_passed: Some(has_passed) });
+        let CleanupsState { waiting, .. } = std::mem::replace(
+            &mut *self.0.lock(),
+            CleanupsState {
+                waiting: Vec::new(),
+                has_passed: Some(has_passed),
+            },
+        );
         let run = |cleanup: Cleanup| threads::run_apart("peer-at-end", move || cleanup(has_passed));
-        match waiting.into_iter().rev().map(run).filter(Option::is_none).count() {
+        match waiting
+            .into_iter()
+            .rev()
+            .map(run)
+            .filter(Option::is_none)
+            .count()
+        {
             0 => Ok(()),
-            _ => Err(io::Error::other("a function that was given to `peer::at_end` has panicked or could not run")),
+            _ => Err(io::Error::other(
+                "a function that was given to `peer::at_end` has panicked or could not run",
+            )),
         }
     }
 }
@@ -49,7 +62,9 @@ mod tests {
         let (cleanups, (log, seen)) = (Cleanups::default(), std::sync::mpsc::channel());
         let add = |name| {
             let log = log.clone();
-            cleanups.add(Box::new(move |has_passed| log.send((name, has_passed)).unwrap()));
+            cleanups.add(Box::new(move |has_passed| {
+                log.send((name, has_passed)).unwrap()
+            }));
         };
         add("first");
         cleanups.add(Box::new(|_| std::panic::resume_unwind(Box::new(()))));
@@ -57,6 +72,9 @@ mod tests {
         assert!(cleanups.run(false).is_err());
         add("late");
         assert!(cleanups.run(true).is_ok());
-        assert_eq!(Vec::from_iter(seen.try_iter()), [("second", false), ("first", false), ("late", false)]);
+        assert_eq!(
+            Vec::from_iter(seen.try_iter()),
+            [("second", false), ("first", false), ("late", false)]
+        );
     }
 }

@@ -27,7 +27,10 @@ pub enum Occasion<'a> {
 
 impl<'a> Occasion<'a> {
     pub fn without_deadline(why: &'a str) -> Self {
-        Self::OwnerEnded { why, too_late: never() }
+        Self::OwnerEnded {
+            why,
+            too_late: never(),
+        }
     }
 }
 
@@ -54,7 +57,11 @@ impl Scope {
         match occasion {
             Occasion::OwnerEnded { why, mut too_late } => {
                 for scope in scopes {
-                    lent.extend(unless_too_late(&mut too_late, scope.spare_loans()).await.unwrap_or_default());
+                    lent.extend(
+                        unless_too_late(&mut too_late, scope.spare_loans())
+                            .await
+                            .unwrap_or_default(),
+                    );
                 }
                 Self::stop(scopes, Some(why), &mut too_late).await;
                 for scope in scopes {
@@ -81,12 +88,19 @@ impl Scope {
         let mut conclusion = Conclusion::default();
         self.end_teardown();
         match self.network().report(false) {
-            Ok(report) => report.doubts.into_iter().for_each(|doubt| drop(self.incidents().raise(doubt))),
+            Ok(report) => report
+                .doubts
+                .into_iter()
+                .for_each(|doubt| drop(self.incidents().raise(doubt))),
             Err(error) => conclusion.lost_network = Some(error),
         }
         let lent = io_thread::handle().block_on(Self::end(&[self], occasion));
         for group in self.outer() {
-            conclusion.of_groups.extend(group.incidents().judged(self.since(), context, Policy::default()));
+            conclusion.of_groups.extend(group.incidents().judged(
+                self.since(),
+                context,
+                Policy::default(),
+            ));
         }
         // Another test may still read the end of a peer that outlives this scope, or allow its warning. The crash of a
         // peer on loan may be that of another test. The exit of the executable reports both.
@@ -95,6 +109,9 @@ impl Scope {
             let node = it.incident.node();
             is_among(node, &lent) || it.verdict != Judgement::Fails(None) && is_among(node, &needed)
         };
-        Conclusion { incidents: self.incidents().settle(context, waits), ..conclusion }
+        Conclusion {
+            incidents: self.incidents().settle(context, waits),
+            ..conclusion
+        }
     }
 }

@@ -39,10 +39,18 @@ impl Scope {
             let is_failing = std::thread::panicking() || teardown.is_failing(Instant::now());
             let (scope, peer, earlier) = (self.clone(), Arc::clone(peer), series.clone());
             // The caller may be a thread-local destructor, in which waiting with tokio panics.
-            let look = || threads::run_apart("peer-drop", move || scope.before_drop(&peer, earlier, is_failing));
+            let look = || {
+                threads::run_apart("peer-drop", move || {
+                    scope.before_drop(&peer, earlier, is_failing)
+                })
+            };
             series = self.time_off().during(look).unwrap_or(series);
         }
-        teardown.add(series, is_running.then_some(&peer.identity.name), Instant::now());
+        teardown.add(
+            series,
+            is_running.then_some(&peer.identity.name),
+            Instant::now(),
+        );
         // The peer may have gone down before the series knew of it.
         if is_running && peer.life.is_down() {
             teardown.peer_is_down(&peer.identity.name, Instant::now());
@@ -51,28 +59,48 @@ impl Scope {
 
     fn before_drop(&self, dropped: &Arc<Incarnation>, earlier: Series, is_failing: bool) -> Series {
         let is_first_server = !dropped.identity.is_tool();
-        let view = LOOK
-            .get()
-            .and_then(|look| look(Dropping { scope: self, is_failing, is_first_server, earlier: earlier.view }));
+        let view = LOOK.get().and_then(|look| {
+            look(Dropping {
+                scope: self,
+                is_failing,
+                is_first_server,
+                earlier: earlier.view,
+            })
+        });
         if !is_first_server {
             return Series { server: None, view };
         }
         // A crash that has begun must not pass for a consequence of the drop. But the dropped server is not awaited in a
         // healthy test, which may drop it in order to interrupt its work.
         let linked = self.0.peers.linked();
-        let awaited: Vec<_> =
-            linked.iter().filter(|it| is_failing || !Arc::ptr_eq(it, dropped)).map(Arc::as_ref).collect();
+        let awaited: Vec<_> = linked
+            .iter()
+            .filter(|it| is_failing || !Arc::ptr_eq(it, dropped))
+            .map(Arc::as_ref)
+            .collect();
         io_thread::handle().block_on(condition::come_to_rest(&awaited));
-        let exiting = linked.iter().filter(|peer| condition::look_for_end(peer) || Arc::ptr_eq(peer, dropped));
-        let exempt = exiting.map(|peer| Arc::clone(&peer.identity.name)).collect();
-        let server = ServerDrop { node: Arc::clone(&dropped.identity.name), at: Instant::now(), exempt };
+        let exiting = linked
+            .iter()
+            .filter(|peer| condition::look_for_end(peer) || Arc::ptr_eq(peer, dropped));
+        let exempt = exiting
+            .map(|peer| Arc::clone(&peer.identity.name))
+            .collect();
+        let server = ServerDrop {
+            node: Arc::clone(&dropped.identity.name),
+            at: Instant::now(),
+            exempt,
+        };
         self.incidents().dropped(&server);
-        Series { server: Some(server), view }
+        Series {
+            server: Some(server),
+            view,
+        }
     }
 
     /// Records that the code of the test has returned, so that the drops just before were its teardown.
     pub fn end_teardown(&self) {
-        self.incidents().returned(self.0.teardown.finish(Instant::now()));
+        self.incidents()
+            .returned(self.0.teardown.finish(Instant::now()));
     }
 
     /// Records that the init hook of a group has passed. Its last drops were no teardown, because the other peers are still

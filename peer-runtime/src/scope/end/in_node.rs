@@ -25,7 +25,11 @@ pub(crate) fn report(scope: &Scope) {
         return;
     }
     let mut sent = SENT.lock();
-    let crashes = scope.incidents().unsettled().into_iter().filter(|it| it.verdict == Judgement::Fails(None));
+    let crashes = scope
+        .incidents()
+        .unsettled()
+        .into_iter()
+        .filter(|it| it.verdict == Judgement::Fails(None));
     let crashes = crashes.take(REPORTED).filter_map(|it| InnerCrash::of(&it));
     let earlier = std::mem::replace(&mut *sent, crashes.collect());
     if earlier != *sent {

@@ -30,8 +30,20 @@ impl Scope {
     }
 
     /// Starts a linked peer.
-    pub(crate) fn start_on_loan(&self, options: StartOptions, label: Option<Arc<str>>, loan: Option<Loan>) -> Start {
-        let start = self.start(options, Membership { linked: true, label, loan: loan.clone() });
+    pub(crate) fn start_on_loan(
+        &self,
+        options: StartOptions,
+        label: Option<Arc<str>>,
+        loan: Option<Loan>,
+    ) -> Start {
+        let start = self.start(
+            options,
+            Membership {
+                linked: true,
+                label,
+                loan: loan.clone(),
+            },
+        );
         if loan.is_none() {
             return start;
         }
@@ -48,7 +60,10 @@ impl Scope {
     /// names.
     pub(crate) async fn spare_loans(&self) -> Vec<Arc<str>> {
         self.0.loans.is_closing.store(true, Ordering::SeqCst);
-        let (mut open, deadline) = (std::mem::take(&mut *self.0.loans.open.lock()), Deadline::after(THREADS_EXIT));
+        let (mut open, deadline) = (
+            std::mem::take(&mut *self.0.loans.open.lock()),
+            Deadline::after(THREADS_EXIT),
+        );
         for loan in &open {
             io_thread::within(deadline, loan.threads_ended()).await;
         }
@@ -65,9 +80,14 @@ impl Scope {
             let peers = Arc::clone(&self.0.peers);
             io_thread::spawn(async move {
                 loan.other_tests_ended().await;
-                let is_free =
-                    |peer: &crate::scope::peers::Survivor| peer.current.identity.name == name && !peer.is_held;
-                peers.survivors().into_iter().filter(is_free).for_each(|peer| peer.current.life.end_with_scope());
+                let is_free = |peer: &crate::scope::peers::Survivor| {
+                    peer.current.identity.name == name && !peer.is_held
+                };
+                peers
+                    .survivors()
+                    .into_iter()
+                    .filter(is_free)
+                    .for_each(|peer| peer.current.life.end_with_scope());
             });
         }
         spared.into_iter().map(|(name, _)| name).collect()

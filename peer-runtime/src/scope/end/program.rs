@@ -37,7 +37,10 @@ pub(super) fn is_ended_by_harness() -> bool {
 /// Runs `end` if the harness is responsible for ending the program's scope. Returns whether a peer with
 /// `PeerDown::Crash` went down while `end` ran.
 pub fn end_by_harness(end: impl FnOnce()) -> bool {
-    if replace(ProgramEnd::Harness, ProgramEnd::HarnessBegun { has_crash: false }) {
+    if replace(
+        ProgramEnd::Harness,
+        ProgramEnd::HarnessBegun { has_crash: false },
+    ) {
         end();
     }
     *END.lock() == ProgramEnd::HarnessBegun { has_crash: true }
@@ -73,12 +76,18 @@ pub(crate) fn prepare(resources: &Arc<Resources>, transcript: &Arc<Transcript>) 
     }
     PROGRAM.get_or_init(|| {
         os::at_exit(remove);
-        (std::process::id(), Arc::clone(resources), Arc::clone(transcript))
+        (
+            std::process::id(),
+            Arc::clone(resources),
+            Arc::clone(transcript),
+        )
     });
 }
 
 extern "C" fn remove() {
-    let Some((pid, resources, transcript)) = PROGRAM.get() else { return };
+    let Some((pid, resources, transcript)) = PROGRAM.get() else {
+        return;
+    };
     // A forked child must not remove its parent's directory.
     if *pid == std::process::id() && !is_ended_by_harness() {
         match resources.end(false) {

@@ -34,7 +34,10 @@ const SETTLED_FULLY: Duration = Duration::from_secs(10);
 pub fn settle(scope: &Scope) {
     let linked = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
     wait_for_ending(linked.chain(survivors::running()), SETTLED);
-    if scope.and_outer().any(|scope| !scope.incidents().printed().is_empty()) {
+    if scope
+        .and_outer()
+        .any(|scope| !scope.incidents().printed().is_empty())
+    {
         peer_inspect::count_replies();
     }
 }
@@ -43,17 +46,38 @@ pub fn settle(scope: &Scope) {
 /// and the survivors of all scopes.
 pub fn settle_fully(scope: &Scope) {
     // A group's peer that only seems to crash may live on, and would then delay each failing test by the whole limit.
-    let of_groups =
-        scope.outer().iter().flat_map(|group| group.0.peers.linked()).filter(|peer| condition::is_dying(peer));
-    let peers: Vec<_> = scope.0.peers.linked().into_iter().chain(of_groups).chain(survivors::running()).collect();
+    let of_groups = scope
+        .outer()
+        .iter()
+        .flat_map(|group| group.0.peers.linked())
+        .filter(|peer| condition::is_dying(peer));
+    let peers: Vec<_> = scope
+        .0
+        .peers
+        .linked()
+        .into_iter()
+        .chain(of_groups)
+        .chain(survivors::running())
+        .collect();
     wait_for_ending(peers.iter().cloned(), SETTLED_FULLY);
     // The exit of a crashed process is reported only after its stack has been symbolized.
-    wait_for_ending(peers.into_iter().filter(|peer| peer.process.has_ended()), EXIT_REPORT);
+    wait_for_ending(
+        peers.into_iter().filter(|peer| peer.process.has_ended()),
+        EXIT_REPORT,
+    );
 }
 
 /// Waits until the linked peers of `scope` that cannot recover are gone.
 pub(super) fn settle_dying(scope: &Scope) {
-    wait_for_ending(scope.0.peers.linked().into_iter().filter(|peer| condition::is_dying(peer)), SETTLED_FULLY);
+    wait_for_ending(
+        scope
+            .0
+            .peers
+            .linked()
+            .into_iter()
+            .filter(|peer| condition::is_dying(peer)),
+        SETTLED_FULLY,
+    );
 }
 
 fn wait_for_ending(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {
@@ -93,7 +117,10 @@ pub fn settle_test() {
 /// that are exiting.
 pub fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
     let test = current::test()?;
-    wait_for_ending(test.and_outer().flat_map(|scope| scope.0.peers.linked()), SETTLED_FOR_PANIC);
+    wait_for_ending(
+        test.and_outer().flat_map(|scope| scope.0.peers.linked()),
+        SETTLED_FOR_PANIC,
+    );
     let exits = test.and_outer().flat_map(|scope| scope.incidents().exits());
     exits
         .filter(|exit| exit.is_crash() && exit.may_explain(Instant::now()))

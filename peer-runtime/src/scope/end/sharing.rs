@@ -35,7 +35,8 @@ impl Scope {
 
     /// Records that `test` has used the peers of this group from `since` until now.
     pub fn add_user(&self, test: &str, since: Instant, policy: Policy) {
-        self.incidents().share(since, |_, _| Some(member(test, policy)));
+        self.incidents()
+            .share(since, |_, _| Some(member(test, policy)));
     }
 
     /// Records this ending scope as a user of all peers that it could reach, and hands its own survivors over to the
@@ -51,39 +52,79 @@ impl Scope {
             // Their peers may have printed a report that has not been read yet.
             io_thread::run(io_thread::arrived()).await;
         }
-        others.iter().for_each(|other| other.share_survivors(&user, since, counts));
+        others
+            .iter()
+            .for_each(|other| other.share_survivors(&user, since, counts));
         for group in self.outer() {
-            group.incidents().share(since, |_, earlier| counts(earlier).then(|| user.clone()));
+            group
+                .incidents()
+                .share(since, |_, earlier| counts(earlier).then(|| user.clone()));
         }
         let shared = [&self.needed_peers(), lent].concat();
         if !is_group {
-            let own = Sharer { policy: Policy { is_strict: false, ..user.policy }, ..user };
-            self.incidents().share(since, |node, _| is_among(node, &shared).then(|| own.clone()));
+            let own = Sharer {
+                policy: Policy {
+                    is_strict: false,
+                    ..user.policy
+                },
+                ..user
+            };
+            self.incidents().share(since, |node, _| {
+                is_among(node, &shared).then(|| own.clone())
+            });
             // The test that has borrowed the thread is unknown.
-            self.incidents().share(since, |node, _| is_among(node, lent).then(Sharer::default));
+            self.incidents()
+                .share(since, |node, _| is_among(node, lent).then(Sharer::default));
         }
-        self.incidents().hand_over(Handover { at: Instant::now(), policy: root().incidents().policy(), shared });
+        self.incidents().hand_over(Handover {
+            at: Instant::now(),
+            policy: root().incidents().policy(),
+            shared,
+        });
     }
 
     /// The test may have nothing to do with these peers, so it cannot excuse their crashes. It is strict only about the
     /// linked peers that were started meanwhile on a thread of no test, as in a pool.
     fn share_survivors(&self, user: &Sharer, since: Instant, counts: impl Fn(&[Sharer]) -> bool) {
-        let (peers, is_running) = (self.0.peers.processes(), self.is_test() && !self.has_ended());
+        let (peers, is_running) = (
+            self.0.peers.processes(),
+            self.is_test() && !self.has_ended(),
+        );
         self.incidents().share(since, |node, earlier| {
-            let mut all = peers.iter().filter(|peer| peer.is_linked).map(|peer| &peer.current.identity);
+            let mut all = peers
+                .iter()
+                .filter(|peer| peer.is_linked)
+                .map(|peer| &peer.current.identity);
             let linked = all.find(|peer| Some(&*peer.name) == node);
-            let is_private = is_running && (node.is_none() || linked.is_some_and(|peer| peer.loan.is_none()));
+            let is_private =
+                is_running && (node.is_none() || linked.is_some_and(|peer| peer.loan.is_none()));
             let may_be_own = !self.is_test() && linked.is_some_and(|peer| peer.since >= since);
-            let policy = Policy { is_strict: user.policy.is_strict && may_be_own, ..user.policy.inherited() };
-            (!is_private && counts(earlier)).then(|| Sharer { policy, ..user.clone() })
+            let policy = Policy {
+                is_strict: user.policy.is_strict && may_be_own,
+                ..user.policy.inherited()
+            };
+            (!is_private && counts(earlier)).then(|| Sharer {
+                policy,
+                ..user.clone()
+            })
         });
     }
 }
 
 /// A test as a user of the peers of its groups.
 fn member(test: &str, policy: Policy) -> Sharer {
-    let crashes = if policy.crashes == Crashes::Ignore { Crashes::Ignore } else { Crashes::Fail };
-    Sharer { test: test.into(), policy: Policy { crashes, ..policy.inherited() } }
+    let crashes = if policy.crashes == Crashes::Ignore {
+        Crashes::Ignore
+    } else {
+        Crashes::Fail
+    };
+    Sharer {
+        test: test.into(),
+        policy: Policy {
+            crashes,
+            ..policy.inherited()
+        },
+    }
 }
 
 pub(super) fn is_among(node: Option<&str>, names: &[Arc<str>]) -> bool {

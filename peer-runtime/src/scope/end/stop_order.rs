@@ -21,7 +21,12 @@ pub(crate) fn timed(mut start: Start, record: impl FnOnce(&Peer, Span) + Send + 
         let (began, mut early, mut is_first) = (Instant::now(), None, true);
         // The first poll never returns a peer. So joined starts overlap, even if one of them is very quick.
         let started = std::future::poll_fn(|cx| {
-            match (early.take().unwrap_or_else(|| Pin::new(&mut start).poll(cx)), std::mem::take(&mut is_first)) {
+            match (
+                early
+                    .take()
+                    .unwrap_or_else(|| Pin::new(&mut start).poll(cx)),
+                std::mem::take(&mut is_first),
+            ) {
                 (ready @ Poll::Ready(Ok(_)), true) => {
                     early = Some(ready);
                     cx.waker().wake_by_ref();
@@ -30,17 +35,25 @@ pub(crate) fn timed(mut start: Start, record: impl FnOnce(&Peer, Span) + Send + 
                 (polled, _) => polled,
             }
         });
-        started.await.inspect(|peer| record(peer, Some(began..Instant::now())))
+        started
+            .await
+            .inspect(|peer| record(peer, Some(began..Instant::now())))
     })
 }
 
 /// Returns the sets of peers that stop together, in order.
 pub(crate) fn steps<T>(mut peers: Vec<(T, Span)>) -> Vec<Vec<T>> {
-    let unfinished = peers.extract_if(.., |(_, span)| span.is_none()).map(|(peer, _)| peer).collect();
+    let unfinished = peers
+        .extract_if(.., |(_, span)| span.is_none())
+        .map(|(peer, _)| peer)
+        .collect();
     sort::by_key(&mut peers, |(_, span)| span.as_ref().map(|span| span.start));
     // Each step has the time at which the first of its starts returned.
     let mut steps: Vec<(Vec<T>, Instant)> = Vec::new();
-    for (peer, span) in peers.into_iter().filter_map(|(peer, span)| Some((peer, span?))) {
+    for (peer, span) in peers
+        .into_iter()
+        .filter_map(|(peer, span)| Some((peer, span?)))
+    {
         match steps.last_mut() {
             Some((together, returned)) if span.start < *returned => {
                 together.push(peer);
@@ -49,7 +62,8 @@ pub(crate) fn steps<T>(mut peers: Vec<(T, Span)>) -> Vec<Vec<T>> {
             _ => steps.push((vec![peer], span.end)),
         }
     }
-    let all = std::iter::once(unfinished).chain(steps.into_iter().rev().map(|(together, _)| together));
+    let all =
+        std::iter::once(unfinished).chain(steps.into_iter().rev().map(|(together, _)| together));
     all.filter(|together| !together.is_empty()).collect()
 }
 
@@ -62,7 +76,8 @@ mod tests {
     #[test]
     fn a_peer_stops_before_each_one_that_had_started_earlier() {
         let zero = Instant::now();
-        let span = |from, to| Some(zero + Duration::from_secs(from)..zero + Duration::from_secs(to));
+        let span =
+            |from, to| Some(zero + Duration::from_secs(from)..zero + Duration::from_secs(to));
         let peers = [
             ("quick", span(2, 3)),
             ("db", span(0, 1)),
@@ -70,6 +85,9 @@ mod tests {
             ("slow", span(1, 9)),
             ("client", span(4, 5)),
         ];
-        assert_eq!(steps(peers.into()), [&["booting"][..], &["client"], &["slow", "quick"], &["db"]]);
+        assert_eq!(
+            steps(peers.into()),
+            [&["booting"][..], &["client"], &["slow", "quick"], &["db"]]
+        );
     }
 }

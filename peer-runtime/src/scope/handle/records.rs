@@ -57,9 +57,17 @@ impl Scope {
     /// Returns a name for the labels of a new cluster, which no label in this scope or its groups has yet.
     pub fn name_cluster(&self) -> String {
         let labels = self.0.names.all().into_iter().filter_map(|id| id.label);
-        let mut taken: Vec<_> = labels.filter_map(|label| Some(label.split_once('[')?.0.to_owned())).collect();
-        taken.extend(self.0.outer.iter().flat_map(|outer| outer.0.records.clusters.lock().clone()));
-        let (mut own, mut name, mut number) = (self.0.records.clusters.lock(), "cluster".to_owned(), 1);
+        let mut taken: Vec<_> = labels
+            .filter_map(|label| Some(label.split_once('[')?.0.to_owned()))
+            .collect();
+        taken.extend(
+            self.0
+                .outer
+                .iter()
+                .flat_map(|outer| outer.0.records.clusters.lock().clone()),
+        );
+        let (mut own, mut name, mut number) =
+            (self.0.records.clusters.lock(), "cluster".to_owned(), 1);
         while taken.contains(&name) || own.contains(&name) {
             number += 1;
             name = format!("cluster{number}");
@@ -76,7 +84,12 @@ impl Scope {
             let waits = self.0.barriers.waits_of(peer.name());
             peer.at_barriers(waits)
         };
-        self.0.peers.snapshots().into_iter().map(with_waits).collect()
+        self.0
+            .peers
+            .snapshots()
+            .into_iter()
+            .map(with_waits)
+            .collect()
     }
 
     /// The handles of all peers that were started in the scope.
@@ -127,7 +140,8 @@ impl Scope {
     /// The shared servers of this scope and of its groups.
     pub fn shared_servers(&self) -> SharedServers {
         let mut all = SharedServers::default();
-        self.and_outer().for_each(|scope| all.extend(scope.0.records.shared_servers.lock().clone()));
+        self.and_outer()
+            .for_each(|scope| all.extend(scope.0.records.shared_servers.lock().clone()));
         all
     }
 
@@ -159,15 +173,34 @@ impl Scope {
 
     /// Returns the newest band that affects only this peer, which may belong to an enclosing group.
     pub fn last_band_of(&self, node: &str) -> Option<FaultBand> {
-        let of_scope = |scope: &Self| scope.0.records.bands.lock().iter().rfind(|band| band.is_only_of(node)).cloned();
-        self.and_outer().filter_map(of_scope).max_by_key(FaultBand::begun)
+        let of_scope = |scope: &Self| {
+            scope
+                .0
+                .records
+                .bands
+                .lock()
+                .iter()
+                .rfind(|band| band.is_only_of(node))
+                .cloned()
+        };
+        self.and_outer()
+            .filter_map(of_scope)
+            .max_by_key(FaultBand::begun)
     }
 
     /// Returns the fault bands of this scope and its enclosing groups since this scope began, oldest first.
     pub fn bands(&self) -> Vec<BandSpan> {
         let mut spans = Vec::new();
         for scope in self.and_outer() {
-            spans.extend(scope.0.records.bands.lock().iter().filter_map(|band| band.span(self.since())));
+            spans.extend(
+                scope
+                    .0
+                    .records
+                    .bands
+                    .lock()
+                    .iter()
+                    .filter_map(|band| band.span(self.since())),
+            );
         }
         sort::by_key(&mut spans, |span| span.at);
         spans
@@ -198,7 +231,11 @@ impl Scope {
 
     /// Like [`output`](Self::output), but reads and returns only the `newest` lines.
     pub fn newest_output(&self, others: &[Self], last: bool, newest: usize) -> Vec<Line> {
-        let mut lines = self.0.transcript.kept_with(others.iter().map(|other| &*other.0.transcript), last, newest);
+        let mut lines = self.0.transcript.kept_with(
+            others.iter().map(|other| &*other.0.transcript),
+            last,
+            newest,
+        );
         lines.extend(self.0.records.panics.take(last));
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut lines, |line| line.at);

@@ -47,8 +47,15 @@ impl Scope {
 
     /// Returns the names of the peers that outlive the scope, and are still running or can be restarted.
     pub(in crate::scope) fn needed_peers(&self) -> Vec<Arc<str>> {
-        let needed = self.0.peers.survivors().into_iter().filter(|peer| peer.is_held || !peer.current.life.is_down());
-        needed.map(|peer| Arc::clone(&peer.current.identity.name)).collect()
+        let needed = self
+            .0
+            .peers
+            .survivors()
+            .into_iter()
+            .filter(|peer| peer.is_held || !peer.current.life.is_down());
+        needed
+            .map(|peer| Arc::clone(&peer.current.identity.name))
+            .collect()
     }
 
     /// Returns whether the scope may have files on other hosts.
@@ -66,10 +73,20 @@ impl Scope {
         // such hosts, skip `plan`, which would needlessly choose a name for a directory that has none yet.
         let here = if leases.is_empty() { None } else { own.plan() };
         let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
-        let there: Vec<_> =
-            here.iter().flat_map(|here| leases.iter().filter_map(|lease| lease.clear(here, keeps))).collect();
-        let kept = self.0.resources.end(!passed)?.or_else(|| there.into_iter().next());
-        if kept.is_some() { Ok(kept) } else { cleaned.map(|()| None) }
+        let there: Vec<_> = here
+            .iter()
+            .flat_map(|here| leases.iter().filter_map(|lease| lease.clear(here, keeps)))
+            .collect();
+        let kept = self
+            .0
+            .resources
+            .end(!passed)?
+            .or_else(|| there.into_iter().next());
+        if kept.is_some() {
+            Ok(kept)
+        } else {
+            cleaned.map(|()| None)
+        }
     }
 
     /// Calls `cleanup` when the scope is cleared, with whether its owner has passed.
@@ -79,7 +96,11 @@ impl Scope {
 
     /// Runs the cleanups of a scope whose directory has another lifetime, unless a surviving peer may need them to wait.
     pub fn run_cleanups(&self, passed: bool) -> io::Result<()> {
-        if self.is_needed() { Ok(()) } else { self.0.cleanups.run(passed) }
+        if self.is_needed() {
+            Ok(())
+        } else {
+            self.0.cleanups.run(passed)
+        }
     }
 
     /// Waits until the peers that have begun to exit are gone, so that all their crashes are recorded. In a test, this
@@ -92,7 +113,11 @@ impl Scope {
 
     /// Stops the linked peers of these scopes, which end for the reason `why`. Without a reason, the executable is exiting,
     /// and all peers stop.
-    pub(in crate::scope) async fn stop(scopes: &[&Self], why: Option<&str>, too_late: &mut TooLate<'_>) {
+    pub(in crate::scope) async fn stop(
+        scopes: &[&Self],
+        why: Option<&str>,
+        too_late: &mut TooLate<'_>,
+    ) {
         Self::prepare_stop(scopes, why.is_none(), too_late).await;
         for scope in scopes {
             match why {
@@ -104,15 +129,32 @@ impl Scope {
                 peer.current().undo_pause().await;
             }
         }
-        let peers: Vec<_> = scopes.iter().flat_map(|scope| scope.0.peers.with_starts(why.is_none())).collect();
-        peers.iter().for_each(|(peer, _)| peer.handle.before_final_stop());
+        let peers: Vec<_> = scopes
+            .iter()
+            .flat_map(|scope| scope.0.peers.with_starts(why.is_none()))
+            .collect();
+        peers
+            .iter()
+            .for_each(|(peer, _)| peer.handle.before_final_stop());
         for together in stop_order::steps(peers) {
             stop_together(&together, too_late).await;
         }
         for scope in scopes {
             // Any start that outlasts this deadline fails, because the scope has ended.
-            unless_too_late(too_late, io_thread::within(Deadline::after(SCOPE_END), scope.0.peers.started())).await;
-            leave_hosts(scope.0.peers.all().into_iter().filter(|peer| peer.current().life.is_down())).await;
+            unless_too_late(
+                too_late,
+                io_thread::within(Deadline::after(SCOPE_END), scope.0.peers.started()),
+            )
+            .await;
+            leave_hosts(
+                scope
+                    .0
+                    .peers
+                    .all()
+                    .into_iter()
+                    .filter(|peer| peer.current().life.is_down()),
+            )
+            .await;
             scope.0.transcript.flush();
             if !scope.is_needed() {
                 scope.0.resources.ports.give_back();
@@ -123,13 +165,21 @@ impl Scope {
     /// Refuses further starts, fails all waits, and heals the network.
     async fn close(&self, why: &str) {
         // If the scope is ended more than once, the first reason is kept.
-        self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
+        self.0
+            .peers
+            .close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&self.text_of_end());
         for node in self.0.peers.nodes() {
             let name = &node.identity.name;
-            self.0.barriers.waits_of(name).iter().for_each(|_| self.incidents().break_wait(name));
+            self.0
+                .barriers
+                .waits_of(name)
+                .iter()
+                .for_each(|_| self.incidents().break_wait(name));
         }
-        self.0.barriers.close(&format!("{}: {why}", self.text_of_end()));
+        self.0
+            .barriers
+            .close(&format!("{}: {why}", self.text_of_end()));
         self.network().heal_at_end().await;
     }
 
@@ -139,18 +189,35 @@ impl Scope {
         // First ask which peers are exiting, and only then read the clock. The query skips peers that are already down.
         // If the clock were read first, a peer could go down between the two steps. It would be missing from `ending`
         // although it exited after `since`, so its crash would be blamed on the end of the scope.
-        let queries: Vec<_> = scopes.iter().map(|scope| scope.0.peers.ending(with_survivors)).collect();
+        let queries: Vec<_> = scopes
+            .iter()
+            .map(|scope| scope.0.peers.ending(with_survivors))
+            .collect();
         let since = Instant::now();
         for (scope, ending) in scopes.iter().zip(queries) {
             // The end of the scope did not cause the crashes of the peers that were already exiting, nor those of the
             // peers that outlive it.
             let ending = unless_too_late(too_late, ending).await.unwrap_or_default();
-            let spared = scope.0.peers.survivors().into_iter().filter(|_| !with_survivors);
-            let spared = spared.map(|peer| peer.current).inspect(|peer| scope.incidents().spare(&peer.identity.name));
+            let spared = scope
+                .0
+                .peers
+                .survivors()
+                .into_iter()
+                .filter(|_| !with_survivors);
+            let spared = spared
+                .map(|peer| peer.current)
+                .inspect(|peer| scope.incidents().spare(&peer.identity.name));
             let others = ending.into_iter().chain(spared);
-            scope.incidents().stop(since, others.map(|peer| Arc::clone(&peer.identity.name)).collect());
+            scope.incidents().stop(
+                since,
+                others.map(|peer| Arc::clone(&peer.identity.name)).collect(),
+            );
         }
-        let stopping = || scopes.iter().flat_map(|scope| scope.0.peers.stopping(with_survivors));
+        let stopping = || {
+            scopes
+                .iter()
+                .flat_map(|scope| scope.0.peers.stopping(with_survivors))
+        };
         let running: Vec<_> = stopping().collect();
         let peers: Vec<&Incarnation> = running.iter().map(Arc::as_ref).collect();
         unless_too_late(too_late, condition::await_unheard_work(&peers)).await;
@@ -162,11 +229,23 @@ impl Scope {
 
 /// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late` completes.
 async fn stop_together(peers: &[Peer], too_late: &mut TooLate<'_>) {
-    let longest = peers.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
+    let longest = peers
+        .iter()
+        .map(|peer| peer.current().identity.grace())
+        .filter(|grace| *grace != UNLIMITED)
+        .max();
     let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
-    peers.iter().for_each(|peer| peer.current().life.end_with_scope());
-    if unless_too_late(too_late, io_thread::within(deadline, all_gone(peers))).await.flatten().is_none() {
-        peers.iter().for_each(|peer| peer.current().life.abandon_with_scope());
+    peers
+        .iter()
+        .for_each(|peer| peer.current().life.end_with_scope());
+    if unless_too_late(too_late, io_thread::within(deadline, all_gone(peers)))
+        .await
+        .flatten()
+        .is_none()
+    {
+        peers
+            .iter()
+            .for_each(|peer| peer.current().life.abandon_with_scope());
         all_gone(peers).await;
     }
 }
@@ -195,8 +274,12 @@ async fn all_gone(peers: &[Peer]) {
 /// Concurrently removes the hosts that were created for these peers. Do not pass running peers, which still need their
 /// hosts.
 async fn leave_hosts(peers: impl Iterator<Item = Peer>) {
-    let elsewhere = peers.map(|peer| peer.current()).filter(|peer| peer.identity.host_lease().is_some());
-    let leaving: Vec<_> = elsewhere.map(|peer| io_thread::spawn(leaks::remove_host(peer))).collect();
+    let elsewhere = peers
+        .map(|peer| peer.current())
+        .filter(|peer| peer.identity.host_lease().is_some());
+    let leaving: Vec<_> = elsewhere
+        .map(|peer| io_thread::spawn(leaks::remove_host(peer)))
+        .collect();
     for left in leaving {
         let _ = left.await; // If the task panicked, there is nothing left to wait for.
     }

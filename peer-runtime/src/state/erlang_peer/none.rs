@@ -21,11 +21,19 @@ impl ErlangPeer {
         None
     }
 
-    pub(crate) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), CodecError> {
+    pub(crate) fn append_arguments(
+        &self,
+        args: &impl Serialize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), CodecError> {
         Ok(term::append(args, out)?)
     }
 
-    pub(crate) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, CodecError> {
+    pub(crate) fn message(
+        &self,
+        to: Target,
+        content: &impl Serialize,
+    ) -> Result<Message, CodecError> {
         Message::new(to, Encoding::Term, content)
     }
 

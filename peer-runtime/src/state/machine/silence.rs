@@ -26,7 +26,10 @@ struct Done {
 
 impl Done {
     fn explains(&self, exit: &Reason) -> bool {
-        let by = |signal| self.signals.contains(&signal) || signal == 15 && (self.has_asked_to_stop || self.has_killed);
+        let by = |signal| {
+            self.signals.contains(&signal)
+                || signal == 15 && (self.has_asked_to_stop || self.has_killed)
+        };
         match *exit {
             Reason::Exited(0) => self.wanted_stop || by(2) || by(15),
             Reason::ConnectionClosed => by(2) || by(15),
@@ -41,7 +44,8 @@ impl Done {
 /// Feeds random events to a machine, until the process exits.
 fn live(random: &mut Xoshiro256PlusPlus) -> (Ending, Done) {
     let (grace, exit_after_link, usual_stops) = Default::default();
-    let (boot_reports, is_graceful, unknown_end) = (random.random_range(0..2), random.random(), ending::KILLED);
+    let (boot_reports, is_graceful, unknown_end) =
+        (random.random_range(0..2), random.random(), ending::KILLED);
     let rules = Rules {
         boot_reports,
         grace,
@@ -54,16 +58,31 @@ fn live(random: &mut Xoshiro256PlusPlus) -> (Ending, Done) {
     };
     let (mut machine, mut done) = (StateMachine::new(rules), Done::default());
     loop {
-        let conditions = [Condition::Suspect, Condition::Unknown, Condition::Ending, Condition::InCrashHandler(11)];
+        let conditions = [
+            Condition::Suspect,
+            Condition::Unknown,
+            Condition::Ending,
+            Condition::InCrashHandler(11),
+        ];
         let event = match random.random_range(0..16) {
             0 => Event::Booted,
             1 => Event::Requested(Request::Kill),
-            2 | 3 => {
-                Event::Requested(Request::Stop([Reason::Stopped, Reason::ScopeEnded].choose(random).unwrap().clone()))
-            }
-            4 => Event::Requested(Request::Signal(*[Signal::Hup, Signal::Int, Signal::Term].choose(random).unwrap())),
+            2 | 3 => Event::Requested(Request::Stop(
+                [Reason::Stopped, Reason::ScopeEnded]
+                    .choose(random)
+                    .unwrap()
+                    .clone(),
+            )),
+            4 => Event::Requested(Request::Signal(
+                *[Signal::Hup, Signal::Int, Signal::Term]
+                    .choose(random)
+                    .unwrap(),
+            )),
             5 => Event::Asked(random.random_bool(0.9)),
-            6 => Event::Waited { is_suspended: random.random(), is_ending: random.random() },
+            6 => Event::Waited {
+                is_suspended: random.random(),
+                is_ending: random.random(),
+            },
             7 if random.random_bool(0.3) => Event::LinkLost,
             8 => Event::Examined(*conditions.choose(random).unwrap()),
             9 => Event::Exited(Reason::Exited(*STATUSES.choose(random).unwrap())),
@@ -72,8 +91,11 @@ fn live(random: &mut Xoshiro256PlusPlus) -> (Ending, Done) {
         };
         done.wanted_stop |= matches!(event, Event::Requested(Request::Stop(_)));
         // A kill that follows from one of these events is the origin's reaction to a crash, and no request.
-        let is_reaction =
-            matches!(event, Event::Examined(Condition::Ending | Condition::InCrashHandler(_)) | Event::Waited { .. });
+        let is_reaction = matches!(
+            event,
+            Event::Examined(Condition::Ending | Condition::InCrashHandler(_))
+                | Event::Waited { .. }
+        );
         for action in machine.handle(event) {
             match action {
                 Action::Signal(signal) => done.signals.push(signal.number()),
@@ -93,17 +115,66 @@ fn an_abnormal_end_is_silent_only_if_the_test_asked_for_it_or_read_it() {
     for seed in 0..30_000 {
         let random = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
         let (mut ending, done) = live(random);
-        (ending.is_announced, ending.requests.may_end) = (random.random_bool(0.1), random.random_bool(0.1));
-        ending.requests.stop.iter_mut().for_each(|stop| stop.has_halted = random.random());
-        let mut observed = vec![Observation::Reason, State, ExitStatus, Output, Error, Attempt];
+        (ending.is_announced, ending.requests.may_end) =
+            (random.random_bool(0.1), random.random_bool(0.1));
+        ending
+            .requests
+            .stop
+            .iter_mut()
+            .for_each(|stop| stop.has_halted = random.random());
+        let mut observed = vec![
+            Observation::Reason,
+            State,
+            ExitStatus,
+            Output,
+            Error,
+            Attempt,
+        ];
         observed.retain(|_| random.random_bool(0.2));
         observed.shuffle(random);
-        let bond = *[Bond::Starting, Bond::Unlinked, Bond::Loose, Bond::Linked, Bond::Fatal].choose(random).unwrap();
-        let crashes = *[Crashes::Fail, Crashes::Fail, Crashes::Report, Crashes::Ignore].choose(random).unwrap();
-        let peer = Traits { bond, is_tool: random.random(), crashes: None };
-        let end = End { ending: &ending, peer, is_late: random.random(), follows_teardown: false, observed: &observed };
-        let context = *[Context::Test, Context::Nemesis, Context::Recovery].choose(random).unwrap();
-        let verdict = |is_strict| judge(Facts::End(end), context, Policy { crashes, is_strict, ..Policy::default() });
+        let bond = *[
+            Bond::Starting,
+            Bond::Unlinked,
+            Bond::Loose,
+            Bond::Linked,
+            Bond::Fatal,
+        ]
+        .choose(random)
+        .unwrap();
+        let crashes = *[
+            Crashes::Fail,
+            Crashes::Fail,
+            Crashes::Report,
+            Crashes::Ignore,
+        ]
+        .choose(random)
+        .unwrap();
+        let peer = Traits {
+            bond,
+            is_tool: random.random(),
+            crashes: None,
+        };
+        let end = End {
+            ending: &ending,
+            peer,
+            is_late: random.random(),
+            follows_teardown: false,
+            observed: &observed,
+        };
+        let context = *[Context::Test, Context::Nemesis, Context::Recovery]
+            .choose(random)
+            .unwrap();
+        let verdict = |is_strict| {
+            judge(
+                Facts::End(end),
+                context,
+                Policy {
+                    crashes,
+                    is_strict,
+                    ..Policy::default()
+                },
+            )
+        };
 
         let (exit, has) = (&ending.exit, |observation| observed.contains(&observation));
         let is_normal = *exit == Reason::Exited(0) && (peer.is_tool || end.is_late);
@@ -125,8 +196,17 @@ fn an_abnormal_end_is_silent_only_if_the_test_asked_for_it_or_read_it() {
             }
             Judgement::Fails(_) => counts[2] += 1,
         }
-        let has_halted = ending.requests.stop.as_ref().is_some_and(|stop| stop.has_halted);
-        if exit.is_trap() && !has_halted && bond == Bond::Linked && crashes == Crashes::Fail && observed.is_empty() {
+        let has_halted = ending
+            .requests
+            .stop
+            .as_ref()
+            .is_some_and(|stop| stop.has_halted);
+        if exit.is_trap()
+            && !has_halted
+            && bond == Bond::Linked
+            && crashes == Crashes::Fail
+            && observed.is_empty()
+        {
             assert_eq!(verdict(false), Judgement::Fails(None), "{}", case());
         }
     }

@@ -16,9 +16,14 @@ use super::private_layout;
 pub(super) const ARCHIVE: &str = "nextest/binaries-metadata.json";
 
 /// The library path variable, to which cargo and nextest add the profile directory of the run.
-const LIBRARY_PATH: &str = if cfg!(target_os = "macos") { "DYLD_FALLBACK_LIBRARY_PATH" } else { "LD_LIBRARY_PATH" };
+const LIBRARY_PATH: &str = if cfg!(target_os = "macos") {
+    "DYLD_FALLBACK_LIBRARY_PATH"
+} else {
+    "LD_LIBRARY_PATH"
+};
 
-static OWN: LazyLock<Option<TargetLocation>> = LazyLock::new(|| TargetLocation::of(&name::own_path(), &announced()));
+static OWN: LazyLock<Option<TargetLocation>> =
+    LazyLock::new(|| TargetLocation::of(&name::own_path(), &announced()));
 
 /// The directory of a cargo profile, such as `target/debug` or `target/aarch64-apple-darwin/release`.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -37,18 +42,26 @@ impl<'a> Profile<'a> {
 
     /// The profile directory that contains `program`.
     pub(crate) fn of(program: &'a Path) -> Option<Self> {
-        private_layout::profile_of(program).or_else(|| program.ancestors().find(|folder| is_own(folder))).map(Self)
+        private_layout::profile_of(program)
+            .or_else(|| program.ancestors().find(|folder| is_own(folder)))
+            .map(Self)
     }
 
     /// The name of the directory. It is `debug` for the profiles `dev` and `test`.
     pub(crate) fn name(self) -> &'a str {
-        self.0.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+        self.0
+            .file_name()
+            .and_then(|name| name.to_str())
+            .unwrap_or_default()
     }
 
     /// The value of `--target`, if the build had that flag.
     pub(crate) fn platform(self) -> Option<&'a str> {
         let parent = self.0.parent()?;
-        let name = parent.file_name()?.to_str().filter(|name| is_platform(name))?;
+        let name = parent
+            .file_name()?
+            .to_str()
+            .filter(|name| is_platform(name))?;
         // A target directory may itself be named after a platform. But with `--target`, the directory above has a
         // profile of the same name, for build scripts and procedural macros.
         let outer = parent.parent()?;
@@ -57,13 +70,17 @@ impl<'a> Profile<'a> {
 
     /// The target directory, build directory or extracted archive that contains this directory.
     pub(super) fn root(self) -> Option<&'a Path> {
-        self.0.ancestors().nth(if self.platform().is_some() { 2 } else { 1 })
+        self.0
+            .ancestors()
+            .nth(if self.platform().is_some() { 2 } else { 1 })
     }
 }
 
 /// Whether `name` is a target triple: that of this executable, or one for which a test may have built a server.
 fn is_platform(name: &str) -> bool {
-    name == env!("PEER_PLATFORM") || name.contains("-unknown-linux-") || name.ends_with("-apple-darwin")
+    name == env!("PEER_PLATFORM")
+        || name.contains("-unknown-linux-")
+        || name.ends_with("-apple-darwin")
 }
 
 /// Whether `folder` is the directory of a cargo profile. `CACHEDIR.TAG` is not a reliable marker, since cargo does not
@@ -73,7 +90,8 @@ pub(super) fn is_profile(folder: &Path) -> bool {
 }
 
 fn is_own(folder: &Path) -> bool {
-    OWN.as_ref().is_some_and(|own| folder == own.built || folder == own.output)
+    OWN.as_ref()
+        .is_some_and(|own| folder == own.built || folder == own.output)
 }
 
 /// The profile directories of an executable. They differ only with `build.build-dir`.
@@ -89,17 +107,30 @@ impl TargetLocation {
     /// `announced` contains the profile directory of the run among other directories, or is empty.
     fn of(executable: &Path, announced: &[PathBuf]) -> Option<Self> {
         // A profile has the same name in the build directory and in the target directory.
-        let candidates = executable.ancestors().skip(1).filter(|folder| folder.join("build").is_dir());
+        let candidates = executable
+            .ancestors()
+            .skip(1)
+            .filter(|folder| folder.join("build").is_dir());
         let mut found = candidates.filter_map(|built| {
-            let named = announced.iter().filter(|folder| folder.file_name() == built.file_name());
+            let named = announced
+                .iter()
+                .filter(|folder| folder.file_name() == built.file_name());
             // Build scripts add their own directories to the library path.
             let is_of_script = |folder: &PathBuf| folder.starts_with(built.join("build"));
-            let output = named.filter_map(|folder| folder.canonicalize().ok()).find(|folder| !is_of_script(folder))?;
-            Some(Self { built: built.to_owned(), output })
+            let output = named
+                .filter_map(|folder| folder.canonicalize().ok())
+                .find(|folder| !is_of_script(folder))?;
+            Some(Self {
+                built: built.to_owned(),
+                output,
+            })
         });
         found.next().or_else(|| {
             let built = private_layout::profile_of(executable)?;
-            Some(Self { built: built.to_owned(), output: built.to_owned() })
+            Some(Self {
+                built: built.to_owned(),
+                output: built.to_owned(),
+            })
         })
     }
 }
@@ -110,9 +141,14 @@ fn announced() -> Vec<PathBuf> {
         return Vec::new();
     }
     // Before 0.9.143, nextest puts the build directory into the library path instead of the target directory.
-    let programs = env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"NEXTEST_BIN_EXE_"));
+    let programs =
+        env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"NEXTEST_BIN_EXE_"));
     let programs = programs.filter_map(|(_, path)| Some(Path::new(&path).parent()?.to_owned()));
-    programs.chain(env::split_paths(&env::var_os(LIBRARY_PATH).unwrap_or_default())).collect()
+    programs
+        .chain(env::split_paths(
+            &env::var_os(LIBRARY_PATH).unwrap_or_default(),
+        ))
+        .collect()
 }
 
 /// Whether cargo has built `program` on this machine, or a test has put it into one of cargo's directories, such as
@@ -121,8 +157,15 @@ fn announced() -> Vec<PathBuf> {
 pub(crate) fn is_built(program: &Path) -> bool {
     let roots = [Profile::own().and_then(Profile::root), output_dir()];
     // Those paths are canonical, and `target` may be a symbolic link. So may the program, to one that is installed.
-    let folder = program.parent().and_then(|folder| folder.canonicalize().ok()).unwrap_or_default();
-    Profile::of(program).is_some() || roots.into_iter().flatten().any(|root| folder.starts_with(root))
+    let folder = program
+        .parent()
+        .and_then(|folder| folder.canonicalize().ok())
+        .unwrap_or_default();
+    Profile::of(program).is_some()
+        || roots
+            .into_iter()
+            .flatten()
+            .any(|root| folder.starts_with(root))
 }
 
 /// Returns the user's target directory, which may not exist yet. Returns `None` if this executable is not inside a
@@ -134,7 +177,9 @@ pub fn output_dir() -> Option<&'static Path> {
         let Some(workspace) = workspace_root().filter(|_| target.join(ARCHIVE).exists()) else {
             return Some(target.to_owned());
         };
-        let chosen = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"].into_iter().find_map(path_in);
+        let chosen = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"]
+            .into_iter()
+            .find_map(path_in);
         Some(workspace.join(chosen.unwrap_or_else(|| "target".into())))
     });
     FOUND.as_deref()
@@ -144,12 +189,20 @@ pub fn output_dir() -> Option<&'static Path> {
 pub fn workspace_root() -> Option<PathBuf> {
     path_in("NEXTEST_WORKSPACE_ROOT").or_else(|| {
         let package = path_in("CARGO_MANIFEST_DIR")?;
-        Some(package.ancestors().find(|folder| folder.join("Cargo.lock").exists()).unwrap_or(&package).to_owned())
+        Some(
+            package
+                .ancestors()
+                .find(|folder| folder.join("Cargo.lock").exists())
+                .unwrap_or(&package)
+                .to_owned(),
+        )
     })
 }
 
 pub(super) fn path_in(variable: &str) -> Option<PathBuf> {
-    env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from)
+    env::var_os(variable)
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
 }
 
 #[cfg(test)]
@@ -164,25 +217,46 @@ mod tests {
 
     /// Creates a temporary directory with these directories.
     fn tree(folders: &[&str]) -> PathBuf {
-        let top = env::temp_dir().canonicalize().unwrap().join(name::random_name("peer-cargo"));
-        folders.iter().for_each(|folder| fs::create_dir_all(top.join(folder)).unwrap());
+        let top = env::temp_dir()
+            .canonicalize()
+            .unwrap()
+            .join(name::random_name("peer-cargo"));
+        folders
+            .iter()
+            .for_each(|folder| fs::create_dir_all(top.join(folder)).unwrap());
         top
     }
 
     #[test]
     fn the_variables_of_a_run_name_its_target_directory_in_any_layout() {
         let of_script = "cache/ci/build/z/out/ci";
-        let top = tree(&["cache/ci/build", "cache/ci/deps", of_script, "target/ci", "outer/ci", "build", "lib"]);
-        let announced = [of_script, "cache/ci/deps", "target/ci", "lib", "outer/ci"].map(|folder| top.join(folder));
+        let top = tree(&[
+            "cache/ci/build",
+            "cache/ci/deps",
+            of_script,
+            "target/ci",
+            "outer/ci",
+            "build",
+            "lib",
+        ]);
+        let announced = [of_script, "cache/ci/deps", "target/ci", "lib", "outer/ci"]
+            .map(|folder| top.join(folder));
         for layout in [OLD, NEW, "examples", "a/layout/of/the/future"] {
-            let found = TargetLocation::of(&top.join("cache/ci").join(layout).join(TEST), &announced);
+            let found =
+                TargetLocation::of(&top.join("cache/ci").join(layout).join(TEST), &announced);
             assert_eq!(
                 found,
-                Some(TargetLocation { built: top.join("cache/ci"), output: top.join("target/ci") }),
+                Some(TargetLocation {
+                    built: top.join("cache/ci"),
+                    output: top.join("target/ci")
+                }),
                 "{layout}"
             );
         }
-        assert_eq!(TargetLocation::of(&top.join("copy").join(TEST), &announced), None);
+        assert_eq!(
+            TargetLocation::of(&top.join("copy").join(TEST), &announced),
+            None
+        );
         fs::remove_dir_all(top).unwrap();
     }
 
@@ -190,9 +264,20 @@ mod tests {
     fn without_variables_the_path_of_a_test_names_its_profile() {
         for layout in [OLD, NEW] {
             let found = TargetLocation::of(&Path::new("/none/ci").join(layout).join(TEST), &[]);
-            assert_eq!(found, Some(TargetLocation { built: "/none/ci".into(), output: "/none/ci".into() }), "{layout}");
+            assert_eq!(
+                found,
+                Some(TargetLocation {
+                    built: "/none/ci".into(),
+                    output: "/none/ci".into()
+                }),
+                "{layout}"
+            );
         }
-        for other in ["/opt/redis/deps/lua", "/none/build/kv/x/out/it-0123456789abcdef", "/usr/bin/store"] {
+        for other in [
+            "/opt/redis/deps/lua",
+            "/none/build/kv/x/out/it-0123456789abcdef",
+            "/usr/bin/store",
+        ] {
             assert_eq!(TargetLocation::of(Path::new(other), &[]), None, "{other}");
             assert_eq!(Profile::of(Path::new(other)), None, "{other}");
         }
@@ -201,13 +286,27 @@ mod tests {
     #[test]
     fn a_platform_lies_between_the_target_directory_and_the_profile() {
         let top = tree(&["debug"]);
-        for platform in ["x86_64-unknown-linux-musl", "aarch64-apple-darwin", env!("PEER_PLATFORM")] {
-            let [debug, release] = ["debug", "release"].map(|profile| top.join(platform).join(profile));
-            assert_eq!((Profile(&debug).platform(), Profile(&debug).root()), (Some(platform), Some(&*top)));
-            assert_eq!((Profile(&release).platform(), Profile(&release).root()), (None, release.parent()));
+        for platform in [
+            "x86_64-unknown-linux-musl",
+            "aarch64-apple-darwin",
+            env!("PEER_PLATFORM"),
+        ] {
+            let [debug, release] =
+                ["debug", "release"].map(|profile| top.join(platform).join(profile));
+            assert_eq!(
+                (Profile(&debug).platform(), Profile(&debug).root()),
+                (Some(platform), Some(&*top))
+            );
+            assert_eq!(
+                (Profile(&release).platform(), Profile(&release).root()),
+                (None, release.parent())
+            );
         }
         for inner in ["llvm-cov-target", "rust-analyzer", "docker-linux-amd64"] {
-            assert_eq!(Profile(&top.join(inner).join("debug")).root(), Some(&*top.join(inner)));
+            assert_eq!(
+                Profile(&top.join(inner).join("debug")).root(),
+                Some(&*top.join(inner))
+            );
         }
         fs::remove_dir_all(top).unwrap();
     }

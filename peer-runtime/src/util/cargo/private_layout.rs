@@ -8,7 +8,9 @@ use peer_base::util::name;
 
 /// Whether `folder` has the hidden files of a profile directory. On NFS, cargo creates no lock file.
 pub(super) fn is_profile(folder: &Path) -> bool {
-    [".cargo-lock", ".cargo-build-lock", ".fingerprint"].iter().any(|marker| folder.join(marker).exists())
+    [".cargo-lock", ".cargo-build-lock", ".fingerprint"]
+        .iter()
+        .any(|marker| folder.join(marker).exists())
 }
 
 /// Whether `folder` is a target directory or a build directory.
@@ -18,19 +20,29 @@ pub(super) fn is_root(folder: &Path) -> bool {
 
 /// Returns the profile directory that contains `program`.
 pub(super) fn profile_of(program: &Path) -> Option<&Path> {
-    profile_of_test(program).or_else(|| program.ancestors().skip(1).find(|folder| is_profile(folder)))
+    profile_of_test(program).or_else(|| {
+        program
+            .ancestors()
+            .skip(1)
+            .find(|folder| is_profile(folder))
+    })
 }
 
 /// Finds the compiler's output below `profile`, of which `program` is a hard link.
 pub(super) fn original(program: &Path, profile: &Path) -> Option<PathBuf> {
     let inode = program.metadata().ok().filter(|it| it.nlink() > 1)?.ino();
     let entries = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten();
-    entries(profile.join("deps")).find(|entry| entry.ino() == inode).map(|entry| entry.path()).or_else(|| {
-        // `PROFILE/build/PACKAGE/HASH/out/CRATE`
-        let file = Path::new("out").join(program.file_name()?.to_str()?.replace('-', "_"));
-        let units = entries(profile.join("build")).flat_map(|package| entries(package.path()));
-        units.map(|unit| unit.path().join(&file)).find(|file| file.metadata().is_ok_and(|it| it.ino() == inode))
-    })
+    entries(profile.join("deps"))
+        .find(|entry| entry.ino() == inode)
+        .map(|entry| entry.path())
+        .or_else(|| {
+            // `PROFILE/build/PACKAGE/HASH/out/CRATE`
+            let file = Path::new("out").join(program.file_name()?.to_str()?.replace('-', "_"));
+            let units = entries(profile.join("build")).flat_map(|package| entries(package.path()));
+            units
+                .map(|unit| unit.path().join(&file))
+                .find(|file| file.metadata().is_ok_and(|it| it.ino() == inode))
+        })
 }
 
 /// Recognises a test executable by its path alone, because a copied target directory may lack the hidden files.
@@ -41,12 +53,18 @@ fn profile_of_test(executable: &Path) -> Option<&Path> {
     }
     // `PROFILE/build/PACKAGE/HASH/out`
     let units = folder.ancestors().nth(3)?;
-    units.parent().filter(|_| units.ends_with("build") && folder.ends_with(Path::new(hash).join("out")))
+    units
+        .parent()
+        .filter(|_| units.ends_with("build") && folder.ends_with(Path::new(hash).join("out")))
 }
 
 /// The hash that cargo appends to the name of a test executable.
 pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
-    executable.file_name()?.to_str()?.strip_prefix(&name::of_program(executable))?.strip_prefix('-')
+    executable
+        .file_name()?
+        .to_str()?
+        .strip_prefix(&name::of_program(executable))?
+        .strip_prefix('-')
 }
 
 /// Whether this executable has a file name that cargo gives to test targets, or rustdoc to doctests.
@@ -57,8 +75,20 @@ pub fn has_name_of_test() -> bool {
 
 /// Reads the fingerprint of a test executable, which is the only record of its features. A nextest archive has none.
 pub(super) fn fingerprint(executable: &Path, profile: &Path, package: &str) -> Option<Vec<u8>> {
-    let old = profile.join(format!(".fingerprint/{package}-{}", hash_of_test(executable)?));
+    let old = profile.join(format!(
+        ".fingerprint/{package}-{}",
+        hash_of_test(executable)?
+    ));
     let new = executable.parent()?.with_file_name("fingerprint");
-    let mut files = [old, new].into_iter().flat_map(std::fs::read_dir).flatten().flatten().map(|file| file.path());
-    std::fs::read(files.find(|file| file.extension().is_some_and(|extension| extension == "json"))?).ok()
+    let mut files = [old, new]
+        .into_iter()
+        .flat_map(std::fs::read_dir)
+        .flatten()
+        .flatten()
+        .map(|file| file.path());
+    std::fs::read(files.find(|file| {
+        file.extension()
+            .is_some_and(|extension| extension == "json")
+    })?)
+    .ok()
 }

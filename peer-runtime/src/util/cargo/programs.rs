@@ -23,23 +23,36 @@ pub(crate) fn relocated(program: &Path) -> Option<PathBuf> {
     let archived = || {
         let archive = Profile::own()?.root()?;
         let metadata = fs::read_to_string(archive.join(ARCHIVE)).ok()?;
-        let built = metadata.split_once("\"target-directory\"")?.1.split('"').nth(1)?;
+        let built = metadata
+            .split_once("\"target-directory\"")?
+            .1
+            .split('"')
+            .nth(1)?;
         Some(archive.join(program.strip_prefix(built).ok()?)).filter(|moved| moved.exists())
     };
     archived().or_else(|| {
-        let moved = path_in(&format!("NEXTEST_BIN_EXE_{}", program.file_name()?.to_str()?))?;
-        (!program.exists() && moved.parent()?.file_name() == program.parent()?.file_name()).then_some(moved)
+        let moved = path_in(&format!(
+            "NEXTEST_BIN_EXE_{}",
+            program.file_name()?.to_str()?
+        ))?;
+        (!program.exists() && moved.parent()?.file_name() == program.parent()?.file_name())
+            .then_some(moved)
     })
 }
 
 /// The command that builds `program`, if the program is in the directory of a profile.
 pub(crate) fn build_command(program: &Path) -> Option<String> {
     let (name, folder) = (program.file_name()?.to_str()?, program.parent()?);
-    let (kind, folder) = if folder.ends_with("examples") { ("example", folder.parent()?) } else { ("bin", folder) };
+    let (kind, folder) = if folder.ends_with("examples") {
+        ("example", folder.parent()?)
+    } else {
+        ("bin", folder)
+    };
     // A profile that was never built has no directory, so also check whether the parent of `folder` is a target
     // directory.
-    let is_in_target =
-        is_profile(folder) || folder.parent() == output_dir() || folder.parent().is_some_and(private_layout::is_root);
+    let is_in_target = is_profile(folder)
+        || folder.parent() == output_dir()
+        || folder.parent().is_some_and(private_layout::is_root);
     let mut flags = match folder.file_name()?.to_str()? {
         "debug" if is_in_target => String::new(),
         "release" if is_in_target => " --release".to_owned(),
@@ -57,11 +70,19 @@ pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);
     let command = build_command(program)?;
     let built = modified(program)?;
-    let sources = sources(program).or_else(|| own_sources(program)).unwrap_or_default();
-    let newer = sources.iter().find(|source| modified(source).is_some_and(|changed| changed > built));
+    let sources = sources(program)
+        .or_else(|| own_sources(program))
+        .unwrap_or_default();
+    let newer = sources
+        .iter()
+        .find(|source| modified(source).is_some_and(|changed| changed > built));
     let (not_built, program) = (NOT_BUILT.lock().get(program).cloned(), program.display());
     if let Some(newer) = newer.map(|newer| newer.display()) {
-        let alternative = if not_built.is_some() { "" } else { ", or use `peer::cargo_bin`" };
+        let alternative = if not_built.is_some() {
+            ""
+        } else {
+            ", or use `peer::cargo_bin`"
+        };
         return Some(format!(
             "`{program}` is older than its source `{newer}`: rebuild it with `{command}`{alternative}"
         ));
@@ -76,9 +97,16 @@ pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
 /// Reads the sources of `program` from the dep-info file beside it.
 pub(super) fn sources(program: &Path) -> Option<Vec<PathBuf>> {
     // The file has the syntax of a Makefile. A backslash escapes a space in a path.
-    let rules = fs::read_to_string(program.with_extension("d")).ok()?.replace("\\ ", "\0");
+    let rules = fs::read_to_string(program.with_extension("d"))
+        .ok()?
+        .replace("\\ ", "\0");
     let (_, sources) = rules.lines().next()?.split_once(": ")?;
-    Some(sources.split_whitespace().map(|source| source.replace('\0', " ").into()).collect())
+    Some(
+        sources
+            .split_whitespace()
+            .map(|source| source.replace('\0', " ").into())
+            .collect(),
+    )
 }
 
 /// Returns the sources of the program's own crate. `cargo test` writes no dep-info file beside a program, but the
@@ -90,9 +118,18 @@ fn own_sources(program: &Path) -> Option<Vec<PathBuf>> {
         // With `build.build-dir`, the original is outside the target directory.
         let own = Profile::own().filter(|_| Profile::own_output() == Some(Profile(&folder)));
         let original = private_layout::original(program, own.map_or(&folder, |own| own.0))?;
-        Some(sources(&original)?.into_iter().map(|source| root.join(source)).collect())
+        Some(
+            sources(&original)?
+                .into_iter()
+                .map(|source| root.join(source))
+                .collect(),
+        )
     };
-    FOUND.lock().entry(program.to_owned()).or_insert_with(find).clone()
+    FOUND
+        .lock()
+        .entry(program.to_owned())
+        .or_insert_with(find)
+        .clone()
 }
 
 fn modified(path: &Path) -> Option<SystemTime> {
@@ -107,7 +144,10 @@ mod tests {
 
     #[test]
     fn the_sources_of_a_program_that_cargo_test_has_built_are_found_in_both_layouts() {
-        for original in ["deps/my_db-0123456789abcdef", "build/server/0123456789abcdef/out/my_db"] {
+        for original in [
+            "deps/my_db-0123456789abcdef",
+            "build/server/0123456789abcdef/out/my_db",
+        ] {
             let profile = env::temp_dir().join(name::random_name("peer-cargo"));
             let (original, program) = (profile.join(original), profile.join("my-db"));
             fs::create_dir_all(original.parent().unwrap()).unwrap();
@@ -128,15 +168,25 @@ mod tests {
         }
         for (program, root, flags) in [
             ("debug/kv", "", "--workspace --bin kv"),
-            ("inner/debug/examples/kv", "inner", "--workspace --example kv"),
+            (
+                "inner/debug/examples/kv",
+                "inner",
+                "--workspace --example kv",
+            ),
             (
                 "x86_64-unknown-linux-gnu/ci/kv",
                 "",
                 "--profile ci --target x86_64-unknown-linux-gnu --workspace --bin kv",
             ),
         ] {
-            assert_eq!(Profile::of(&target.join(program)).and_then(Profile::root), Some(&*target.join(root)));
-            assert_eq!(build_command(&target.join(program)), Some(format!("cargo build {flags}")));
+            assert_eq!(
+                Profile::of(&target.join(program)).and_then(Profile::root),
+                Some(&*target.join(root))
+            );
+            assert_eq!(
+                build_command(&target.join(program)),
+                Some(format!("cargo build {flags}"))
+            );
         }
         fs::remove_dir_all(target).unwrap();
     }

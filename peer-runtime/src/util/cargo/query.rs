@@ -32,7 +32,9 @@ pub(super) struct Target {
 
 impl Package {
     pub(super) fn has_binary(&self, name: &str) -> bool {
-        self.targets.iter().any(|target| target.name == name && target.kind == ["bin"])
+        self.targets
+            .iter()
+            .any(|target| target.name == name && target.kind == ["bin"])
     }
 }
 
@@ -42,15 +44,25 @@ pub(super) fn members(json: &[u8]) -> Option<Vec<Package>> {
     struct Metadata {
         packages: Vec<Package>,
     }
-    Some(serde_json_core::from_slice::<Metadata>(json).ok()?.0.packages)
+    Some(
+        serde_json_core::from_slice::<Metadata>(json)
+            .ok()?
+            .0
+            .packages,
+    )
 }
 
 /// Returns the file name of `program` if a binary of the workspace has that name. This runs cargo, so it is only for
 /// failures.
 pub(crate) fn workspace_binary(program: &str) -> Option<&str> {
-    static MEMBERS: LazyLock<Option<Vec<Package>>> = LazyLock::new(|| members(&metadata(FOR_REPORT)?));
+    static MEMBERS: LazyLock<Option<Vec<Package>>> =
+        LazyLock::new(|| members(&metadata(FOR_REPORT)?));
     let name = Path::new(program).file_name()?.to_str()?;
-    MEMBERS.as_ref()?.iter().any(|member| member.has_binary(name)).then_some(name)
+    MEMBERS
+        .as_ref()?
+        .iter()
+        .any(|member| member.has_binary(name))
+        .then_some(name)
 }
 
 /// Runs `cargo metadata` for the package that is being tested.
@@ -60,10 +72,22 @@ pub(super) fn metadata(limit: Duration) -> Option<Vec<u8>> {
 }
 
 /// Returns the standard output of cargo, which is empty if the command fails.
-pub(super) fn output<'a>(args: impl IntoIterator<Item = &'a str>, directory: &Path, limit: Duration) -> Option<String> {
+pub(super) fn output<'a>(
+    args: impl IntoIterator<Item = &'a str>,
+    directory: &Path,
+    limit: Duration,
+) -> Option<String> {
     let mut cargo = Command::new(path_in("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(args).env("CARGO_TERM_COLOR", "never").current_dir(directory);
-    let mut cargo = cargo.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
+    cargo
+        .args(args)
+        .env("CARGO_TERM_COLOR", "never")
+        .current_dir(directory);
+    let mut cargo = cargo
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .ok()?;
     let (mut output, (sender, receiver)) = (cargo.stdout.take()?, mpsc::channel());
     // Without the thread, the channel closes at once.
     let _ = threads::spawn("peer-metadata", move || {

@@ -26,9 +26,14 @@ pub(super) struct Selection {
 impl Selection {
     pub(super) fn parse(words: &[impl AsRef<str>]) -> Self {
         let mut found = Self::default();
-        let mut words = words.iter().map(AsRef::as_ref).take_while(|word| *word != "--");
+        let mut words = words
+            .iter()
+            .map(AsRef::as_ref)
+            .take_while(|word| *word != "--");
         while let Some(word) = words.next() {
-            let Some((flag, attached)) = split_flag(word) else { continue };
+            let Some((flag, attached)) = split_flag(word) else {
+                continue;
+            };
             let mut value = || attached.or_else(|| words.next()).unwrap_or_default();
             match flag {
                 "p" | "package" => found.packages.push(format!("--package={}", value())),
@@ -48,7 +53,13 @@ impl Selection {
     pub(super) fn of_run(runner: &[String]) -> Option<Self> {
         let of_executable = || {
             let package = setting::text("CARGO_PKG_NAME")?;
-            Some([test_target::own_features(&package)?, vec![format!("--package={package}")]].concat())
+            Some(
+                [
+                    test_target::own_features(&package)?,
+                    vec![format!("--package={package}")],
+                ]
+                .concat(),
+            )
         };
         let words = expanded(runner.to_vec(), alias).or_else(of_executable)?;
         Some(Self::parse(&words))
@@ -56,19 +67,38 @@ impl Selection {
 
     /// Returns the flags that build `binary` with the features of this run, and the directory in which they apply.
     /// `chosen` has the caller's own flags for packages. Returns `None` if cargo does not answer.
-    pub(super) fn for_binary(&self, binary: &str, chosen: &[String]) -> Option<(Vec<String>, PathBuf)> {
-        let (tested, package) = (setting::text("CARGO_PKG_NAME")?, path_in("CARGO_MANIFEST_DIR")?);
+    pub(super) fn for_binary(
+        &self,
+        binary: &str,
+        chosen: &[String],
+    ) -> Option<(Vec<String>, PathBuf)> {
+        let (tested, package) = (
+            setting::text("CARGO_PKG_NAME")?,
+            path_in("CARGO_MANIFEST_DIR")?,
+        );
         let members = query::members(&query::metadata(FOR_BUILD)?)?;
         // Without flags for packages, cargo selects by its directory. That was in the tested package, or else the root.
-        let start = path_in("PWD").unwrap_or_default().join(self.manifest.as_deref().unwrap_or(Path::new("")));
-        let is_in_package = start.is_absolute() && start.canonicalize().is_ok_and(|start| start.starts_with(&package));
+        let start = path_in("PWD")
+            .unwrap_or_default()
+            .join(self.manifest.as_deref().unwrap_or(Path::new("")));
+        let is_in_package = start.is_absolute()
+            && start
+                .canonicalize()
+                .is_ok_and(|start| start.starts_with(&package));
         let mut directories = [workspace_root()?, package];
         directories.rotate_left(is_in_package.into());
         directories.into_iter().find_map(|directory| {
             let tree = ["tree", "--offline", "--prefix=depth", "--format=|{f}|{p}"].into_iter();
-            let flags = self.packages.iter().chain(&self.features).map(String::as_str);
+            let flags = self
+                .packages
+                .iter()
+                .chain(&self.features)
+                .map(String::as_str);
             let tree = query::output(tree.chain(flags), &directory, FOR_BUILD)?;
-            Some((self.flags(&members_in(&tree, &members, binary), &tested, chosen)?, directory))
+            Some((
+                self.flags(&members_in(&tree, &members, binary), &tested, chosen)?,
+                directory,
+            ))
         })
     }
 
@@ -78,20 +108,33 @@ impl Selection {
         let is_selected = used.iter().any(|it| it.is_selected && it.has_binary);
         let others = used.iter().filter(|it| it.name != tested);
         let (mut flags, members): (Vec<_>, Vec<_>) = if !chosen.is_empty() {
-            let switches = self.features.iter().filter(|flag| is_selected && !flag.starts_with("--features"));
+            let switches = self
+                .features
+                .iter()
+                .filter(|flag| is_selected && !flag.starts_with("--features"));
             let is_chosen = |it: &&Used<'_>| {
-                chosen.contains(&format!("--package={}", it.name)) || it.has_binary && chosen[0] == "--workspace"
+                chosen.contains(&format!("--package={}", it.name))
+                    || it.has_binary && chosen[0] == "--workspace"
             };
-            (switches.cloned().collect(), used.iter().filter(is_chosen).collect())
+            (
+                switches.cloned().collect(),
+                used.iter().filter(is_chosen).collect(),
+            )
         } else if is_selected {
-            ([&self.packages[..], &self.features].concat(), others.filter(|it| it.is_selected).collect())
+            (
+                [&self.packages[..], &self.features].concat(),
+                others.filter(|it| it.is_selected).collect(),
+            )
         } else {
             // As in cargo, a flag such as `--all-features` does not apply to a package that the run does not select.
             (vec!["--workspace".to_owned()], used.iter().collect())
         };
         // `cargo build` ignores dev-dependencies, so the features that pass through them must be named.
         let features = members.iter().flat_map(|it| {
-            let features = it.features.split_terminator(',').filter(|feature| *feature != "default");
+            let features = it
+                .features
+                .split_terminator(',')
+                .filter(|feature| *feature != "default");
             features.map(|feature| format!("--features={}/{feature}", it.name))
         });
         flags.extend(features.collect::<BTreeSet<_>>());
@@ -114,8 +157,15 @@ fn members_in<'a>(tree: &'a str, members: &[Package], binary: &str) -> Vec<Used<
     let read = |line: &'a str| {
         let mut fields = line.split(['|', ' ']);
         let (depth, features, name) = (fields.next()?, fields.next()?, fields.next()?);
-        let member = members.iter().find(|member| member.name == name && line.contains(" (/"))?;
-        Some(Used { name, features, is_selected: depth == "0", has_binary: member.has_binary(binary) })
+        let member = members
+            .iter()
+            .find(|member| member.name == name && line.contains(" (/"))?;
+        Some(Used {
+            name,
+            features,
+            is_selected: depth == "0",
+            has_binary: member.has_binary(binary),
+        })
     };
     tree.lines().filter_map(read).collect()
 }
@@ -123,20 +173,34 @@ fn members_in<'a>(tree: &'a str, members: &[Package], binary: &str) -> Vec<Used<
 /// Returns the name of a flag without its dashes, and the value in the same word.
 fn split_flag(word: &str) -> Option<(&str, Option<&str>)> {
     if let Some(long) = word.strip_prefix("--") {
-        return Some(long.split_once('=').map_or((long, None), |(flag, value)| (flag, Some(value))));
+        return Some(
+            long.split_once('=')
+                .map_or((long, None), |(flag, value)| (flag, Some(value))),
+        );
     }
     // Short flags without a value may come first, as in `-rp kv`.
-    let (flag, value) = word.strip_prefix('-')?.trim_start_matches(['q', 'r', 'v']).split_at_checked(1)?;
-    Some((flag, (!value.is_empty()).then(|| value.trim_start_matches('='))))
+    let (flag, value) = word
+        .strip_prefix('-')?
+        .trim_start_matches(['q', 'r', 'v'])
+        .split_at_checked(1)?;
+    Some((
+        flag,
+        (!value.is_empty()).then(|| value.trim_start_matches('=')),
+    ))
 }
 
 /// Expands the aliases in the arguments of cargo. Returns `None` unless the command has built the tests.
 fn expanded(mut words: Vec<String>, alias: impl Fn(&str) -> Option<String>) -> Option<Vec<String>> {
     for _ in 0..ALIAS_DEPTH {
-        let is_value = |at: usize| at > 0 && ["--color", "--config", "-C", "-Z"].contains(&&*words[at - 1]);
-        let at = (0..words.len()).find(|at| !words[*at].starts_with(['-', '+']) && !is_value(*at))?;
+        let is_value =
+            |at: usize| at > 0 && ["--color", "--config", "-C", "-Z"].contains(&&*words[at - 1]);
+        let at =
+            (0..words.len()).find(|at| !words[*at].starts_with(['-', '+']) && !is_value(*at))?;
         if ["test", "bench", "nextest"].contains(&&*words[at]) {
-            return (!words.iter().any(|word| word.starts_with("--binaries-metadata"))).then_some(words);
+            return (!words
+                .iter()
+                .any(|word| word.starts_with("--binaries-metadata")))
+            .then_some(words);
         }
         let meaning = alias(&words[at])?;
         words.splice(at..=at, meaning.split_whitespace().map(str::to_owned));
@@ -145,10 +209,19 @@ fn expanded(mut words: Vec<String>, alias: impl Fn(&str) -> Option<String>) -> O
 }
 
 fn alias(name: &str) -> Option<String> {
-    setting::text(&format!("CARGO_ALIAS_{}", name.to_uppercase().replace('-', "_"))).or_else(|| {
+    setting::text(&format!(
+        "CARGO_ALIAS_{}",
+        name.to_uppercase().replace('-', "_")
+    ))
+    .or_else(|| {
         let list = query::output(["--list"], &path_in("CARGO_MANIFEST_DIR")?, FOR_BUILD)?;
         let mut aliases = list.lines().filter_map(|line| line.split_once(" alias: "));
-        Some(aliases.find(|(alias, _)| alias.trim() == name)?.1.to_owned())
+        Some(
+            aliases
+                .find(|(alias, _)| alias.trim() == name)?
+                .1
+                .to_owned(),
+        )
     })
 }
 
@@ -162,7 +235,11 @@ mod tests {
 
     #[test]
     fn every_spelling_of_a_flag_is_read() {
-        let expected = Selection { packages: words("--package=kv"), features: words("--features=a"), manifest: None };
+        let expected = Selection {
+            packages: words("--package=kv"),
+            features: words("--features=a"),
+            manifest: None,
+        };
         for line in [
             "test -p kv -F a filter -- --all-features",
             "test -rpkv -qF=a --profile ci",
@@ -175,9 +252,22 @@ mod tests {
     #[test]
     fn aliases_are_expanded() {
         let aliases = [("all", "t --all-features"), ("t", "test"), ("loop", "loop")];
-        let alias = |name: &str| aliases.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
-        assert_eq!(expanded(words("--config t -q all t"), alias), Some(words("--config t -q test --all-features t")));
-        for unknown in ["", "loop", "run", "nextest run --binaries-metadata built.json"] {
+        let alias = |name: &str| {
+            aliases
+                .iter()
+                .find(|it| it.0 == name)
+                .map(|it| it.1.to_owned())
+        };
+        assert_eq!(
+            expanded(words("--config t -q all t"), alias),
+            Some(words("--config t -q test --all-features t"))
+        );
+        for unknown in [
+            "",
+            "loop",
+            "run",
+            "nextest run --binaries-metadata built.json",
+        ] {
             assert_eq!(expanded(words(unknown), alias), None, "{unknown}");
         }
     }
@@ -188,16 +278,52 @@ mod tests {
             {"name":"kv","targets":[{"kind":["bin"],"name":"kvd","src_path":""}]}]}"#;
         let members = query::members(json).unwrap();
         for (run, line, chosen, expected) in [
-            ("--all --all-features", "0|a,default|kv v1 (/kv)", "", "--workspace --all-features --features=kv/a"),
-            ("--no-default-features", "0||kv v1 (/kv)", "", "--no-default-features"),
-            ("-p e2e --all-features", "", "", "--workspace --features=e2e/slow"),
-            ("-p e2e -F slow", "1|a|kv v1 (/kv) (*)", "", "--workspace --features=e2e/slow --features=kv/a"),
-            ("-p e2e -F slow", "1|of-registry|kv v0", "", "--workspace --features=e2e/slow"),
-            ("--all -F slow,a", "0|a|kv v1 (/kv)", "--package=kv", "--features=kv/a"),
+            (
+                "--all --all-features",
+                "0|a,default|kv v1 (/kv)",
+                "",
+                "--workspace --all-features --features=kv/a",
+            ),
+            (
+                "--no-default-features",
+                "0||kv v1 (/kv)",
+                "",
+                "--no-default-features",
+            ),
+            (
+                "-p e2e --all-features",
+                "",
+                "",
+                "--workspace --features=e2e/slow",
+            ),
+            (
+                "-p e2e -F slow",
+                "1|a|kv v1 (/kv) (*)",
+                "",
+                "--workspace --features=e2e/slow --features=kv/a",
+            ),
+            (
+                "-p e2e -F slow",
+                "1|of-registry|kv v0",
+                "",
+                "--workspace --features=e2e/slow",
+            ),
+            (
+                "--all -F slow,a",
+                "0|a|kv v1 (/kv)",
+                "--package=kv",
+                "--features=kv/a",
+            ),
         ] {
-            let (run, tree) = (Selection::parse(&words(run)), format!("0|slow|e2e v1 (/e2e)\n{line}"));
+            let (run, tree) = (
+                Selection::parse(&words(run)),
+                format!("0|slow|e2e v1 (/e2e)\n{line}"),
+            );
             let used = members_in(&tree, &members, "kvd");
-            assert_eq!(run.flags(&used, "e2e", &words(chosen)), Some(words(expected)));
+            assert_eq!(
+                run.flags(&used, "e2e", &words(chosen)),
+                Some(words(expected))
+            );
             assert_eq!(run.flags(&used, "other", &[]), None);
         }
     }

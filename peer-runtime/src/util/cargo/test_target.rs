@@ -36,29 +36,49 @@ pub struct Build {
 
 /// Returns `None` if neither cargo nor nextest runs this process.
 pub fn own() -> Option<&'static Built> {
-    static OWN: LazyLock<Option<Built>> = LazyLock::new(|| Some(find(setting::text("CARGO_PKG_NAME")?)));
+    static OWN: LazyLock<Option<Built>> =
+        LazyLock::new(|| Some(find(setting::text("CARGO_PKG_NAME")?)));
     OWN.as_ref()
 }
 
 fn find(package: String) -> Built {
     let own = name::own_path();
-    let Some(profile) = Profile::own() else { return Built::Elsewhere };
+    let Some(profile) = Profile::own() else {
+        return Built::Elsewhere;
+    };
     if !private_layout::has_name_of_test() {
         return Built::Otherwise;
     }
     let name = name::of_program(&own);
-    let target = setting::text("NEXTEST_BINARY_ID").and_then(|id| of_binary_id(&id, &name)).or_else(|| {
-        let sources = programs::sources(&own).unwrap_or_default();
-        of_metadata(&query::metadata(query::FOR_REPORT)?, &package, &name, sources.first())
-    });
+    let target = setting::text("NEXTEST_BINARY_ID")
+        .and_then(|id| of_binary_id(&id, &name))
+        .or_else(|| {
+            let sources = programs::sources(&own).unwrap_or_default();
+            of_metadata(
+                &query::metadata(query::FOR_REPORT)?,
+                &package,
+                &name,
+                sources.first(),
+            )
+        });
     if target.as_ref().is_some_and(Vec::is_empty) {
         return Built::Otherwise;
     }
     // If the target is unknown, the command runs the test in all default targets of the package.
     let mut flags = target.unwrap_or_default();
-    flags.extend(profile.platform().into_iter().flat_map(|platform| ["--target", platform]).map(str::to_owned));
+    flags.extend(
+        profile
+            .platform()
+            .into_iter()
+            .flat_map(|platform| ["--target", platform])
+            .map(str::to_owned),
+    );
     flags.extend(own_features(&package).unwrap_or_default());
-    Built::AsTest(Build { package, flags, profile: profile.name().to_owned() })
+    Built::AsTest(Build {
+        package,
+        flags,
+        profile: profile.name().to_owned(),
+    })
 }
 
 /// The flags that select a target.
@@ -93,17 +113,32 @@ pub(crate) fn of_metadata(
     root_source: Option<&PathBuf>,
 ) -> Option<Vec<String>> {
     let packages = query::members(json)?;
-    let targets = packages.iter().filter(|it| it.name == package).flat_map(|it| &it.targets);
+    let targets = packages
+        .iter()
+        .filter(|it| it.name == package)
+        .flat_map(|it| &it.targets);
     let (exact, named): (Vec<_>, Vec<_>) = targets
         .filter(|target| is_named(executable, &target.name))
-        .partition(|target| root_source.is_some_and(|source| Path::new(&target.src_path).ends_with(source)));
+        .partition(|target| {
+            root_source.is_some_and(|source| Path::new(&target.src_path).ends_with(source))
+        });
     let targets = if exact.is_empty() { named } else { exact };
-    Some(targets.iter().filter_map(|target| Some(target_flags(target.kind.first()?, &target.name))).flatten().collect())
+    Some(
+        targets
+            .iter()
+            .filter_map(|target| Some(target_flags(target.kind.first()?, &target.name)))
+            .flatten()
+            .collect(),
+    )
 }
 
 /// Returns the flags that select the features of this executable, which is a test of `package`.
 pub(super) fn own_features(package: &str) -> Option<Vec<String>> {
-    features(&private_layout::fingerprint(&name::own_path(), Profile::own()?.0, package)?)
+    features(&private_layout::fingerprint(
+        &name::own_path(),
+        Profile::own()?.0,
+        package,
+    )?)
 }
 
 /// Returns the flags that select the features of a fingerprint.
@@ -115,8 +150,15 @@ pub(crate) fn features(fingerprint: &[u8]) -> Option<Vec<String>> {
         declared_features: &'a str,
     }
 
-    let (Fingerprint { features, declared_features }, _) = serde_json_core::from_slice(fingerprint).ok()?;
-    let [enabled, declared] = [features, declared_features].map(|list| list.split("\\\"").skip(1).step_by(2));
+    let (
+        Fingerprint {
+            features,
+            declared_features,
+        },
+        _,
+    ) = serde_json_core::from_slice(fingerprint).ok()?;
+    let [enabled, declared] =
+        [features, declared_features].map(|list| list.split("\\\"").skip(1).step_by(2));
     let (defaults, others): (Vec<_>, Vec<_>) = enabled.partition(|name| *name == "default");
     let mut flags = Vec::new();
     if defaults.is_empty() && declared.into_iter().any(|name| name == "default") {
@@ -144,7 +186,12 @@ mod tests {
             ("my-db::bench/a", "a", Some("--bench a")),
             ("my-db::outer", "inner", None),
         ] {
-            assert_eq!(of_binary_id(id, executable).map(|flags| flags.join(" ")).as_deref(), flags);
+            assert_eq!(
+                of_binary_id(id, executable)
+                    .map(|flags| flags.join(" "))
+                    .as_deref(),
+                flags
+            );
         }
     }
 
@@ -164,7 +211,12 @@ mod tests {
             ("a_b", Some("remapped.rs"), "--test a-b"),
             ("inner", None, ""),
         ] {
-            let found = of_metadata(json, "my-db", executable, source.map(PathBuf::from).as_ref());
+            let found = of_metadata(
+                json,
+                "my-db",
+                executable,
+                source.map(PathBuf::from).as_ref(),
+            );
             assert_eq!(found.unwrap().join(" "), flags);
         }
         assert_eq!(of_metadata(b"", "my-db", "my_db", None), None);
@@ -175,20 +227,35 @@ mod tests {
         let profile = env::temp_dir().join(name::random_name("peer-cargo"));
         let plain = r#"{"rustc":7458672600737419911,"features":"[]","declared_features":"[]"}"#;
         let chosen = r#"{"features":"[\"a\", \"b-c\"]","declared_features":"[\"a\", \"b-c\", \"default\"]"}"#;
-        let usual = r#"{"features":"[\"a\", \"default\"]","declared_features":"[\"a\", \"default\"]"}"#;
+        let usual =
+            r#"{"features":"[\"a\", \"default\"]","declared_features":"[\"a\", \"default\"]"}"#;
         let unit = "build/my-db/0123456789abcdef";
         for (folder, record) in [
-            ("deps".to_owned(), ".fingerprint/my-db-0123456789abcdef".to_owned()),
+            (
+                "deps".to_owned(),
+                ".fingerprint/my-db-0123456789abcdef".to_owned(),
+            ),
             (format!("{unit}/out"), format!("{unit}/fingerprint")),
         ] {
-            let read =
-                || private_layout::fingerprint(&profile.join(&folder).join("a-0123456789abcdef"), &profile, "my-db");
+            let read = || {
+                private_layout::fingerprint(
+                    &profile.join(&folder).join("a-0123456789abcdef"),
+                    &profile,
+                    "my-db",
+                )
+            };
             assert_eq!(read(), None);
             fs::create_dir_all(profile.join(&record)).unwrap();
-            for (content, flags) in
-                [(plain, ""), (chosen, "--no-default-features --features a,b-c"), (usual, "--features a")]
-            {
-                fs::write(profile.join(&record).join("test-integration-test-a.json"), content).unwrap();
+            for (content, flags) in [
+                (plain, ""),
+                (chosen, "--no-default-features --features a,b-c"),
+                (usual, "--features a"),
+            ] {
+                fs::write(
+                    profile.join(&record).join("test-integration-test-a.json"),
+                    content,
+                )
+                .unwrap();
                 assert_eq!(features(&read().unwrap()).unwrap().join(" "), flags);
             }
             fs::remove_dir_all(&profile).unwrap();
@@ -197,7 +264,12 @@ mod tests {
 
     #[test]
     fn this_executable_is_the_library_of_its_package() {
-        let Some(Built::AsTest(build)) = own() else { panic!("{:?}", own()) };
-        assert_eq!((&*build.package, &*build.flags[0]), ("peer-runtime", "--lib"));
+        let Some(Built::AsTest(build)) = own() else {
+            panic!("{:?}", own())
+        };
+        assert_eq!(
+            (&*build.package, &*build.flags[0]),
+            ("peer-runtime", "--lib")
+        );
     }
 }

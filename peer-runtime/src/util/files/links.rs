@@ -8,14 +8,18 @@ pub(super) fn target_of_copy(from: &Path, to: &Path, copied: &[PathBuf]) -> Opti
     let target = from.parent()?.join(from.read_link().ok()?);
     let in_copy = |target: PathBuf| {
         // One copied directory may contain another. Prefer the one that this copy of the link is in.
-        let own = copied.iter().filter(|root| to.starts_with(root.file_name().unwrap_or_default()));
+        let own = copied
+            .iter()
+            .filter(|root| to.starts_with(root.file_name().unwrap_or_default()));
         own.chain(copied).find_map(|root| {
             let below = target.strip_prefix(root.canonicalize().ok()?).ok()?;
             Some(Path::new(root.file_name().unwrap_or_default()).join(below))
         })
     };
     // If the target is a link itself, keep the chain, because the peer may replace that link.
-    let target = with_real_parent(&target).and_then(in_copy).or_else(|| real(&target).and_then(in_copy))?;
+    let target = with_real_parent(&target)
+        .and_then(in_copy)
+        .or_else(|| real(&target).and_then(in_copy))?;
     Some(relative(to.parent()?, &target))
 }
 
@@ -30,7 +34,18 @@ fn with_real_parent(path: &Path) -> Option<PathBuf> {
 
 /// Returns the path that leads from `directory` to `target`.
 fn relative(directory: &Path, target: &Path) -> PathBuf {
-    let common = directory.iter().zip(target).take_while(|(one, other)| one == other).count();
-    let up = directory.components().skip(common).map(|_| Component::ParentDir);
-    if directory == target { ".".into() } else { up.chain(target.components().skip(common)).collect() }
+    let common = directory
+        .iter()
+        .zip(target)
+        .take_while(|(one, other)| one == other)
+        .count();
+    let up = directory
+        .components()
+        .skip(common)
+        .map(|_| Component::ParentDir);
+    if directory == target {
+        ".".into()
+    } else {
+        up.chain(target.components().skip(common)).collect()
+    }
 }

@@ -62,13 +62,27 @@ struct BrokenWait {
 
 impl ScopeEnd {
     pub(super) fn break_wait(&mut self, node: &str) {
-        let wait = self.broken_waits.entry(node.to_owned()).or_insert(BrokenWait { at: Instant::now(), open: 0 });
-        wait.open = if self.handover.is_none() { wait.open + 1 } else { 0 };
+        let wait = self
+            .broken_waits
+            .entry(node.to_owned())
+            .or_insert(BrokenWait {
+                at: Instant::now(),
+                open: 0,
+            });
+        wait.open = if self.handover.is_none() {
+            wait.open + 1
+        } else {
+            0
+        };
     }
 
     /// Records a printed report or a lost error of `node`. Returns whether it is the first event after a broken wait.
     pub(super) fn take_broken_wait(&mut self, node: &str) -> bool {
-        self.broken_waits.get_mut(node).filter(|wait| wait.open > 0).map(|wait| wait.open -= 1).is_some()
+        self.broken_waits
+            .get_mut(node)
+            .filter(|wait| wait.open > 0)
+            .map(|wait| wait.open -= 1)
+            .is_some()
     }
 
     pub(super) fn dropped(&mut self, server: &ServerDrop) {
@@ -81,20 +95,31 @@ impl ScopeEnd {
     }
 
     pub(super) fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
-        self.teardowns_until(at).any(|teardown| teardown.may_explain(node, at))
+        self.teardowns_until(at)
+            .any(|teardown| teardown.may_explain(node, at))
     }
 
     fn teardowns_until(&self, at: Instant) -> impl Iterator<Item = &ServerDrop> {
-        self.teardowns.iter().filter(move |(_, end)| at < *end + GAP).map(|(first, _)| first)
+        self.teardowns
+            .iter()
+            .filter(move |(_, end)| at < *end + GAP)
+            .map(|(first, _)| first)
     }
 
     /// Returns what the test dropped just before a peer exited with a status of its own.
     pub(super) fn dropped_before(&self, incident: &Incident) -> Option<Dropped> {
-        let Incident::Exit(exit) = incident else { return None };
+        let Incident::Exit(exit) = incident else {
+            return None;
+        };
         let recent = self.drops.iter().filter(|server| exit.at < server.at + GAP);
-        let server = self.teardowns_until(exit.at).chain(recent).find(|server| server.may_explain(&exit.node, exit.at));
-        let is_returning =
-            !self.is_open && self.returned.is_some_and(|at| at < exit.at + RETURNING && exit.at < at + GAP);
+        let server = self
+            .teardowns_until(exit.at)
+            .chain(recent)
+            .find(|server| server.may_explain(&exit.node, exit.at));
+        let is_returning = !self.is_open
+            && self
+                .returned
+                .is_some_and(|at| at < exit.at + RETURNING && exit.at < at + GAP);
         match server {
             _ if exit.ending.exit.is_trap() => None,
             Some(server) => Some(Dropped::Server(Arc::clone(&server.node))),
@@ -108,17 +133,29 @@ impl ScopeEnd {
         if let Some((node, at)) = exit_of(incident, time) {
             return self.explains_exit(node, at);
         }
-        let Some(wait) = incident.node().and_then(|node| self.broken_waits.get(node)) else { return false };
-        wait.at <= time && self.handover.as_ref().is_none_or(|handover| time <= handover.at)
+        let Some(wait) = incident.node().and_then(|node| self.broken_waits.get(node)) else {
+            return false;
+        };
+        wait.at <= time
+            && self
+                .handover
+                .as_ref()
+                .is_none_or(|handover| time <= handover.at)
     }
 
     pub(super) fn explains_exit(&self, node: &str, at: Instant) -> bool {
-        self.stops.iter().any(|(since, others)| at > *since && !others.iter().any(|name| **name == *node))
+        self.stops
+            .iter()
+            .any(|(since, others)| at > *since && !others.iter().any(|name| **name == *node))
     }
 
     /// Whether other tests may have been using `node` at `time`.
     pub(super) fn is_shared(&self, node: Option<&str>, time: Instant) -> bool {
-        self.is_open || self.handover.as_ref().is_some_and(|handover| handover.covers(node, time))
+        self.is_open
+            || self
+                .handover
+                .as_ref()
+                .is_some_and(|handover| handover.covers(node, time))
     }
 
     /// Returns the policy of whoever owns `node` at `time`. `own` is the policy of the scope.
@@ -126,16 +163,19 @@ impl ScopeEnd {
         match &self.handover {
             Some(handover) if time > handover.at => {
                 let is_in_last_stop = self.last_stop.is_some_and(|since| time >= since);
-                let allowed =
-                    [Warning::Stop, Warning::Leak].into_iter().filter(|kind| is_in_last_stop && own.allows(*kind));
+                let allowed = [Warning::Stop, Warning::Leak]
+                    .into_iter()
+                    .filter(|kind| is_in_last_stop && own.allows(*kind));
                 allowed.fold(handover.policy, |policy, kind| policy.allowing(&[kind]))
             }
             // The test is only one of the users of this peer.
-            Some(handover) if !self.is_open && handover.covers(node, time) => handover.policy.and(Policy {
-                is_strict: own.is_strict,
-                forbids_leaks: own.forbids_leaks,
-                ..Policy::default()
-            }),
+            Some(handover) if !self.is_open && handover.covers(node, time) => {
+                handover.policy.and(Policy {
+                    is_strict: own.is_strict,
+                    forbids_leaks: own.forbids_leaks,
+                    ..Policy::default()
+                })
+            }
             _ => own,
         }
     }

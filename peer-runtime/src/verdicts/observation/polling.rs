@@ -44,13 +44,18 @@ impl Consumers {
         let of_body = usize::from(POLLER.get() == Poller::Body);
         self.all.fetch_add(1, Ordering::AcqRel);
         self.of_body.fetch_add(of_body, Ordering::AcqRel);
-        Consuming { consumers: Arc::clone(self), of_body }
+        Consuming {
+            consumers: Arc::clone(self),
+            of_body,
+        }
     }
 }
 
 impl Drop for Consuming {
     fn drop(&mut self) {
         self.consumers.all.fetch_sub(1, Ordering::AcqRel);
-        self.consumers.of_body.fetch_sub(self.of_body, Ordering::AcqRel);
+        self.consumers
+            .of_body
+            .fetch_sub(self.of_body, Ordering::AcqRel);
     }
 }

@@ -14,7 +14,9 @@ pub fn perform(steps: &str) {
                     (0..3).for_each(|fd| _ = libc::dup2(log, fd));
                 }
                 "close" => (0..3).for_each(|fd| _ = libc::close(fd)),
-                "close-console" => copies_of_stderr().into_iter().for_each(|fd| _ = libc::close(fd)),
+                "close-console" => copies_of_stderr()
+                    .into_iter()
+                    .for_each(|fd| _ = libc::close(fd)),
                 "close-all" => (0..1024).for_each(|fd| _ = libc::close(fd)),
                 "default-handler" => _ = libc::signal(libc::SIGSEGV, libc::SIG_DFL),
                 "raising-handler" => handle(raise_again),
@@ -64,9 +66,14 @@ fn abort_slowly() {
 /// The child ends when this thread has begun to read.
 fn read_while_a_child_ends() {
     let (socket, _other) = std::os::unix::net::UnixDatagram::pair().unwrap();
-    socket.set_read_timeout(Some(std::time::Duration::from_millis(300))).unwrap();
+    socket
+        .set_read_timeout(Some(std::time::Duration::from_millis(300)))
+        .unwrap();
     let script = "until grep -q '^State:.S' /proc/$PPID/status; do :; done";
-    let mut child = std::process::Command::new("sh").args(["-c", script]).spawn().unwrap();
+    let mut child = std::process::Command::new("sh")
+        .args(["-c", script])
+        .spawn()
+        .unwrap();
     let error = socket.recv(&mut [0]).unwrap_err();
     child.wait().unwrap();
     println!("the read gave {:?}", error.kind());

@@ -36,17 +36,32 @@ async fn provoke(options: StartOptions) -> peer::Result {
         "tcp" => options.exec(server).connection(Connection::Tcp(0)),
         _ => options.exec(server),
     };
-    let server = ct_peer!(options.arg(port.to_string()).own_dir(true).ready(Ready::Line("listening"))).await?;
+    let server = ct_peer!(
+        options
+            .arg(port.to_string())
+            .own_dir(true)
+            .ready(Ready::Line("listening"))
+    )
+    .await?;
     if !variable("EARLIER").is_empty() {
         request(port, &variable("EARLIER"))?.read_to_end(&mut Vec::new())?;
         // After two round trips, the node has answered all that the origin sent in reaction to those steps.
         for _ in 0..2 {
-            assert!(server.apply::<(), _>("no", "function", ()).await.unwrap_err().is_undef());
+            assert!(
+                server
+                    .apply::<(), _>("no", "function", ())
+                    .await
+                    .unwrap_err()
+                    .is_undef()
+            );
         }
     }
     let mut client = request(port, &variable("STEPS"))?;
     if variable("STEPS").contains("slow-hook") {
-        server.wait_for_line("in a destructor").timeout(Duration::from_secs(30)).await?;
+        server
+            .wait_for_line("in a destructor")
+            .timeout(Duration::from_secs(30))
+            .await?;
         return Ok(());
     }
     if variable("STEPS").contains("hanging-handler") {
@@ -57,8 +72,10 @@ async fn provoke(options: StartOptions) -> peer::Result {
     if variable("STEPS").contains("close-all") {
         // The client's connection is not the last one to close.
         let entries = format!("/proc/{}/fd", server.os_pid().unwrap());
-        eventually(Duration::from_secs(30), || async { std::fs::read_dir(&entries).map_or(0, Iterator::count) == 0 })
-            .await?;
+        eventually(Duration::from_secs(30), || async {
+            std::fs::read_dir(&entries).map_or(0, Iterator::count) == 0
+        })
+        .await?;
     }
     Ok(())
 }
@@ -72,7 +89,12 @@ async fn driven_unnoticed() -> peer::Result {
 #[peer_test(crashes = "ignore")]
 #[ignore = "run by the other tests"]
 async fn driven_strict() -> peer::Result {
-    provoke(StartOptions::new().peer_down(PeerDown::Stop).crashes(Crashes::Fail)).await
+    provoke(
+        StartOptions::new()
+            .peer_down(PeerDown::Stop)
+            .crashes(Crashes::Fail),
+    )
+    .await
 }
 
 #[peer_test]
@@ -86,7 +108,10 @@ async fn driven_linked() -> peer::Result {
 async fn driven_attribute(nodes: Nodes) -> peer::Result {
     let process = format!("/proc/{}", nodes[0].os_pid().unwrap());
     nodes[0].cast(perform, (variable("STEPS"),));
-    Ok(eventually(Duration::from_secs(30), || async { !std::fs::exists(&process).unwrap() }).await?)
+    Ok(eventually(Duration::from_secs(30), || async {
+        !std::fs::exists(&process).unwrap()
+    })
+    .await?)
 }
 
 #[peer_test]
@@ -109,7 +134,10 @@ fn perform(steps: String) {
 #[peer_test(nodes = 1, own_dirs)]
 #[ignore = "run by the other tests"]
 async fn driven_call(nodes: Nodes) -> peer::Result {
-    Ok(nodes[0].call(perform, (variable("STEPS"),)).timeout(Duration::from_secs(30)).await?)
+    Ok(nodes[0]
+        .call(perform, (variable("STEPS"),))
+        .timeout(Duration::from_secs(30))
+        .await?)
 }
 
 #[track_caller]
@@ -129,21 +157,35 @@ fn check(test: &str, variables: &[(&str, &str)], passes: bool, parts: &[&str]) {
         ]);
         // With the arguments of `.ci/consumers`, cargo reuses the build of this test.
         if let Ok(build) = std::env::var("CONSUMERS_BUILD") {
-            command.current_dir("..").args(build.split(' ')).args(["-E", "package(adoption)"]);
+            command
+                .current_dir("..")
+                .args(build.split(' '))
+                .args(["-E", "package(adoption)"]);
         }
     }
-    command.arg(test).env("XDG_RUNTIME_DIR", priv_dir().unwrap()).env("PEER_DUMP_DIR", "").env("RUST_BACKTRACE", "0");
+    command
+        .arg(test)
+        .env("XDG_RUNTIME_DIR", priv_dir().unwrap())
+        .env("PEER_DUMP_DIR", "")
+        .env("RUST_BACKTRACE", "0");
     for _ in 0..variable("ROUNDS").parse().unwrap_or(1) {
         let output = command.envs(variables.iter().copied()).output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        let is_reported = text.lines().any(|line| parts.iter().all(|part| line.contains(part)));
-        assert!(output.status.success() == passes && is_reported, "{variables:?} should give {parts:?}:\n{text}");
+        let is_reported = text
+            .lines()
+            .any(|line| parts.iter().all(|part| line.contains(part)));
+        assert!(
+            output.status.success() == passes && is_reported,
+            "{variables:?} should give {parts:?}:\n{text}"
+        );
     }
 }
 
 /// The source location of a step.
 fn line(step: &str) -> String {
-    let at = include_str!("../src/lib.rs").lines().position(|line| line.ends_with(&format!("// {step}")));
+    let at = include_str!("../src/lib.rs")
+        .lines()
+        .position(|line| line.ends_with(&format!("// {step}")));
     format!("src/lib.rs:{}", at.unwrap() + 1)
 }
 
@@ -151,23 +193,51 @@ fn line(step: &str) -> String {
 async fn changed_descriptors_hide_no_crash() {
     for change in ["redirect", "close", "close-all"] {
         for (end, reason) in [("segv", &segv()), ("exit", &exited(3))] {
-            check("driven_unnoticed", &[("STEPS", &format!("{change} {end}"))], false, &[reason, &line(end)]);
+            check(
+                "driven_unnoticed",
+                &[("STEPS", &format!("{change} {end}"))],
+                false,
+                &[reason, &line(end)],
+            );
         }
     }
 }
 
 #[peer_test(timetrap = "30m")]
 async fn the_verdict_needs_no_tracing() {
-    for (steps, kind) in
-        [("redirect segv", ""), ("close-all segv", ""), ("close-all segv", "tcp"), ("default-handler segv", "")]
-    {
-        check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &[&segv()]);
+    for (steps, kind) in [
+        ("redirect segv", ""),
+        ("close-all segv", ""),
+        ("close-all segv", "tcp"),
+        ("default-handler segv", ""),
+    ] {
+        check(
+            "driven_unnoticed",
+            &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")],
+            false,
+            &[&segv()],
+        );
     }
     for (steps, kind) in [("redirect exit", ""), ("close-all exit", "tcp")] {
-        check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &[&exited(3)]);
+        check(
+            "driven_unnoticed",
+            &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")],
+            false,
+            &[&exited(3)],
+        );
     }
-    check("driven_call", &[("STEPS", "redirect segv")], false, &[&segv(), &line("segv")]);
-    check("driven_call", &[("STEPS", "close-all exit")], false, &[&exited(3)]);
+    check(
+        "driven_call",
+        &[("STEPS", "redirect segv")],
+        false,
+        &[&segv(), &line("segv")],
+    );
+    check(
+        "driven_call",
+        &[("STEPS", "close-all exit")],
+        false,
+        &[&exited(3)],
+    );
 }
 
 #[peer_test(timetrap = "30m")]
@@ -175,40 +245,82 @@ async fn a_server_that_closes_its_control_connection_is_named() {
     for variables in [
         &[("STEPS", "close-all hang")][..],
         &[("STEPS", "close-all hang"), ("AS", "tcp")],
-        &[("EARLIER", "close-console"), ("STEPS", "close-all hang"), ("AS", "tcp")],
+        &[
+            ("EARLIER", "close-console"),
+            ("STEPS", "close-all hang"),
+            ("AS", "tcp"),
+        ],
         &[("BEFORE_ENTER", "close-all")],
     ] {
-        check("driven_unnoticed", variables, false, &["closes descriptors"]);
+        check(
+            "driven_unnoticed",
+            variables,
+            false,
+            &["closes descriptors"],
+        );
     }
 }
 
 #[peer_test(timetrap = "30m")]
 async fn a_server_that_closes_only_its_console_is_healthy() {
-    check("driven_unnoticed", &[("EARLIER", "close-console"), ("AS", "tcp")], true, &["1 passed"]);
+    check(
+        "driven_unnoticed",
+        &[("EARLIER", "close-console"), ("AS", "tcp")],
+        true,
+        &["1 passed"],
+    );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn a_segmentation_fault_during_the_last_stop_is_a_crash() {
-    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[&segv()]);
-    check("driven_linked", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[&segv()]);
+    check(
+        "driven_unnoticed",
+        &[("AS", "program"), ("STEPS", "segv-on-stop")],
+        false,
+        &[&segv()],
+    );
+    check(
+        "driven_linked",
+        &[("AS", "program"), ("STEPS", "segv-on-stop")],
+        false,
+        &[&segv()],
+    );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn the_last_stop_does_not_overtake_an_abort() {
-    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "slow-hook double-panic")], false, &["SIGABRT"]);
+    check(
+        "driven_unnoticed",
+        &[("AS", "program"), ("STEPS", "slow-hook double-panic")],
+        false,
+        &["SIGABRT"],
+    );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn tracing_interrupts_no_read() {
-    check("driven_unnoticed", &[("STEPS", "child-ends")], true, &["the read gave WouldBlock"]);
+    check(
+        "driven_unnoticed",
+        &[("STEPS", "child-ends")],
+        true,
+        &["the read gave WouldBlock"],
+    );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn own_handlers_hide_no_crash() {
-    for (handler, reason) in
-        [("default", &segv()), ("raising", &segv()), ("exiting", &exited(70)), ("hanging", &segv())]
-    {
-        check("driven_unnoticed", &[("STEPS", &format!("{handler}-handler segv"))], false, &[reason, &line("segv")]);
+    for (handler, reason) in [
+        ("default", &segv()),
+        ("raising", &segv()),
+        ("exiting", &exited(70)),
+        ("hanging", &segv()),
+    ] {
+        check(
+            "driven_unnoticed",
+            &[("STEPS", &format!("{handler}-handler segv"))],
+            false,
+            &[reason, &line("segv")],
+        );
     }
     check(
         "driven_unnoticed",
@@ -220,35 +332,82 @@ async fn own_handlers_hide_no_crash() {
 
 #[peer_test(timetrap = "30m")]
 async fn programs_and_boots_have_a_line() {
-    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv")], false, &[&segv(), &line("segv")]);
-    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "overflow")], false, &["overflow", &line("overflow")]);
+    check(
+        "driven_unnoticed",
+        &[("AS", "program"), ("STEPS", "segv")],
+        false,
+        &[&segv(), &line("segv")],
+    );
+    check(
+        "driven_unnoticed",
+        &[("AS", "program"), ("STEPS", "overflow")],
+        false,
+        &["overflow", &line("overflow")],
+    );
     let overflow = ["overflowed its stack", &line("overflow")];
-    check("driven_call", &[("PEER_TRACE", "on"), ("STEPS", "overflow")], false, &overflow);
+    check(
+        "driven_call",
+        &[("PEER_TRACE", "on"), ("STEPS", "overflow")],
+        false,
+        &overflow,
+    );
     check("driven_call", &[("STEPS", "overflow")], false, &overflow);
     for kind in ["program", "exec"] {
-        check("driven_unnoticed", &[("AS", kind), ("BEFORE_ENTER", "abort")], false, &["SIGABRT", &line("abort")]);
+        check(
+            "driven_unnoticed",
+            &[("AS", kind), ("BEFORE_ENTER", "abort")],
+            false,
+            &["SIGABRT", &line("abort")],
+        );
     }
-    check("driven_boot", &[("BEFORE_ENTER", "hang")], false, &["its main thread was", &line("hang")]);
+    check(
+        "driven_boot",
+        &[("BEFORE_ENTER", "hang")],
+        false,
+        &["its main thread was", &line("hang")],
+    );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn a_node_overrides_the_crash_policy_of_its_test() {
-    assert!(peer::start(StartOptions::new().crashes(Crashes::Fail)).await.unwrap_err().is_bad_option());
+    assert!(
+        peer::start(StartOptions::new().crashes(Crashes::Fail))
+            .await
+            .unwrap_err()
+            .is_bad_option()
+    );
     check("driven_strict", &[("STEPS", "exit")], false, &[&exited(3)]);
-    check("driven_attribute", &[("STEPS", "exit")], false, &[&exited(3)]);
+    check(
+        "driven_attribute",
+        &[("STEPS", "exit")],
+        false,
+        &[&exited(3)],
+    );
     check("driven_lenient", &[("STEPS", "exit")], true, &[&exited(3)]);
-    check("driven_unnoticed", &[("STEPS", "redirect")], true, &["1 passed"]);
+    check(
+        "driven_unnoticed",
+        &[("STEPS", "redirect")],
+        true,
+        &["1 passed"],
+    );
 }
 
 #[peer_test(nodes = 1, program = env!("CARGO_BIN_EXE_adoption"), ready = Ready::Line("listening"))]
 async fn a_traced_server_can_be_paused_and_signalled(nodes: Nodes) -> peer::Result {
-    let status = || std::fs::read_to_string(format!("/proc/{}/status", nodes[0].os_pid().unwrap())).unwrap();
+    let status =
+        || std::fs::read_to_string(format!("/proc/{}/status", nodes[0].os_pid().unwrap())).unwrap();
     assert!(!status().contains("TracerPid:\t0"), "{}", status());
     for _ in 0..50 {
         nodes[0].pause().await?;
-        eventually(Duration::from_secs(30), || async { status().contains("State:\tt") }).await?;
+        eventually(Duration::from_secs(30), || async {
+            status().contains("State:\tt")
+        })
+        .await?;
         nodes[0].resume().await?;
-        eventually(Duration::from_secs(30), || async { status().contains("State:\tS") }).await?;
+        eventually(Duration::from_secs(30), || async {
+            status().contains("State:\tS")
+        })
+        .await?;
     }
     nodes[0].signal(Signal::Usr1)?;
     assert_eq!(nodes[0].gone().await, Reason::Killed(10));

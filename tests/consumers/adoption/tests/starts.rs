@@ -11,8 +11,13 @@ const SERVER: &str = env!("CARGO_BIN_EXE_adoption");
 async fn lines_match_without_their_colours(nodes: Nodes) -> peer::Result {
     let end = format!("listening port={}", nodes[1].port("http"));
     let line = nodes[1].wait_for_line(&end).await?;
-    assert!(!line.text().contains(&end) && line.plain_text().ends_with(&end), "{line:?}");
-    nodes[1].wait_for_line(move |line: &str| line.ends_with(&end)).await?;
+    assert!(
+        !line.text().contains(&end) && line.plain_text().ends_with(&end),
+        "{line:?}"
+    );
+    nodes[1]
+        .wait_for_line(move |line: &str| line.ends_with(&end))
+        .await?;
     nodes[1].restart().await?;
     TcpStream::connect(("127.0.0.1", nodes[1].port("http")))?;
     Ok(())
@@ -33,7 +38,9 @@ async fn each_node_knows_all_ports_before_its_start(nodes: Nodes) -> peer::Resul
 }
 
 #[peer_test(nodes = 1, ports = ["http"], args = |node| [node.port("htp")])]
-#[should_panic(expected = r#"no port "htp": add the name to the option `ports`, which has ["http"]"#)]
+#[should_panic(
+    expected = r#"no port "htp": add the name to the option `ports`, which has ["http"]"#
+)]
 async fn an_unknown_port_is_named(_nodes: Nodes) {}
 
 #[peer_test]
@@ -41,12 +48,25 @@ async fn a_server_that_has_entered_is_started_only_when_it_is_ready() -> peer::R
     for connection in [Connection::StandardIo, Connection::Tcp(0)] {
         let port = free_port()?;
         for ready in [Ready::Tcp(port), Ready::Line("listening")] {
-            let options = StartOptions::new().exec(SERVER).arg(port.to_string()).connection(connection).ready(ready);
-            let held = options.clone().input(Input::Fed).wait_boot(WaitBoot::For(Duration::from_millis(300)));
+            let options = StartOptions::new()
+                .exec(SERVER)
+                .arg(port.to_string())
+                .connection(connection)
+                .ready(ready);
+            let held = options
+                .clone()
+                .input(Input::Fed)
+                .wait_boot(WaitBoot::For(Duration::from_millis(300)));
             assert!(ct_peer!(held).await.unwrap_err().is_timeout());
             let server = ct_peer!(options).await?;
             TcpStream::connect(("127.0.0.1", port))?;
-            assert!(server.apply::<(), _>("no", "such", ()).await.unwrap_err().is_undef());
+            assert!(
+                server
+                    .apply::<(), _>("no", "such", ())
+                    .await
+                    .unwrap_err()
+                    .is_undef()
+            );
             server.stop().await?;
         }
     }
@@ -56,15 +76,31 @@ async fn a_server_that_has_entered_is_started_only_when_it_is_ready() -> peer::R
 #[peer_test]
 async fn a_start_that_times_out_names_the_remedy() -> peer::Result {
     let port = free_port()?;
-    let options =
-        StartOptions::new().program(SERVER).arg(port.to_string()).wait_boot(WaitBoot::For(Duration::from_secs(2)));
-    let error = ct_peer!(options.clone().input(Input::Fed).ready(Ready::Line("up"))).await.unwrap_err();
-    assert!(error.to_string().contains("has printed nothing, and may buffer"), "{error}");
+    let options = StartOptions::new()
+        .program(SERVER)
+        .arg(port.to_string())
+        .wait_boot(WaitBoot::For(Duration::from_secs(2)));
+    let error = ct_peer!(options.clone().input(Input::Fed).ready(Ready::Line("up")))
+        .await
+        .unwrap_err();
+    assert!(
+        error
+            .to_string()
+            .contains("has printed nothing, and may buffer"),
+        "{error}"
+    );
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         skip("this machine has no IPv6");
     }
-    let error = ct_peer!(options.env_var("ADDRESS", "::1").ready(Ready::Tcp(port))).await.unwrap_err();
-    assert!(error.to_string().contains(&format!("Ready::TcpAt(Ipv6Addr::LOCALHOST, {port})")), "{error}");
+    let error = ct_peer!(options.env_var("ADDRESS", "::1").ready(Ready::Tcp(port)))
+        .await
+        .unwrap_err();
+    assert!(
+        error
+            .to_string()
+            .contains(&format!("Ready::TcpAt(Ipv6Addr::LOCALHOST, {port})")),
+        "{error}"
+    );
     Ok(())
 }
 
@@ -84,13 +120,22 @@ async fn never() {
 
 #[peer_test(nodes = 2)]
 async fn call_all_takes_a_time_limit(nodes: Nodes) {
-    let error = nodes.call_all_within(Duration::from_millis(7), never, ()).await.unwrap_err();
-    assert!(error.is_timeout() && error.to_string().contains("7ms"), "{error}");
+    let error = nodes
+        .call_all_within(Duration::from_millis(7), never, ())
+        .await
+        .unwrap_err();
+    assert!(
+        error.is_timeout() && error.to_string().contains("7ms"),
+        "{error}"
+    );
 }
 
 #[peer_test]
 async fn a_closure_that_counts_sees_each_line_once() -> peer::Result {
-    let (printf, mut seen) = (ct_peer!({ program: "printf", args: ["\x1b[1m%s\n", 1, 2, 3] }).await?, 0);
+    let (printf, mut seen) = (
+        ct_peer!({ program: "printf", args: ["\x1b[1m%s\n", 1, 2, 3] }).await?,
+        0,
+    );
     let third = printf.wait_for_line(move |_: &str| {
         seen += 1;
         seen == 3

@@ -18,7 +18,8 @@ impl Nats {
     }
 
     pub async fn publish(&mut self, subject: &str, text: &str) -> io::Result<()> {
-        self.send(&format!("PUB {subject} {}\r\n{text}", text.len())).await
+        self.send(&format!("PUB {subject} {}\r\n{text}", text.len()))
+            .await
     }
 
     /// The payload of the next message.

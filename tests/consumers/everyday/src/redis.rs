@@ -19,7 +19,10 @@ impl Redis {
 
     /// Runs a command, and returns the last value of its reply.
     pub async fn run(&mut self, words: &[&str]) -> io::Result<String> {
-        let body: String = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+        let body: String = words
+            .iter()
+            .map(|word| format!("${}\r\n{word}\r\n", word.len()))
+            .collect();
         self.0.write(&format!("*{}\r\n{body}", words.len())).await?;
         self.receive().await
     }
@@ -31,9 +34,16 @@ impl Redis {
             let line = self.0.read().await?;
             missing -= 1;
             match line.split_at_checked(1) {
-                Some(("*", count)) => missing += count.parse::<usize>().map_err(io::Error::other)?,
+                Some(("*", count)) => {
+                    missing += count.parse::<usize>().map_err(io::Error::other)?
+                }
                 Some(("$", "-1")) => value = "nil".to_owned(),
-                Some(("$", length)) => value = self.0.read_payload(length.parse().map_err(io::Error::other)?).await?,
+                Some(("$", length)) => {
+                    value = self
+                        .0
+                        .read_payload(length.parse().map_err(io::Error::other)?)
+                        .await?
+                }
                 Some(("+" | ":", text)) => value = text.to_owned(),
                 _ => return Err(io::Error::other(line)),
             }

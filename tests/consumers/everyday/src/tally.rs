@@ -9,5 +9,9 @@ pub async fn ask(port: u16, request: &str) -> io::Result<String> {
     let mut lines = Lines::connect(port).await?;
     lines.write(&format!("{request}\n")).await?;
     let reply = lines.read().await?;
-    if reply.starts_with("error ") { Err(io::Error::other(reply)) } else { Ok(reply) }
+    if reply.starts_with("error ") {
+        Err(io::Error::other(reply))
+    } else {
+        Ok(reply)
+    }
 }

@@ -14,16 +14,26 @@ struct Timer(libc::timer_t);
 impl Timer {
     fn start() -> Self {
         extern "C" fn ignore(_: libc::c_int) {}
-        let interval = libc::timespec { tv_sec: 0, tv_nsec: 200_000 };
-        let times = libc::itimerspec { it_interval: interval, it_value: interval };
+        let interval = libc::timespec {
+            tv_sec: 0,
+            tv_nsec: 200_000,
+        };
+        let times = libc::itimerspec {
+            it_interval: interval,
+            it_value: interval,
+        };
         // SAFETY: zeroes are valid for these types, and the handler does nothing.
         unsafe {
-            let (mut action, mut event, mut timer): (libc::sigaction, libc::sigevent, _) = std::mem::zeroed();
+            let (mut action, mut event, mut timer): (libc::sigaction, libc::sigevent, _) =
+                std::mem::zeroed();
             action.sa_sigaction = ignore as *const () as usize;
             assert_eq!(libc::sigaction(libc::SIGALRM, &action, null_mut()), 0);
             (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, libc::SIGALRM);
             event.sigev_notify_thread_id = libc::gettid();
-            assert_eq!(libc::timer_create(libc::CLOCK_MONOTONIC, &mut event, &mut timer), 0);
+            assert_eq!(
+                libc::timer_create(libc::CLOCK_MONOTONIC, &mut event, &mut timer),
+                0
+            );
             assert_eq!(libc::timer_settime(timer, 0, &times, null_mut()), 0);
             Self(timer)
         }
@@ -51,11 +61,18 @@ async fn calls_that_do_not_block_are_not_interrupted(net: Net) -> peer::Result {
 #[peer_test(network)]
 async fn a_call_that_blocks_is_interrupted() -> peer::Result {
     let path = peer::priv_dir()?.join("full");
-    let (_server, client, _timer) = (UnixDatagram::bind(&path)?, UnixDatagram::unbound()?, Timer::start());
+    let (_server, client, _timer) = (
+        UnixDatagram::bind(&path)?,
+        UnixDatagram::unbound()?,
+        Timer::start(),
+    );
     let error = std::iter::repeat_with(|| client.send_to(b"x", &path)).find_map(|sent| sent.err());
     assert_eq!(error.unwrap().kind(), ErrorKind::Interrupted);
     client.set_nonblocking(true)?;
-    assert_eq!(client.send_to(b"x", &path).unwrap_err().kind(), ErrorKind::WouldBlock);
+    assert_eq!(
+        client.send_to(b"x", &path).unwrap_err().kind(),
+        ErrorKind::WouldBlock
+    );
     Ok(())
 }
 

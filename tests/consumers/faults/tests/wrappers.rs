@@ -49,19 +49,43 @@ fn cut<T>(value: &T, size: usize) -> usize {
     assert!(size <= size_of::<T>());
     // SAFETY: the mapping is new, and the bytes fit into its first page.
     unsafe {
-        let (page, flags) = (libc::sysconf(libc::_SC_PAGESIZE) as usize, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
-        let start = libc::mmap(std::ptr::null_mut(), 2 * page, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0);
+        let (page, flags) = (
+            libc::sysconf(libc::_SC_PAGESIZE) as usize,
+            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
+        );
+        let start = libc::mmap(
+            std::ptr::null_mut(),
+            2 * page,
+            libc::PROT_READ | libc::PROT_WRITE,
+            flags,
+            -1,
+            0,
+        );
         assert_eq!(libc::mprotect(start.add(page), page, libc::PROT_NONE), 0);
-        start.add(page - size).copy_from(std::ptr::from_ref(value).cast(), size);
+        start
+            .add(page - size)
+            .copy_from(std::ptr::from_ref(value).cast(), size);
         start.add(page - size) as usize
     }
 }
 
 fn address(ip: Ipv4Addr) -> libc::sockaddr_in {
     static RECEIVER: OnceLock<UdpSocket> = OnceLock::new();
-    let sin_port = RECEIVER.get_or_init(local).local_addr().unwrap().port().to_be();
-    let sin_addr = libc::in_addr { s_addr: u32::from(ip).to_be() };
-    libc::sockaddr_in { sin_family: libc::AF_INET as _, sin_port, sin_addr, sin_zero: [0; 8] }
+    let sin_port = RECEIVER
+        .get_or_init(local)
+        .local_addr()
+        .unwrap()
+        .port()
+        .to_be();
+    let sin_addr = libc::in_addr {
+        s_addr: u32::from(ip).to_be(),
+    };
+    libc::sockaddr_in {
+        sin_family: libc::AF_INET as _,
+        sin_port,
+        sin_addr,
+        sin_zero: [0; 8],
+    }
 }
 
 /// An empty message.
@@ -86,20 +110,46 @@ fn calls(to: usize, length: usize) -> [Call; 5] {
 
 /// Calls that send nothing, with the kernel's answers.
 fn invalid_calls(ip: Ipv4Addr) -> Vec<(Call, Outcome)> {
-    let ([whole, part, none], mut all) = ([16, 8, 0].map(|size| cut(&address(ip), size)), Vec::new());
+    let ([whole, part, none], mut all) =
+        ([16, 8, 0].map(|size| cut(&address(ip), size)), Vec::new());
     for to in [0, 1, 8, none, part, usize::MAX - 3, usize::MAX] {
         all.extend(calls(to, 16));
     }
-    for length in [0, 1, 8, 15, 17, 128, 129, i32::MAX as usize, u32::MAX as usize] {
+    for length in [
+        0,
+        1,
+        8,
+        15,
+        17,
+        128,
+        129,
+        i32::MAX as usize,
+        u32::MAX as usize,
+    ] {
         all.extend(calls(whole, length));
     }
     let message = message(whole, 16);
-    for at in [0, 1, 8, usize::MAX, cut(&message, 0), cut(&message, 12), cut(&message, 40)] {
-        all.extend([(SYS_sendmsg, [at, 0, 0, 0, 0]), (SYS_sendmmsg, [at, 1, 0, 0, 0])]);
+    for at in [
+        0,
+        1,
+        8,
+        usize::MAX,
+        cut(&message, 0),
+        cut(&message, 12),
+        cut(&message, 40),
+    ] {
+        all.extend([
+            (SYS_sendmsg, [at, 0, 0, 0, 0]),
+            (SYS_sendmmsg, [at, 1, 0, 0, 0]),
+        ]);
         all.push((SYS_sendmmsg, [at, u32::MAX as usize, 0, 0, 0]));
     }
-    all.extend([0, cut(&message, size_of_val(&message))].map(|at| (SYS_sendmmsg, [at, 0, 0, 0, 0])));
-    all.into_iter().map(|call| (call, raw(local().as_raw_fd(), call))).collect()
+    all.extend(
+        [0, cut(&message, size_of_val(&message))].map(|at| (SYS_sendmmsg, [at, 0, 0, 0, 0])),
+    );
+    all.into_iter()
+        .map(|call| (call, raw(local().as_raw_fd(), call)))
+        .collect()
 }
 
 /// A network refuses this socket, so a call fails in another way if it is taken for valid.
@@ -121,9 +171,16 @@ fn compare(ip: Ipv4Addr) {
 
 /// Calls each function but `bind` with a valid address.
 fn succeeds(ip: Ipv4Addr) {
-    for call in calls(cut(&address(ip), 16), 16).into_iter().filter(|(number, _)| *number != SYS_bind) {
+    for call in calls(cut(&address(ip), 16), 16)
+        .into_iter()
+        .filter(|(number, _)| *number != SYS_bind)
+    {
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
-        assert_eq!(wrapped(socket.as_raw_fd(), call), ((call.0 == SYS_sendmmsg).into(), UNTOUCHED), "{call:x?}");
+        assert_eq!(
+            wrapped(socket.as_raw_fd(), call),
+            ((call.0 == SYS_sendmmsg).into(), UNTOUCHED),
+            "{call:x?}"
+        );
     }
 }
 
@@ -142,14 +199,20 @@ async fn a_process_without_a_network_gets_the_errors_of_the_kernel(nodes: Nodes)
 #[remote]
 async fn compare_with_a_network() -> peer::Result {
     let net = Net::create().await?;
-    let std::net::IpAddr::V4(ip) = net.client().ip() else { unreachable!() };
+    let std::net::IpAddr::V4(ip) = net.client().ip() else {
+        unreachable!()
+    };
     for ip in [Ipv4Addr::LOCALHOST, ip] {
         compare(ip);
         succeeds(ip);
     }
     // SAFETY: the child makes only calls that are async-signal-safe.
     let status = unsafe {
-        let (socket, [connect, ..], mut status) = (local(), calls(cut(&address(Ipv4Addr::LOCALHOST), 16), 16), 0);
+        let (socket, [connect, ..], mut status) = (
+            local(),
+            calls(cut(&address(Ipv4Addr::LOCALHOST), 16), 16),
+            0,
+        );
         match libc::fork() {
             0 => libc::_exit((wrapped(socket.as_raw_fd(), connect) != (0, UNTOUCHED)).into()),
             child => assert_eq!(libc::waitpid(child, &raw mut status, 0), child),
@@ -162,18 +225,29 @@ async fn compare_with_a_network() -> peer::Result {
 
 #[remote]
 fn answers_of_the_kernel(ip: Ipv4Addr) -> Vec<Outcome> {
-    invalid_calls(ip).into_iter().map(|(_, outcome)| outcome).collect()
+    invalid_calls(ip)
+        .into_iter()
+        .map(|(_, outcome)| outcome)
+        .collect()
 }
 
 #[peer_test(network)]
 async fn a_process_with_a_network_gets_the_errors_of_the_kernel() -> peer::Result {
-    Ok(ct_peer!({ network: None }).await?.call(compare_with_a_network, ()).await?)
+    Ok(ct_peer!({ network: None })
+        .await?
+        .call(compare_with_a_network, ())
+        .await?)
 }
 
 #[peer_test(network)]
 async fn a_thread_with_the_filter_gets_the_errors_of_the_kernel(net: Net) -> peer::Result {
-    let std::net::IpAddr::V4(ip) = net.client().ip() else { unreachable!() };
-    let expected = ct_peer!({ network: None }).await?.call(answers_of_the_kernel, (ip,)).await?;
+    let std::net::IpAddr::V4(ip) = net.client().ip() else {
+        unreachable!()
+    };
+    let expected = ct_peer!({ network: None })
+        .await?
+        .call(answers_of_the_kernel, (ip,))
+        .await?;
     for ((call, filtered), expected) in invalid_calls(ip).into_iter().zip(expected) {
         assert_eq!(filtered, expected, "{call:x?}");
     }
@@ -188,7 +262,9 @@ fn bind_after_fork(ip: Ipv4Addr) -> c_int {
     // SAFETY: the child makes only calls that are async-signal-safe.
     unsafe {
         match libc::fork() {
-            0 => libc::_exit(wrapped(libc::socket(libc::AF_INET, libc::SOCK_DGRAM, 0), bind).1 % UNTOUCHED),
+            0 => libc::_exit(
+                wrapped(libc::socket(libc::AF_INET, libc::SOCK_DGRAM, 0), bind).1 % UNTOUCHED,
+            ),
             child => assert_eq!(libc::waitpid(child, &raw mut status, 0), child),
         }
     }
@@ -197,9 +273,15 @@ fn bind_after_fork(ip: Ipv4Addr) -> c_int {
 
 #[peer_test(flavor = "multi_thread")]
 async fn a_forked_child_joins_the_network_or_is_refused() -> peer::Result {
-    let std::net::IpAddr::V4(ip) = Net::create().await?.client().ip() else { unreachable!() };
+    let std::net::IpAddr::V4(ip) = Net::create().await?.client().ip() else {
+        unreachable!()
+    };
     assert_eq!(bind_after_fork(ip), 0);
-    assert_eq!(tokio::spawn(async move { bind_after_fork(ip) }).await?, libc::ENETUNREACH, "a worker has no filter");
+    assert_eq!(
+        tokio::spawn(async move { bind_after_fork(ip) }).await?,
+        libc::ENETUNREACH,
+        "a worker has no filter"
+    );
     Ok(())
 }
 
@@ -211,7 +293,9 @@ static EARLY: OnceLock<[Outcome; 2]> = OnceLock::new();
 static CALL_EARLY: extern "C" fn() = {
     extern "C" fn call() {
         let valid = calls(cut(&address(Ipv4Addr::LOCALHOST), 16), 16)[0];
-        EARLY.get_or_init(|| [valid, calls(8, 16)[0]].map(|call| wrapped(local().as_raw_fd(), call)));
+        EARLY.get_or_init(|| {
+            [valid, calls(8, 16)[0]].map(|call| wrapped(local().as_raw_fd(), call))
+        });
     }
     call
 };

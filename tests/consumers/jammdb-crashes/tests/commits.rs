@@ -13,7 +13,8 @@ fn commit_rows(acks: Acks<u8>) -> peer::Result {
     let db = jammdb::DB::open("db")?;
     for key in 1..=10 {
         let tx = db.tx(true)?;
-        tx.get_or_create_bucket("rows")?.put([key], vec![key; 500])?;
+        tx.get_or_create_bucket("rows")?
+            .put([key], vec![key; 500])?;
         tx.commit()?;
         acks.record(key);
     }
@@ -25,7 +26,12 @@ fn intact_rows() -> peer::Result<Vec<u8>> {
     let db = jammdb::DB::open("db")?;
     let tx = db.tx(true)?;
     let rows = tx.get_or_create_bucket("rows")?;
-    Ok((1..=10).filter(|&key| rows.get_kv([key]).is_some_and(|row| row.value() == [key; 500])).collect())
+    Ok((1..=10)
+        .filter(|&key| {
+            rows.get_kv([key])
+                .is_some_and(|row| row.value() == [key; 500])
+        })
+        .collect())
 }
 
 #[peer_test(nodes = 1, disks)]
@@ -45,11 +51,20 @@ async fn commits_survive(nodes: Nodes) -> peer::Result {
 #[peer_test(timetrap = "2m")]
 fn the_report_leads_to_the_sync_and_the_page() -> peer::Result {
     let mut test = std::process::Command::new(std::env::current_exe()?);
-    test.args(["--ignored", "--exact", "commits_survive"]).env_clear();
-    let output = test.env("PEER_SEED", "1").env("PEER_DUMP_DIR", priv_dir()?).output()?;
+    test.args(["--ignored", "--exact", "commits_survive"])
+        .env_clear();
+    let output = test
+        .env("PEER_SEED", "1")
+        .env("PEER_DUMP_DIR", priv_dir()?)
+        .output()?;
     let report = String::from_utf8([output.stdout, output.stderr].concat())?;
     assert!(!output.status.success(), "{report}");
-    for part in ["at jammdb-0.11.0/src/tx.rs:", "commits.rs:17", r#""db" lost page "#, "replay: PEER_CRASH_STATE="] {
+    for part in [
+        "at jammdb-0.11.0/src/tx.rs:",
+        "commits.rs:17",
+        r#""db" lost page "#,
+        "replay: PEER_CRASH_STATE=",
+    ] {
         assert!(report.contains(part), "no `{part}` in {report}");
     }
     Ok(())

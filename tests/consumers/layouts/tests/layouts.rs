@@ -40,16 +40,29 @@ impl Checkout {
     fn shell(&self, script: &str) -> (bool, String) {
         let mut shell = Command::new("timeout");
         for (name, _) in std::env::vars() {
-            let outer = ["NEXTEST", "CARGO_TARGET_DIR", "CARGO_BUILD_", "PEER_", "GITHUB_"];
+            let outer = [
+                "NEXTEST",
+                "CARGO_TARGET_DIR",
+                "CARGO_BUILD_",
+                "PEER_",
+                "GITHUB_",
+            ];
             if outer.iter().any(|prefix| name.starts_with(prefix)) {
                 shell.env_remove(name);
             }
         }
-        shell.args(["20m", "sh", "-ec", &format!("exec 2>&1; {script}")]).env("SOURCE", env!("CARGO_MANIFEST_DIR"));
+        shell
+            .args(["20m", "sh", "-ec", &format!("exec 2>&1; {script}")])
+            .env("SOURCE", env!("CARGO_MANIFEST_DIR"));
         // These settings shorten the builds, and move no file.
-        shell.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "0");
+        shell
+            .env("CARGO_INCREMENTAL", "0")
+            .env("CARGO_PROFILE_DEV_DEBUG", "0");
         let output = shell.current_dir(&self.0).output().unwrap();
-        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
+        (
+            output.status.success(),
+            String::from_utf8_lossy(&output.stdout).into_owned(),
+        )
     }
 
     fn prepare(&self, script: &str) -> String {
@@ -63,15 +76,24 @@ impl Checkout {
     fn check(&self, command: &str, target: &str) -> (String, String) {
         let workflow = format!("export PEER_DUMP_DIR=\"$PWD/{UPLOADED}\";");
         let (mut log, mut rerun) = (String::new(), String::new());
-        for (setting, expected) in [("", &*format!("{target}/peer-dumps")), (&workflow, UPLOADED)] {
+        for (setting, expected) in [
+            ("", &*format!("{target}/peer-dumps")),
+            (&workflow, UPLOADED),
+        ] {
             let (_, output) = self.shell(&format!("{setting} {command}"));
             let line = format!("its bundle: {}/", self.0.join(expected).display());
             assert!(
                 output.contains("the servers have started") && output.contains(&line),
                 "{command}: {line}\n{output}"
             );
-            log = self.prepare(&format!("cat {expected}/*/*/fails/files/here/server.log; rm -r {expected}"));
-            rerun = output.lines().find_map(|line| line.trim().strip_prefix("rerun: ")).expect(&output).to_owned();
+            log = self.prepare(&format!(
+                "cat {expected}/*/*/fails/files/here/server.log; rm -r {expected}"
+            ));
+            rerun = output
+                .lines()
+                .find_map(|line| line.trim().strip_prefix("rerun: "))
+                .expect(&output)
+                .to_owned();
         }
         (log, rerun)
     }
@@ -79,18 +101,32 @@ impl Checkout {
     /// Edits the test, and expects `rerun` to show the edit.
     fn check_rerun(&self, rerun: &str, target: &str) {
         let edition = self.prepare("date +%s%N | tee server/tests/edition");
-        let (_, output) = self.shell(&format!("export PEER_DUMP_DIR= CARGO_TARGET_DIR={target}; {rerun}"));
-        assert!(output.contains(&format!("started in edition {edition}")), "{rerun}\n{output}");
+        let (_, output) = self.shell(&format!(
+            "export PEER_DUMP_DIR= CARGO_TARGET_DIR={target}; {rerun}"
+        ));
+        assert!(
+            output.contains(&format!("started in edition {edition}")),
+            "{rerun}\n{output}"
+        );
     }
 
     fn check_runners(&self, variables: &str, flags: &str, target: &str) {
         // Cargo does not notice that `CARGO_BIN_EXE_` has changed.
         self.prepare("touch server/tests/cluster.rs");
-        let test = format!("--locked -p layout-server --test cluster --features chosen {flags} -- --ignored");
+        let test = format!(
+            "--locked -p layout-server --test cluster --features chosen {flags} -- --ignored"
+        );
         for runner in ["test", "nextest run"] {
             let (_, rerun) = self.check(&format!("{variables} cargo {runner} {test}"), target);
-            assert!(rerun.starts_with(&format!("cargo {runner} -p layout-server --test cluster ")), "{rerun}");
-            assert_eq!(rerun.contains("--target "), flags.contains("--target "), "{rerun}");
+            assert!(
+                rerun.starts_with(&format!("cargo {runner} -p layout-server --test cluster ")),
+                "{rerun}"
+            );
+            assert_eq!(
+                rerun.contains("--target "),
+                flags.contains("--target "),
+                "{rerun}"
+            );
             self.check_rerun(&rerun, target);
         }
     }
@@ -106,7 +142,11 @@ impl Checkout {
         let (server, rerun) = self.check(run, "target");
         assert!(server.contains("/nextest-archive-"));
         self.prepare("mv gone cache");
-        assert_eq!(rerun.contains("--target "), flags.contains("--target "), "{rerun}");
+        assert_eq!(
+            rerun.contains("--target "),
+            flags.contains("--target "),
+            "{rerun}"
+        );
         // An archive does not record the features.
         self.check_rerun(&format!("{rerun} --features chosen"), "cache");
     }
@@ -114,7 +154,9 @@ impl Checkout {
 
 #[test]
 fn every_layout_leaves_its_bundle_where_the_workflow_uploads() {
-    assert!(WORKFLOW.contains(&format!("PEER_DUMP_DIR: ${{{{ github.workspace }}}}/{UPLOADED}\n")));
+    assert!(WORKFLOW.contains(&format!(
+        "PEER_DUMP_DIR: ${{{{ github.workspace }}}}/{UPLOADED}\n"
+    )));
     assert!(WORKFLOW.contains(&format!("path: {UPLOADED}\n")));
     let checkout = Checkout::new();
 

@@ -46,13 +46,18 @@ async fn a_task_of_a_plain_test_starts_a_server() {
 #[test]
 fn a_thread_belongs_to_the_plain_test_that_has_started_it() {
     // The name of another test does not make it that test.
-    let helper = thread::Builder::new().name("plain".to_owned()).spawn(|| priv_dir().unwrap());
+    let helper = thread::Builder::new()
+        .name("plain".to_owned())
+        .spawn(|| priv_dir().unwrap());
     assert_eq!(helper.unwrap().join().unwrap(), priv_dir().unwrap());
 }
 
 #[peer_test]
 fn a_thread_belongs_to_the_annotated_test_that_has_started_it() {
-    assert_eq!(thread::spawn(priv_dir).join().unwrap().unwrap(), priv_dir().unwrap());
+    assert_eq!(
+        thread::spawn(priv_dir).join().unwrap().unwrap(),
+        priv_dir().unwrap()
+    );
 }
 
 #[peer_test]
@@ -75,11 +80,31 @@ fn a_plain_test_restarts_with_other_options_and_keeps_the_data() -> peer::Result
     let port = redis.port;
     assert_eq!([redis.ask("SET kept 1")?, redis.ask("SAVE")?], ["+OK"; 2]);
     // Redis accepts connections before it has loaded its data.
-    let is_loaded = Ready::Check(async move || support::ask(port, "EXISTS kept").is_ok_and(|reply| reply == ":1"));
-    block_on(redis.peer.restart_with(redis.peer.options().clone().arg("--databases").arg("1").ready(is_loaded)))?;
+    let is_loaded = Ready::Check(async move || {
+        support::ask(port, "EXISTS kept").is_ok_and(|reply| reply == ":1")
+    });
+    block_on(
+        redis.peer.restart_with(
+            redis
+                .peer
+                .options()
+                .clone()
+                .arg("--databases")
+                .arg("1")
+                .ready(is_loaded),
+        ),
+    )?;
     assert!(redis.ask("SELECT 1")?.starts_with("-ERR"));
     block_on(redis.peer.stop())?;
-    assert_eq!(redis.peer.all_output().iter().filter(|line| line.text().contains("Ready to accept")).count(), 2);
+    assert_eq!(
+        redis
+            .peer
+            .all_output()
+            .iter()
+            .filter(|line| line.text().contains("Ready to accept"))
+            .count(),
+        2
+    );
     Ok(())
 }
 
@@ -106,7 +131,10 @@ fn synchronous_everywhere(_rank: Rank) -> peer::Result {
 fn annotated_meets_a_crash() {
     let redis = failures::crashed();
     // Unlike `gone`, this does not tell `peer` that the crash is expected.
-    block_on(eventually(Duration::from_secs(60), async || format!("{:?}", redis.0.peer).contains("Down"))).unwrap();
+    block_on(eventually(Duration::from_secs(60), async || {
+        format!("{:?}", redis.0.peer).contains("Down")
+    }))
+    .unwrap();
     redis.0.ask("PING").unwrap();
 }
 
@@ -126,10 +154,19 @@ fn annotated_hangs() {
 fn a_crash_heads_the_report_of_a_synchronous_test() {
     let ran = failures::run(&["annotated_meets_a_crash"]);
     assert_eq!(ran.code, Some(101), "{}", ran.text);
-    let section = ran.text.split_once("---- annotated_meets_a_crash stdout ----").expect(&ran.text).1;
-    let lines: Vec<_> = section.lines().skip(1).filter(|line| !line.starts_with("DIRECTORY")).collect();
-    let failure =
-        lines.iter().position(|line| line.contains("`annotated_meets_a_crash`") && line.contains("mixed.rs:"));
+    let section = ran
+        .text
+        .split_once("---- annotated_meets_a_crash stdout ----")
+        .expect(&ran.text)
+        .1;
+    let lines: Vec<_> = section
+        .lines()
+        .skip(1)
+        .filter(|line| !line.starts_with("DIRECTORY"))
+        .collect();
+    let failure = lines
+        .iter()
+        .position(|line| line.contains("`annotated_meets_a_crash`") && line.contains("mixed.rs:"));
     // It precedes the standard message of the panic, too.
     for line in [lines[0], lines[failure.expect(&ran.text) - 1]] {
         assert!(names_the_crash(line), "{}", ran.text);
@@ -146,7 +183,10 @@ fn a_stripped_executable_recognises_plain_tests_by_their_names() {
 fn a_synchronous_test_has_a_timetrap() {
     let ran = failures::run(&["annotated_hangs"]);
     assert!(
-        ran.code == Some(101) && ran.summary("annotated_hangs").contains(r#""verdict":"timed_out""#),
+        ran.code == Some(101)
+            && ran
+                .summary("annotated_hangs")
+                .contains(r#""verdict":"timed_out""#),
         "{}",
         ran.text
     );
@@ -155,7 +195,12 @@ fn a_synchronous_test_has_a_timetrap() {
 #[test]
 fn the_static_of_an_annotated_test_serves_plain_tests() {
     let ran = failures::run(&["annotated_starts_the_static", "static_2"]);
-    assert_eq!((ran.code, ran.directories()), (Some(0), vec![]), "{}", ran.text);
+    assert_eq!(
+        (ran.code, ran.directories()),
+        (Some(0), vec![]),
+        "{}",
+        ran.text
+    );
 }
 
 #[peer_test]
@@ -168,13 +213,21 @@ fn annotated_links_the_static() {
 fn a_test_that_misses_the_linked_server_of_an_annotated_test_says_why() {
     let ran = failures::run(&["annotated_links_the_static", "linked_2"]);
     let hint = "ended with test `annotated_links_the_static`, but a handle to it still exists";
-    assert!(ran.code == Some(101) && ran.text.contains(hint), "{}", ran.text);
+    assert!(
+        ran.code == Some(101) && ran.text.contains(hint),
+        "{}",
+        ran.text
+    );
 }
 
 #[test]
 fn a_restart_keeps_the_program_and_its_condition_unless_they_are_given() -> peer::Result {
     let redis = Redis::new();
-    block_on(redis.peer.restart_with(["--port", &redis.port.to_string(), "--databases", "1"]))?;
+    block_on(
+        redis
+            .peer
+            .restart_with(["--port", &redis.port.to_string(), "--databases", "1"]),
+    )?;
     assert!(redis.ask("SELECT 1")?.starts_with("-ERR"));
     Ok(())
 }
@@ -182,7 +235,6 @@ fn a_restart_keeps_the_program_and_its_condition_unless_they_are_given() -> peer
 #[test]
 fn a_check_that_returns_ok_with_false_is_not_ready() {
     let never = Ready::Check(async || std::io::Result::Ok(false));
-    let start =
-        ct_peer!({ program: ("sleep", ["60"]), ready: never, wait_boot: WaitBoot::For(Duration::from_millis(100)) });
+    let start = ct_peer!({ program: ("sleep", ["60"]), ready: never, wait_boot: WaitBoot::For(Duration::from_millis(100)) });
     assert!(block_on(start).unwrap_err().is_timeout());
 }

@@ -8,12 +8,23 @@ mod support;
 #[ignore = "run by the test below"]
 fn a_worker_starts_the_server() {
     let worker = std::thread::Builder::new().name("worker".to_owned());
-    let port = worker.spawn(|| support::Redis::new().port).unwrap().join().unwrap();
+    let port = worker
+        .spawn(|| support::Redis::new().port)
+        .unwrap()
+        .join()
+        .unwrap();
     assert_eq!(support::ask(port, "PING").unwrap(), "+PONG");
 }
 
 #[test]
 fn a_server_outlives_a_named_thread_in_a_stripped_executable() {
-    let ran = failures::run_executable(&failures::changed_copy(r#"strip "$1""#), &["a_worker_starts_the_server"]);
-    assert!(ran.code == Some(0) && ran.text.contains("1 passed"), "{}", ran.text);
+    let ran = failures::run_executable(
+        &failures::changed_copy(r#"strip "$1""#),
+        &["a_worker_starts_the_server"],
+    );
+    assert!(
+        ran.code == Some(0) && ran.text.contains("1 passed"),
+        "{}",
+        ran.text
+    );
 }

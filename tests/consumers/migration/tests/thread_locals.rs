@@ -23,7 +23,12 @@ fn keeper() -> fn(Box<dyn Any>) {
 
 fn begun<F: IntoFuture>(future: F) -> Box<Pin<Box<F::IntoFuture>>> {
     let mut future = Box::pin(future.into_future());
-    assert!(future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    assert!(
+        future
+            .as_mut()
+            .poll(&mut Context::from_waker(Waker::noop()))
+            .is_pending()
+    );
     Box::new(future)
 }
 
@@ -42,15 +47,25 @@ async fn wait_for_ever() {
 
 /// Leaves every kind of handle and of unfinished operation to the thread's destructors.
 fn leave_everything(keep: fn(Box<dyn Any>)) -> peer::Result {
-    let (killed, stopped, called) = (block_on(ct_peer!())?, block_on(ct_peer!())?, block_on(ct_peer!())?);
+    let (killed, stopped, called) = (
+        block_on(ct_peer!())?,
+        block_on(ct_peer!())?,
+        block_on(ct_peer!())?,
+    );
     keep(begun(called.call(wait_for_ever, ()).timeout(LONG)));
     keep(begun(called.gone()));
     keep(begun(barrier("never").parties(2).timeout(LONG)));
-    keep(begun(ct_peer!({ program: ("sleep", ["600"]), ready: Ready::Line("never") })));
-    keep(begun(async { mailbox::<u32>("never").recv_within(LONG).await }));
+    keep(begun(
+        ct_peer!({ program: ("sleep", ["600"]), ready: Ready::Line("never") }),
+    ));
+    keep(begun(async {
+        mailbox::<u32>("never").recv_within(LONG).await
+    }));
     keep(Box::new(OnDrop(move || called.cast(wait_for_ever, ()))));
     let silent = mailbox::<u32>("silent");
-    keep(Box::new(OnDrop(move || assert!(block_on(silent.recv_within(Duration::from_millis(1))).is_err()))));
+    keep(Box::new(OnDrop(move || {
+        assert!(block_on(silent.recv_within(Duration::from_millis(1))).is_err())
+    })));
     // The peers are down already if the scope of the test has ended.
     keep(Box::new(OnDrop(move || drop(block_on(killed.kill())))));
     keep(Box::new(OnDrop(move || drop(block_on(stopped.stop())))));
@@ -86,13 +101,23 @@ fn with_faults() -> peer::Result {
 
     let keep = keeper();
     let net = block_on(peer::Net::create())?;
-    let nodes = [block_on(ct_peer!({ disk: true }))?, block_on(ct_peer!({ disk: true }))?];
+    let nodes = [
+        block_on(ct_peer!({ disk: true }))?,
+        block_on(ct_peer!({ disk: true }))?,
+    ];
     block_on(net.forward(&nodes[0], 7000))?;
     keep(Box::new(block_on(net.isolate(&nodes[1]))?));
     let history = History::<Registers<u64>>::new();
-    keep(Box::new(history.client(0).invoke("key", RegisterInput::Read)));
+    keep(Box::new(
+        history.client(0).invoke("key", RegisterInput::Read),
+    ));
     let schedule = "peer schedule 1\npause 0 for 600s\nend";
-    keep(begun(async move { Nemesis::new(&nodes).schedule(schedule).run(LONG, std::future::pending()).await }));
+    keep(begun(async move {
+        Nemesis::new(&nodes)
+            .schedule(schedule)
+            .run(LONG, std::future::pending())
+            .await
+    }));
     keep(Box::new((net, history)));
     Ok(())
 }

@@ -19,9 +19,18 @@ async fn transfer(accounts: Arc<([Mutex<u64>; 2], Barrier)>, from: usize) {
 }
 
 async fn hold_everything(_socket: impl AsyncRead) {
-    let (lock, semaphore, notify) = (Arc::new(RwLock::new(0)), Arc::new(Semaphore::new(1)), Notify::new());
-    let _held = (lock.read().await, lock.clone().read_owned().await, semaphore.clone().acquire_owned().await);
-    let ((full, _unread), (_sender, mut empty)) = (mpsc::channel(1), mpsc::unbounded_channel::<u8>());
+    let (lock, semaphore, notify) = (
+        Arc::new(RwLock::new(0)),
+        Arc::new(Semaphore::new(1)),
+        Notify::new(),
+    );
+    let _held = (
+        lock.read().await,
+        lock.clone().read_owned().await,
+        semaphore.clone().acquire_owned().await,
+    );
+    let ((full, _unread), (_sender, mut empty)) =
+        (mpsc::channel(1), mpsc::unbounded_channel::<u8>());
     let ((_replier, reply), mut children) = (oneshot::channel::<()>(), JoinSet::new());
     full.send(1_u64).await.unwrap();
     children.spawn(pending::<()>());
@@ -50,15 +59,32 @@ async fn get_stuck() {
 #[peer_test(nodes = 1)]
 #[ignore = "run by the test below"]
 async fn stuck(nodes: Nodes) -> peer::Result {
-    Ok(nodes[0].call(get_stuck, ()).timeout(Duration::from_secs(2)).await?)
+    Ok(nodes[0]
+        .call(get_stuck, ())
+        .timeout(Duration::from_secs(2))
+        .await?)
 }
 
 #[test]
 fn a_report_recognises_every_type() {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.env_clear().env("XDG_RUNTIME_DIR", priv_dir().unwrap()).env("PEER_DUMP_DIR", priv_dir().unwrap());
-    let report = String::from_utf8(command.args(["--ignored", "--exact", "stuck"]).output().unwrap().stdout).unwrap();
+    command
+        .env_clear()
+        .env("XDG_RUNTIME_DIR", priv_dir().unwrap())
+        .env("PEER_DUMP_DIR", priv_dir().unwrap());
+    let report = String::from_utf8(
+        command
+            .args(["--ignored", "--exact", "stuck"])
+            .output()
+            .unwrap()
+            .stdout,
+    )
+    .unwrap();
     // No node crashes, so the proof is that of a deadlock.
-    let is_proven = support::has_proof(&support::bundle_files(&priv_dir().unwrap(), "summary.json").concat());
-    assert!(is_proven && !report.contains(support::UNRECOGNISED), "{report}");
+    let is_proven =
+        support::has_proof(&support::bundle_files(&priv_dir().unwrap(), "summary.json").concat());
+    assert!(
+        is_proven && !report.contains(support::UNRECOGNISED),
+        "{report}"
+    );
 }

@@ -10,7 +10,10 @@ pub fn required(name: &str) -> Result<String> {
 }
 
 pub fn number(name: &str, default: u64) -> u64 {
-    env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+    env::var(name)
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(default)
 }
 
 /// Whether the bug with this number is switched on. A name would give it away in a report.

@@ -36,7 +36,11 @@ impl Redis {
             left -= 1;
             let mut line = String::new();
             self.0.read_line(&mut line).await?;
-            match line.trim_end().split_at_checked(1).context("connection closed")? {
+            match line
+                .trim_end()
+                .split_at_checked(1)
+                .context("connection closed")?
+            {
                 ("-", error) => bail!("{error}"),
                 ("*" | "$", "-1") => last = None,
                 ("*", count) => left += count.parse::<usize>()?,

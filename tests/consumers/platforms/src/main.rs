@@ -7,7 +7,12 @@ use peer::prelude::*;
 
 #[remote]
 fn describe(to: peer::Address<String>) -> peer::Result<u16> {
-    to.send(format!("{} {:?} {}", node::is_node(), node::args(), node::ip()));
+    to.send(format!(
+        "{} {:?} {}",
+        node::is_node(),
+        node::args(),
+        node::ip()
+    ));
     Ok("7".parse()?)
 }
 
@@ -34,7 +39,10 @@ fn main() -> peer::Result {
     let node = node::enter_booting();
     let listener = TcpListener::bind(node::addr(0))?;
     node::on_stop(|| println!("{} stops", node::name()));
-    println!("arguments: {:?}", std::env::args().skip(1).collect::<Vec<_>>());
+    println!(
+        "arguments: {:?}",
+        std::env::args().skip(1).collect::<Vec<_>>()
+    );
     node.started();
     listener.incoming().for_each(drop);
     Ok(())

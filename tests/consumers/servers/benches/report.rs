@@ -37,11 +37,18 @@ async fn plain(nodes: Nodes) {
 /// Five servers with 56 MiB of heap each. They answer a request, and the test keeps its connections for four seconds.
 #[peer_test]
 async fn idle() -> peer::Result {
-    let agent = ureq::Agent::config_builder().proxy(None).build().new_agent();
+    let agent = ureq::Agent::config_builder()
+        .proxy(None)
+        .build()
+        .new_agent();
     for _ in 0..5 {
         let (program, port) = (env!("CARGO_BIN_EXE_shop"), peer::free_port()?);
         ct_peer!({ program: program, args: [port], env: [("HEAP", "56")], ready: Ready::Tcp(port) }).await?;
-        agent.get(format!("http://127.0.0.1:{port}/price")).call()?.body_mut().read_to_string()?;
+        agent
+            .get(format!("http://127.0.0.1:{port}/price"))
+            .call()?
+            .body_mut()
+            .read_to_string()?;
     }
     servers::work(4000).await;
     Ok(())
@@ -52,10 +59,21 @@ async fn idle() -> peer::Result {
 fn log() {
     let mut output = std::io::BufWriter::new(std::io::stdout());
     for at in 0..env::var("LINES").unwrap().parse::<u64>().unwrap() {
-        let (id, name) = (at.wrapping_mul(0x9e37_79b9_7f4a_7c15), ["ann", "bo", "cy", "di", "ed"][at as usize % 5]);
-        let (level, text) = if at % 7 == 0 { ("WARN", "a slow request of") } else { ("INFO", "served a request of") };
-        writeln!(output, "2026-12-30T10:00:00.{at:06}Z  {level} kv::net: {text} {name} id={id:x} took={}ms", at % 900)
-            .unwrap();
+        let (id, name) = (
+            at.wrapping_mul(0x9e37_79b9_7f4a_7c15),
+            ["ann", "bo", "cy", "di", "ed"][at as usize % 5],
+        );
+        let (level, text) = if at % 7 == 0 {
+            ("WARN", "a slow request of")
+        } else {
+            ("INFO", "served a request of")
+        };
+        writeln!(
+            output,
+            "2026-12-30T10:00:00.{at:06}Z  {level} kv::net: {text} {name} id={id:x} took={}ms",
+            at % 900
+        )
+        .unwrap();
     }
 }
 
@@ -67,7 +85,10 @@ async fn logs(nodes: Nodes) -> peer::Result {
 }
 
 fn now() -> f64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64()
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap()
+        .as_secs_f64()
 }
 
 mod harness {
@@ -76,10 +97,19 @@ mod harness {
     /// Runs the test, and prints what this process has used.
     pub fn run() {
         let _ = main(); // The output has the verdict.
-        let [status, stat] =
-            ["status", "stat"].map(|name| super::fs::read_to_string(format!("/proc/self/{name}")).unwrap());
-        let ticks: f64 = stat.split(' ').skip(13).take(2).map(|ticks| ticks.parse::<f64>().unwrap()).sum();
-        println!("reported: {}\ncpu: {}\n{status}", super::now(), ticks / 100.0);
+        let [status, stat] = ["status", "stat"]
+            .map(|name| super::fs::read_to_string(format!("/proc/self/{name}")).unwrap());
+        let ticks: f64 = stat
+            .split(' ')
+            .skip(13)
+            .take(2)
+            .map(|ticks| ticks.parse::<f64>().unwrap())
+            .sum();
+        println!(
+            "reported: {}\ncpu: {}\n{status}",
+            super::now(),
+            ticks / 100.0
+        );
     }
 }
 
@@ -87,23 +117,60 @@ fn main() {
     if env::args().any(|argument| argument == "--exact") {
         return harness::run();
     }
-    println!("the server has {} MB", fs::metadata(SERVER).unwrap().len() / 1_000_000);
-    let wanted = env::args().skip(1).find(|argument| !argument.starts_with('-'));
-    let logs = [("logs", "100", "a slow request"), ("logs", "1000000", "a slow request")];
-    for (test, lines, expected) in
-        [("idle", "", "1 passed"), ("plain", "", "left: 2"), ("large", "", "has a deadlock")].into_iter().chain(logs)
+    println!(
+        "the server has {} MB",
+        fs::metadata(SERVER).unwrap().len() / 1_000_000
+    );
+    let wanted = env::args()
+        .skip(1)
+        .find(|argument| !argument.starts_with('-'));
+    let logs = [
+        ("logs", "100", "a slow request"),
+        ("logs", "1000000", "a slow request"),
+    ];
+    for (test, lines, expected) in [
+        ("idle", "", "1 passed"),
+        ("plain", "", "left: 2"),
+        ("large", "", "has a deadlock"),
+    ]
+    .into_iter()
+    .chain(logs)
     {
         if wanted.as_ref().is_some_and(|wanted| wanted != test) {
             continue;
         }
         let mut command = process::Command::new(env::current_exe().unwrap());
-        let output = command.args(["--exact", test]).env("RUST_BACKTRACE", "0").env("LINES", lines).output().unwrap();
+        let output = command
+            .args(["--exact", test])
+            .env("RUST_BACKTRACE", "0")
+            .env("LINES", lines)
+            .output()
+            .unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
-        assert!(text.contains(expected) && !text.contains("cut short"), "{text}");
-        let value = |name| text.split_once(name).unwrap().1.split_whitespace().next().unwrap().parse::<f64>().unwrap();
+        assert!(
+            text.contains(expected) && !text.contains("cut short"),
+            "{text}"
+        );
+        let value = |name| {
+            text.split_once(name)
+                .unwrap()
+                .1
+                .split_whitespace()
+                .next()
+                .unwrap()
+                .parse::<f64>()
+                .unwrap()
+        };
         let (cpu, peak) = (value("cpu:"), value("VmHWM:") / 1024.0);
-        let took = text.contains("failure:").then(|| value("reported:") - value("failure:"));
-        let took = took.map(|took| format!("{took:.2} s from the failure to the report, ")).unwrap_or_default();
-        println!("{}: {took}{cpu:.2} s of CPU, at most {peak:.0} MiB", [lines, test].join(" ").trim());
+        let took = text
+            .contains("failure:")
+            .then(|| value("reported:") - value("failure:"));
+        let took = took
+            .map(|took| format!("{took:.2} s from the failure to the report, "))
+            .unwrap_or_default();
+        println!(
+            "{}: {took}{cpu:.2} s of CPU, at most {peak:.0} MiB",
+            [lines, test].join(" ").trim()
+        );
     }
 }

@@ -12,7 +12,8 @@ async fn main() {
         Some("tasks") => {
             let bank = Arc::new(([Mutex::new(0), Mutex::new(0)], Barrier::new(2)));
             for from in [0, 1] {
-                let boxed: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(transfer(bank.clone(), from));
+                let boxed: Pin<Box<dyn Future<Output = ()> + Send>> =
+                    Box::pin(transfer(bank.clone(), from));
                 tokio::spawn(boxed);
             }
         }

@@ -11,7 +11,10 @@ pub fn bug(name: &str) -> bool {
 
 /// The numbers on the command line. The first one is the port for clients.
 pub fn arguments() -> Vec<u16> {
-    std::env::args().skip(1).map(|argument| argument.parse().expect("a number")).collect()
+    std::env::args()
+        .skip(1)
+        .map(|argument| argument.parse().expect("a number"))
+        .collect()
 }
 
 // busy: stands for a disk or a network

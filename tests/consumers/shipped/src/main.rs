@@ -12,7 +12,9 @@ fn name() -> String {
 async fn double(reply: Address<u32>) -> peer_node::Result {
     let number = peer_node::mailbox::<u32>("numbers").recv().await?;
     reply.send(2 * number);
-    peer_node::origin().ok_or("not a node")?.send("doubled", 2 * number);
+    peer_node::origin()
+        .ok_or("not a node")?
+        .send("doubled", 2 * number);
     Ok(())
 }
 
@@ -34,7 +36,9 @@ fn abort() {
 fn main() {
     let node = peer_node::enter_booting();
     if !peer_node::is_node() {
-        let error = peer_node::barrier("met").wait().expect_err("there is no other participant");
+        let error = peer_node::barrier("met")
+            .wait()
+            .expect_err("there is no other participant");
         return println!("{error}");
     }
     peer_node::on_stop(|| println!("stopped in order"));

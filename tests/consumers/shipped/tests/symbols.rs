@@ -25,10 +25,25 @@ const TEST_CRATES: [&str; 10] = [
 fn test_code(executable: impl AsRef<std::path::Path>) -> Vec<&'static str> {
     let bytes = std::fs::read(executable).expect("the executable");
     let file = object::File::parse(&*bytes).expect("an ELF file");
-    let defined: Vec<&str> = file.symbols().filter(|it| it.is_definition()).filter_map(|it| it.name().ok()).collect();
-    assert!(defined.iter().any(|name| name.contains("peer_node")), "the executable has no symbols");
-    let wrappers = WRAPPERS.into_iter().filter(|wrapper| defined.contains(wrapper));
-    wrappers.chain(TEST_CRATES.into_iter().filter(|it| defined.iter().any(|name| name.contains(it)))).collect()
+    let defined: Vec<&str> = file
+        .symbols()
+        .filter(|it| it.is_definition())
+        .filter_map(|it| it.name().ok())
+        .collect();
+    assert!(
+        defined.iter().any(|name| name.contains("peer_node")),
+        "the executable has no symbols"
+    );
+    let wrappers = WRAPPERS
+        .into_iter()
+        .filter(|wrapper| defined.contains(wrapper));
+    wrappers
+        .chain(
+            TEST_CRATES
+                .into_iter()
+                .filter(|it| defined.iter().any(|name| name.contains(it))),
+        )
+        .collect()
 }
 
 #[test]
@@ -39,5 +54,8 @@ fn the_server_has_no_harness_and_does_not_define_connect() {
 /// Shows that the search finds what it looks for.
 #[peer_test]
 fn the_test_executable_has_both() {
-    assert_eq!(test_code(std::env::current_exe().expect("this executable")), [&WRAPPERS[..], &TEST_CRATES].concat());
+    assert_eq!(
+        test_code(std::env::current_exe().expect("this executable")),
+        [&WRAPPERS[..], &TEST_CRATES].concat()
+    );
 }

@@ -86,7 +86,9 @@ mod others {
 
     #[test]
     fn returns_an_exit_code() -> ExitCode {
-        Server::start(Guard::Kill, &[]).ask("before the exit code").unwrap();
+        Server::start(Guard::Kill, &[])
+            .ask("before the exit code")
+            .unwrap();
         ExitCode::FAILURE
     }
 
@@ -102,24 +104,33 @@ mod others {
 
     #[test]
     fn crashes_in_a_pool() {
-        static SERVER: std::sync::LazyLock<Server> =
-            std::sync::LazyLock::new(|| std::thread::spawn(|| Server::start(Guard::None, &[])).join().unwrap());
+        static SERVER: std::sync::LazyLock<Server> = std::sync::LazyLock::new(|| {
+            std::thread::spawn(|| Server::start(Guard::None, &[]))
+                .join()
+                .unwrap()
+        });
         SERVER.ask("segv").unwrap();
     }
 
     #[test]
     fn panics_in_a_scoped_thread() {
-        std::thread::scope(|threads| _ = threads.spawn(|| Server::start(Guard::Kill, &[]).ask("segv").unwrap()));
+        std::thread::scope(|threads| {
+            _ = threads.spawn(|| Server::start(Guard::Kill, &[]).ask("segv").unwrap())
+        });
     }
 
     #[test]
     fn unwraps_late_plain() {
-        scenario("deadlock", Guard::Kill, |it| it).map_err(|error| error.to_string()).unwrap();
+        scenario("deadlock", Guard::Kill, |it| it)
+            .map_err(|error| error.to_string())
+            .unwrap();
     }
 
     #[peer_test]
     fn unwraps_late_annotated() {
-        scenario("deadlock", Guard::Kill, |it| it).map_err(|error| error.to_string()).unwrap();
+        scenario("deadlock", Guard::Kill, |it| it)
+            .map_err(|error| error.to_string())
+            .unwrap();
     }
 
     #[test]
@@ -155,7 +166,10 @@ mod others {
     #[peer_test]
     fn goes_on_after_a_drop() {
         let leader = Server::start(Guard::Kill, &[]);
-        let follower = Server::start(Guard::Kill, &["follow", &format!("127.0.0.1:{}", leader.address)]);
+        let follower = Server::start(
+            Guard::Kill,
+            &["follow", &format!("127.0.0.1:{}", leader.address)],
+        );
         drop(leader);
         Server::wait_unaware(&follower.peer);
         Server::start(Guard::Kill, &[]);
@@ -164,7 +178,10 @@ mod others {
     #[peer_test]
     fn kills_the_leader() {
         let leader = Server::start(Guard::None, &[]);
-        let follower = Server::start(Guard::None, &["follow", &format!("127.0.0.1:{}", leader.address)]);
+        let follower = Server::start(
+            Guard::None,
+            &["follow", &format!("127.0.0.1:{}", leader.address)],
+        );
         peer::block_on(leader.peer.kill()).unwrap();
         Server::wait_unaware(&follower.peer);
     }
@@ -172,7 +189,10 @@ mod others {
     #[peer_test]
     fn drops_a_connection() {
         let upstream = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let follower = Server::start(Guard::None, &["follow", &upstream.local_addr().unwrap().to_string()]);
+        let follower = Server::start(
+            Guard::None,
+            &["follow", &upstream.local_addr().unwrap().to_string()],
+        );
         let state = format!("/proc/{}/stat", follower.peer.os_pid().unwrap());
         drop(upstream);
         // The test must return right after the exit, so it cannot wait for the longer pauses of `wait_unaware`.
@@ -191,7 +211,8 @@ mod others {
 
     #[peer_test]
     async fn an_ignored_client_fails_first() -> peer::Result {
-        let client = ct_peer!({ program: ("sh", ["-c", "exit 1"]), crashes: peer::Crashes::Ignore }).await?;
+        let client =
+            ct_peer!({ program: ("sh", ["-c", "exit 1"]), crashes: peer::Crashes::Ignore }).await?;
         Server::wait_unaware(&client);
         Ok(Server::start(Guard::None, &[]).ask("segv").map(drop)?)
     }

@@ -6,5 +6,7 @@ mod support;
 
 #[test]
 fn local_plain() {
-    support::Server::start(support::Guard::None, &[]).ask("ping").unwrap();
+    support::Server::start(support::Guard::None, &[])
+        .ask("ping")
+        .unwrap();
 }

@@ -33,12 +33,15 @@ fn is_mode(mode: &str) -> bool {
 async fn start() -> peer::Result<Fixture> {
     record("init");
     if is_mode("stop") {
-        let script = "ulimit -c 0; trap 'kill -SEGV $$' TERM; echo up; while :; do sleep 0.01; done";
+        let script =
+            "ulimit -c 0; trap 'kill -SEGV $$' TERM; echo up; while :; do sleep 0.01; done";
         ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("up"), shutdown: Shutdown::HaltWithin(LONG) })
             .await?;
     }
     let address = format!("127.0.0.1:{}", Server::start(Guard::None, &[]).address).parse()?;
-    Ok(Fixture { server: Endpoint { address } })
+    Ok(Fixture {
+        server: Endpoint { address },
+    })
 }
 
 #[end_per_suite]
@@ -50,7 +53,11 @@ fn ask(fixture: &Fixture) {
     record("test");
     let reply = support::ask(
         &fixture.server.address.port().to_string(),
-        if is_mode("serving") { "abort later" } else { "ping" },
+        if is_mode("serving") {
+            "abort later"
+        } else {
+            "ping"
+        },
     );
     assert!(reply.is_ok() || is_mode("serving"));
 }

@@ -24,7 +24,9 @@ impl Pool {
 
     fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> T {
         let (done, result) = mpsc::channel();
-        self.0.send(Box::new(move || drop(done.send(job())))).unwrap();
+        self.0
+            .send(Box::new(move || drop(done.send(job()))))
+            .unwrap();
         result.recv().unwrap()
     }
 }
@@ -49,11 +51,19 @@ mod serial {
 
     fn starts_servers_on_threads() {
         let own = priv_dir().unwrap();
-        let nested = thread::spawn(|| thread::spawn(|| (start(), priv_dir().unwrap())).join().unwrap()).join().unwrap();
+        let nested = thread::spawn(|| {
+            thread::spawn(|| (start(), priv_dir().unwrap()))
+                .join()
+                .unwrap()
+        })
+        .join()
+        .unwrap();
         let scoped = thread::scope(|threads| threads.spawn(start).join().unwrap());
         assert_eq!(nested.1, own);
         let pooled = LAZY.lock().unwrap().insert(Pool::new()).run(start);
-        PIDS.lock().unwrap().extend([nested.0, scoped, pooled].map(|it| support::ask(&it, "ping").unwrap()));
+        PIDS.lock()
+            .unwrap()
+            .extend([nested.0, scoped, pooled].map(|it| support::ask(&it, "ping").unwrap()));
         support::ask(&ADDRESS, "ping").unwrap();
         assert_eq!(OF_STATIC.run(|| 1 + 1), 2);
     }
@@ -70,8 +80,19 @@ mod serial {
 
     #[test]
     fn c_finds_their_servers_gone_and_uses_their_pools() {
-        assert_eq!(PIDS.lock().unwrap().iter().map(|pid| is_running(*pid)).collect::<Vec<_>>(), [false; 6]);
-        for address in [OF_STATIC.run(start), LAZY.lock().unwrap().as_ref().unwrap().run(start), ADDRESS.clone()] {
+        assert_eq!(
+            PIDS.lock()
+                .unwrap()
+                .iter()
+                .map(|pid| is_running(*pid))
+                .collect::<Vec<_>>(),
+            [false; 6]
+        );
+        for address in [
+            OF_STATIC.run(start),
+            LAZY.lock().unwrap().as_ref().unwrap().run(start),
+            ADDRESS.clone(),
+        ] {
             support::ask(&address, "ping").unwrap();
         }
     }
@@ -122,4 +143,6 @@ fn job() -> (String, PathBuf) {
 
 overlapping!(plain_owner, test, job);
 overlapping!(annotated_owner, peer_test, job);
-overlapping!(job_with_a_thread, test, || thread::spawn(job).join().unwrap());
+overlapping!(job_with_a_thread, test, || thread::spawn(job)
+    .join()
+    .unwrap());

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Debug};
 
-use peer_node::api::value::{decode, decode_by_name, decode_same_type, describe, encode, is_negative};
+use peer_node::api::value::{
+    decode, decode_by_name, decode_same_type, describe, encode, is_negative,
+};
 use serde::de::{DeserializeOwned, Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_bytes::ByteBuf;
@@ -47,7 +49,9 @@ fn random_values_arrive() {
 
 #[test]
 fn types_that_rely_on_json_arrive() {
-    fn through_value<'de, T: DeserializeOwned, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
+    fn through_value<'de, T: DeserializeOwned, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<T, D::Error> {
         serde_json::from_value(Value::deserialize(from)?).map_err(D::Error::custom)
     }
     #[derive(Debug, Serialize, Deserialize)]
@@ -65,14 +69,28 @@ fn types_that_rely_on_json_arrive() {
         age: Option<Option<T>>,
     }
 
-    let mixed = || ThroughValue((BTreeMap::from([(-1, 'a')]), ByteBuf::from("ab"), Ok::<_, ()>(7_u128), 0.1_f32));
+    let mixed = || {
+        ThroughValue((
+            BTreeMap::from([(-1, 'a')]),
+            ByteBuf::from("ab"),
+            Ok::<_, ()>(7_u128),
+            0.1_f32,
+        ))
+    };
     arrives_by_name(mixed());
     arrives_by_name(Tagged::Only { inner: mixed() });
     arrives_by_name(Body::Binary(ByteBuf::from("valid UTF-8")));
     arrives_by_name((Patch::<u8> { age: Some(None) }, Some(None::<u8>)));
     arrives_by_name((Patch::<Value> { age: Some(None) }, Some(Value::Null)));
-    arrives_by_name((Tagged::Only { inner: Patch::<u8> { age: Some(None) } }, Some(())));
-    arrives_by_name(Tagged::Only { inner: (Patch::<u8> { age: Some(None) }, BTreeMap::from([(1, 2)])) });
+    arrives_by_name((
+        Tagged::Only {
+            inner: Patch::<u8> { age: Some(None) },
+        },
+        Some(()),
+    ));
+    arrives_by_name(Tagged::Only {
+        inner: (Patch::<u8> { age: Some(None) }, BTreeMap::from([(1, 2)])),
+    });
     arrives_by_name(RawValue::from_string("[1,  2]".to_owned()).unwrap());
 }
 
@@ -103,11 +121,22 @@ fn types_that_read_other_names_than_they_write_arrive() {
         leader_id: Option<u8>,
     }
 
-    arrives(WithAlias { term: 2, leader_id: Some(1) });
+    arrives(WithAlias {
+        term: 2,
+        leader_id: Some(1),
+    });
     arrives(Role::Follower);
-    arrives(Role::Leader { lease: Some(1), term: Some(2) });
-    arrives(Role::Leader { lease: None, term: Some(2) });
-    let loads = Loads { by_node: Some((0..50).map(|node| (node, 1)).collect()) };
+    arrives(Role::Leader {
+        lease: Some(1),
+        term: Some(2),
+    });
+    arrives(Role::Leader {
+        lease: None,
+        term: Some(2),
+    });
+    let loads = Loads {
+        by_node: Some((0..50).map(|node| (node, 1)).collect()),
+    };
     assert_eq!(decode::<Loads>(&encode(&loads).unwrap()).unwrap(), loads);
 }
 
@@ -126,7 +155,9 @@ fn a_struct_that_reads_only_a_sequence_arrives() {
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut fields: A) -> Result<Point, A::Error> {
-            Ok(Point { x: fields.next_element()?.unwrap() })
+            Ok(Point {
+                x: fields.next_element()?.unwrap(),
+            })
         }
     }
     impl<'de> Deserialize<'de> for Point {
@@ -162,13 +193,30 @@ fn what_a_type_does_not_read_never_becomes_its_neighbour() {
         token: String,
     }
 
-    arrives(Login { token: String::new() });
-    assert_eq!(decode_same_type::<Login>(&encode(&Login { token: "secret".to_owned() }).unwrap()).unwrap().token, "");
+    arrives(Login {
+        token: String::new(),
+    });
+    assert_eq!(
+        decode_same_type::<Login>(
+            &encode(&Login {
+                token: "secret".to_owned()
+            })
+            .unwrap()
+        )
+        .unwrap()
+        .token,
+        ""
+    );
     arrives(State::Shared);
     let local = encode(&State::Local).unwrap();
     assert!(decode::<State>(&local).is_err() && decode_same_type::<State>(&local).is_err());
 
-    let user = encode(&User { id: 1, age: 2, secret: 3 }).unwrap();
+    let user = encode(&User {
+        id: 1,
+        age: 2,
+        secret: 3,
+    })
+    .unwrap();
     for User { id, age, secret } in [decode(&user).unwrap(), decode_same_type(&user).unwrap()] {
         assert_eq!([id, age, secret], [0, 2, 0]);
     }
@@ -183,7 +231,10 @@ fn a_number_and_its_text_stay_different_keys() {
         Text(String),
     }
 
-    arrives_by_name(BTreeMap::from([(Key::Number(1), 1), (Key::Text("1".to_owned()), 2)]));
+    arrives_by_name(BTreeMap::from([
+        (Key::Number(1), 1),
+        (Key::Text("1".to_owned()), 2),
+    ]));
 }
 
 #[test]
@@ -207,11 +258,24 @@ fn a_refused_value_does_not_become_none() {
 
 #[test]
 fn another_build_may_use_another_type_of_the_same_shape() {
-    let status = Status { leader: Some(2), term: 1, members: vec![0] };
-    assert_eq!(converted(json!({ "epoch": 1, "new": [], "LEADER": 2, "MEMBERS": [0] })), Ok(status.clone()));
-    assert_eq!(converted(&status), Ok(serde_json::to_value(&status).unwrap()));
+    let status = Status {
+        leader: Some(2),
+        term: 1,
+        members: vec![0],
+    };
+    assert_eq!(
+        converted(json!({ "epoch": 1, "new": [], "LEADER": 2, "MEMBERS": [0] })),
+        Ok(status.clone())
+    );
+    assert_eq!(
+        converted(&status),
+        Ok(serde_json::to_value(&status).unwrap())
+    );
     assert_eq!(converted((2, 1, [0])), Ok(status));
-    assert_eq!(converted(json!({ "7": { "Err": null } })), Ok(BTreeMap::from([(7, Err::<u8, ()>(()))])));
+    assert_eq!(
+        converted(json!({ "7": { "Err": null } })),
+        Ok(BTreeMap::from([(7, Err::<u8, ()>(()))]))
+    );
     assert_eq!(converted(ByteBuf::from([1])), Ok(vec![1_u64]));
 
     assert!(converted::<u8>(256).is_err());
@@ -221,14 +285,35 @@ fn another_build_may_use_another_type_of_the_same_shape() {
 
 #[test]
 fn the_bytes_never_change() {
-    let status = Status { leader: None, term: 300, members: vec![9] };
-    let compound = (status, Err::<(), _>(Some(-2_i8)), BTreeMap::from([("k", ())]), std::ops::Bound::<u8>::Unbounded);
+    let status = Status {
+        leader: None,
+        term: 300,
+        members: vec![9],
+    };
+    let compound = (
+        status,
+        Err::<(), _>(Some(-2_i8)),
+        BTreeMap::from([("k", ())]),
+        std::ops::Bound::<u8>::Unbounded,
+    );
     assert_eq!(
         encode(&compound).unwrap(),
         b"\x15\x04\0\0\0\x18\x03\0\0\0\x06LEADER\x19\x08the term\x08\xac\x02\x07MEMBERS\x14\x01\x09\
           \x1b\x01\x03Err\x02\x0a\x03\x16\x01\0\0\0\x12\x01k\0\x1a\0\x09Unbounded"
     );
-    let scalars = (None::<u8>, false, true, 1_u8, 1_u128, 1_i128, 2_f32, 2_f64, 'a', ByteBuf::new(), ..1_u8);
+    let scalars = (
+        None::<u8>,
+        false,
+        true,
+        1_u8,
+        1_u128,
+        1_i128,
+        2_f32,
+        2_f64,
+        'a',
+        ByteBuf::new(),
+        ..1_u8,
+    );
     assert_eq!(
         encode(&scalars).unwrap(),
         b"\x15\x0b\0\0\0\x01\x03\x04\x05\x01\x09\x01\x0e\x02\x0f\0\0\0\x40\x10\0\0\0\0\0\0\0\x40\x11a\x13\0\
@@ -239,7 +324,12 @@ fn the_bytes_never_change() {
 #[test]
 fn the_reader_refuses_deep_and_damaged_input() {
     let deep = [b"\x15\x01\0\0\0".repeat(100_000), vec![0]].concat();
-    assert!(decode::<Value>(&deep).unwrap_err().to_string().contains("512 levels"));
+    assert!(
+        decode::<Value>(&deep)
+            .unwrap_err()
+            .to_string()
+            .contains("512 levels")
+    );
     assert!(decode::<Vec<u64>>(b"\x15\xff\xff\xff\xff").is_err());
     assert!(decode::<()>(&[0, 0]).is_err());
 }
@@ -247,9 +337,15 @@ fn the_reader_refuses_deep_and_damaged_input() {
 #[test]
 fn a_value_is_judged_and_shown_without_its_type() {
     let answers = [Ok(Some(true)), Ok(Some(false)), Ok(None), Err(true)];
-    assert_eq!(answers.map(|answer| is_negative(&encode(&answer).unwrap())), [false, true, true, true]);
+    assert_eq!(
+        answers.map(|answer| is_negative(&encode(&answer).unwrap())),
+        [false, true, true, true]
+    );
 
     let error = Err::<(), _>(("no\nleader", 1..2, Some(0.5)));
-    assert_eq!(describe(&encode(&error).unwrap()), r#"Err(["no\nleader", { start: 1, end: 2 }, Some(0.5)])"#);
+    assert_eq!(
+        describe(&encode(&error).unwrap()),
+        r#"Err(["no\nleader", { start: 1, end: 2 }, Some(0.5)])"#
+    );
     assert!(describe(&encode(&vec!["long"; 10_000]).unwrap()).len() < 1_100);
 }

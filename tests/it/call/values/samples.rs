@@ -84,13 +84,19 @@ pub(super) struct Flattened {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Case {
     wide: (u128, i128),
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "present"
+    )]
     patch: Option<Option<u32>>,
     sample: Sample,
 }
 
 /// The usual way to tell JSON's `null` from a missing field.
-pub(super) fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Option<T>, D::Error> {
+pub(super) fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<T>, D::Error> {
     T::deserialize(from).map(Some)
 }
 
@@ -116,7 +122,15 @@ impl Draw {
 
     fn number(&mut self) -> i128 {
         let of_any_length = self.0.random::<i128>() >> self.0.random_range(0..128);
-        self.one_of([of_any_length, of_any_length, 0, -1, i64::MIN.into(), i128::MIN, i128::MAX])
+        self.one_of([
+            of_any_length,
+            of_any_length,
+            0,
+            -1,
+            i64::MIN.into(),
+            i128::MIN,
+            i128::MAX,
+        ])
     }
 
     fn float(&mut self) -> f64 {
@@ -133,7 +147,11 @@ impl Draw {
     }
 
     fn status(&mut self) -> Status {
-        Status { leader: self.one_of([None, Some(3)]), term: self.number() as u64, members: self.bytes() }
+        Status {
+            leader: self.one_of([None, Some(3)]),
+            term: self.number() as u64,
+            members: self.bytes(),
+        }
     }
 
     fn leaf(&mut self) -> Sample {
@@ -143,7 +161,10 @@ impl Draw {
             1 => Sample::Unsigned(number as u8, number as u16, number as u32, number as u64),
             2 => Sample::Signed(number as i8, number as i16, number as i32, number as i64),
             3 => Sample::Floats(self.float() as f32, self.float()),
-            4 => Sample::Text { letter: self.0.random(), text: self.text() },
+            4 => Sample::Text {
+                letter: self.0.random(),
+                text: self.text(),
+            },
             5 => Sample::Bytes(self.bytes(), self.0.random(), self.bytes()),
             6 => Sample::Options(
                 self.one_of([None, Some(None), Some(Some(None)), Some(Some(Some(false)))]),
@@ -151,7 +172,9 @@ impl Draw {
                 self.one_of([None, Some(Marker)]),
             ),
             7 => Sample::Address(self.one_of(["127.0.0.1:80", "[::1%2]:0"]).parse().unwrap()),
-            8 => Sample::Json(json!({ self.text(): [null, number as i64, number as u64, self.float(), {}] })),
+            8 => Sample::Json(
+                json!({ self.text(): [null, number as i64, number as u64, self.float(), {}] }),
+            ),
             _ => Sample::Status(self.status()),
         }
     }
@@ -169,7 +192,10 @@ impl Draw {
             4 => Sample::Outcome(Err(Id(self.0.random()))),
             5 => Sample::ByNumber(self.some(|draw| (draw.number() as i32, inner(draw)))),
             6 => Sample::ByStruct(self.some(|draw| (draw.status(), inner(draw)))),
-            7 => self.one_of([Sample::Internal(Internal::Empty.into()), Sample::Adjacent(Adjacent::Empty.into())]),
+            7 => self.one_of([
+                Sample::Internal(Internal::Empty.into()),
+                Sample::Adjacent(Adjacent::Empty.into()),
+            ]),
             8 => Sample::Internal(Internal::Wrapped(self.status()).into()),
             9 => Sample::Internal(Internal::Fields { inner: inner(self) }.into()),
             10 => Sample::Adjacent(Adjacent::Wrapped(inner(self)).into()),
@@ -179,7 +205,13 @@ impl Draw {
             14 => Sample::Untagged(Untagged::Fields { inner: inner(self) }.into()),
             15 | 16 => {
                 let rest = self.some(|draw| (draw.text(), inner(draw)));
-                Sample::Flattened(Flattened { status: self.status(), rest }.into())
+                Sample::Flattened(
+                    Flattened {
+                        status: self.status(),
+                        rest,
+                    }
+                    .into(),
+                )
             }
             _ => self.leaf(),
         }

@@ -13,12 +13,16 @@ pub fn bind(bound: bool) -> std::io::Result<()> {
     };
     let mut set = *all;
     if bound {
-        let first = (0..CpuSet::MAX_CPU).find(|cpu| all.is_set(*cpu)).expect("a process has a CPU");
+        let first = (0..CpuSet::MAX_CPU)
+            .find(|cpu| all.is_set(*cpu))
+            .expect("a process has a CPU");
         set.clear();
         set.set(first);
     }
     for thread in threads("self")? {
-        for child in std::fs::read_to_string(format!("/proc/self/task/{thread}/children"))?.split_whitespace() {
+        for child in std::fs::read_to_string(format!("/proc/self/task/{thread}/children"))?
+            .split_whitespace()
+        {
             for thread in threads(child)? {
                 sched_setaffinity(Pid::from_raw(thread), &set)?;
             }
@@ -30,12 +34,24 @@ pub fn bind(bound: bool) -> std::io::Result<()> {
 
 fn threads(process: &str) -> std::io::Result<Vec<i32>> {
     std::fs::read_dir(format!("/proc/{process}/task"))?
-        .map(|thread| thread?.file_name().to_string_lossy().parse().map_err(std::io::Error::other))
+        .map(|thread| {
+            thread?
+                .file_name()
+                .to_string_lossy()
+                .parse()
+                .map_err(std::io::Error::other)
+        })
         .collect()
 }
 
 /// Raises the soft limit of open files: 500 peers need thousands of descriptors.
 pub fn allow_many_descriptors() -> std::io::Result<()> {
     let limit = getrlimit(Resource::Nofile);
-    Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })?)
+    Ok(setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: limit.maximum,
+            maximum: limit.maximum,
+        },
+    )?)
 }

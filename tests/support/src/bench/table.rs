@@ -14,22 +14,42 @@ pub type Row = (String, Vec<String>);
 
 /// A figure, the one to compare it with, and their ratio.
 pub fn compared(label: &str, figure: &str, against: &str) -> Row {
-    (label.to_owned(), vec![figure.to_owned(), against.to_owned(), format!("{figure}/{against}")])
+    (
+        label.to_owned(),
+        vec![
+            figure.to_owned(),
+            against.to_owned(),
+            format!("{figure}/{against}"),
+        ],
+    )
 }
 
 impl Table {
     pub fn new() -> Self {
-        println!("{:<34} {:>12} {:<5} ratio-to-floor", "name", "value", "unit");
+        println!(
+            "{:<34} {:>12} {:<5} ratio-to-floor",
+            "name", "value", "unit"
+        );
         Self(Vec::new())
     }
 
     /// Adds and prints one figure, and returns it.
-    pub fn figure(&mut self, name: impl Into<String>, value: f64, unit: &str, floor: Option<f64>) -> f64 {
+    pub fn figure(
+        &mut self,
+        name: impl Into<String>,
+        value: f64,
+        unit: &str,
+        floor: Option<f64>,
+    ) -> f64 {
         let name = name.into();
         let digits = if value < 100.0 { 2 } else { 0 };
         let ratio = floor.map_or_else(|| "-".to_owned(), |floor| format!("{:.2}", value / floor));
         println!("{name:<34} {value:>12.digits$} {unit:<5} {ratio}");
-        self.0.push(Figure { name, value, unit: unit.to_owned() });
+        self.0.push(Figure {
+            name,
+            value,
+            unit: unit.to_owned(),
+        });
         value
     }
 
@@ -54,9 +74,19 @@ impl Table {
 
     /// Prints the rows whose first figure this run has measured.
     pub fn markdown(&self, header: &[&str], rows: impl IntoIterator<Item = Row>) {
-        println!("\n| {} |\n|{}", header.join(" | "), "---|".repeat(header.len()));
-        for (label, names) in rows.into_iter().filter(|(_, names)| self.find(&names[0]).is_some()) {
-            let cells: Vec<_> = names.iter().map(|name| self.cell(name).unwrap_or_else(|| "-".to_owned())).collect();
+        println!(
+            "\n| {} |\n|{}",
+            header.join(" | "),
+            "---|".repeat(header.len())
+        );
+        for (label, names) in rows
+            .into_iter()
+            .filter(|(_, names)| self.find(&names[0]).is_some())
+        {
+            let cells: Vec<_> = names
+                .iter()
+                .map(|name| self.cell(name).unwrap_or_else(|| "-".to_owned()))
+                .collect();
             println!("| {label} | {} |", cells.join(" | "));
         }
     }

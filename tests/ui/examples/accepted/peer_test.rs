@@ -2,7 +2,13 @@
 use peer::Nodes as Cluster;
 use peer::prelude::*;
 
-#[peer_test(nodes = 1000, connection = "stdio", timetrap = "off", flavor = "current_thread", leaks = "fail")]
+#[peer_test(
+    nodes = 1000,
+    connection = "stdio",
+    timetrap = "off",
+    flavor = "current_thread",
+    leaks = "fail"
+)]
 async fn everything(nodes: Nodes) -> peer::Result {
     drop(nodes);
     Ok(())
@@ -18,7 +24,14 @@ async fn by_an_alias(cluster: Cluster) -> Result<(), String> {
     Ok(())
 }
 
-#[peer_test(nodes = 3, everywhere, own_dirs, retries = 1, flavor = "multi_thread", worker_threads = 2)]
+#[peer_test(
+    nodes = 3,
+    everywhere,
+    own_dirs,
+    retries = 1,
+    flavor = "multi_thread",
+    worker_threads = 2
+)]
 async fn in_all_nodes(rank: Rank) -> peer::Result<()> {
     drop(rank);
     Ok(())

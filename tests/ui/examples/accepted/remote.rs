@@ -8,7 +8,21 @@ const fn add((left, _): (u8, u8), mut right: u8) -> u8 {
 
 #[remote]
 #[allow(clippy::too_many_arguments)]
-async fn twelve(_: u8, _: u8, _: u8, _: u8, _: u8, _: u8, _: u8, _: u8, _: u8, _: u8, _: u8, _: u8) {}
+async fn twelve(
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+    _: u8,
+) {
+}
 
 #[remote]
 pub fn r#type(value: std::borrow::Cow<'static, str>) -> Result<Box<str>, String> {

@@ -21,5 +21,9 @@ const CONNECTIONS: &[&str] = &["h2::server::Connection", "h2::client::Connection
 pub const CONTAINMENTS: &[Containment] = &[
     contains(CONNECTIONS, CARRIER, Loss::Requests),
     contains(CONNECTIONS, STREAMS, Loss::Requests),
-    contains(&[SEND_RESPONSE, "h2::client::ResponseFuture"], STREAM, Loss::Requests),
+    contains(
+        &[SEND_RESPONSE, "h2::client::ResponseFuture"],
+        STREAM,
+        Loss::Requests,
+    ),
 ];

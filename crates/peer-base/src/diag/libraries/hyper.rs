@@ -25,11 +25,18 @@ pub const WITH_HANDLERS: [&str; 2] = [HTTP1_SERVER, HTTP2_STREAM];
 const SERVER_CONNECTION: &str = "hyper::server::conn::http1::Connection";
 
 pub const CONTAINMENTS: &[Containment] = &[
-    contains(&[SERVER_CONNECTION, "hyper::client::conn::http1::Connection"], DISPATCHER, Loss::Requests),
+    contains(
+        &[SERVER_CONNECTION, "hyper::client::conn::http1::Connection"],
+        DISPATCHER,
+        Loss::Requests,
+    ),
     contains(&[SERVER_CONNECTION], HTTP1_SERVER, Loss::Requests),
     contains(&["hyper::*::H2ClientFuture"], SEND_WHEN, Loss::Requests),
     Containment {
         outer: Outer::WithField(h2::SEND_RESPONSE),
-        inner: Unrecognised { loss: Loss::Requests, path: HTTP2_STREAM },
+        inner: Unrecognised {
+            loss: Loss::Requests,
+            path: HTTP2_STREAM,
+        },
     },
 ];

@@ -7,7 +7,9 @@ use std::fmt;
 /// Whether `path` equals `pattern`, in which one `*` may stand for any text.
 pub fn matches(pattern: &str, path: &str) -> bool {
     match pattern.split_once('*') {
-        Some((start, end)) => path.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
+        Some((start, end)) => path
+            .strip_prefix(start)
+            .is_some_and(|rest| rest.ends_with(end)),
         None => path == pattern,
     }
 }
@@ -41,7 +43,10 @@ impl fmt::Display for Unrecognised {
             Loss::Workers => "threads that block an async runtime may be missing",
         };
         let (path, library) = (self.path, self.path.split("::").next().unwrap_or_default());
-        write!(f, "{missing}: `peer` does not recognise this version of {library}, in which `{path}` has changed")
+        write!(
+            f,
+            "{missing}: `peer` does not recognise this version of {library}, in which `{path}` has changed"
+        )
     }
 }
 
@@ -61,8 +66,15 @@ pub enum Outer {
     WithField(&'static str),
 }
 
-pub(super) const fn contains(outer: &'static [&'static str], path: &'static str, loss: Loss) -> Containment {
-    Containment { outer: Outer::Named(outer), inner: Unrecognised { loss, path } }
+pub(super) const fn contains(
+    outer: &'static [&'static str],
+    path: &'static str,
+    loss: Loss,
+) -> Containment {
+    Containment {
+        outer: Outer::Named(outer),
+        inner: Unrecognised { loss, path },
+    }
 }
 
 #[cfg(test)]

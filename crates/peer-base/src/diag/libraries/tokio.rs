@@ -14,7 +14,11 @@ pub const TASK: &str = "tokio::runtime::task::";
 /// The functions that run tasks, which must not block.
 pub const SCHEDULERS: [&str; 2] = ["tokio::runtime::scheduler::", "tokio::task::local::"];
 /// The functions that run code which may block.
-pub const MAY_BLOCK: [&str; 3] = ["tokio::runtime::blocking::", "block_in_place", "exit_runtime"];
+pub const MAY_BLOCK: [&str; 3] = [
+    "tokio::runtime::blocking::",
+    "block_in_place",
+    "exit_runtime",
+];
 /// The functions in which idle threads park. Without them, a report only takes longer.
 pub const PARKED: [&str; 2] = ["multi_thread::park::", "blocking::pool::Inner"];
 pub const YIELD: &str = "tokio::task::yield_now";
@@ -33,8 +37,20 @@ pub const SPAWNS: [&str; 5] = [
 ];
 /// The symbols that every executable with tasks has.
 pub const WITH_TASKS: [(&str, Unrecognised); 2] = [
-    (POLL, Unrecognised { loss: Loss::Tasks, path: "tokio::runtime::task::raw::poll" }),
-    ("7runtime9scheduler", Unrecognised { loss: Loss::Workers, path: "tokio::runtime::scheduler" }),
+    (
+        POLL,
+        Unrecognised {
+            loss: Loss::Tasks,
+            path: "tokio::runtime::task::raw::poll",
+        },
+    ),
+    (
+        "7runtime9scheduler",
+        Unrecognised {
+            loss: Loss::Workers,
+            path: "tokio::runtime::scheduler",
+        },
+    ),
 ];
 
 // A task. A list of fields is a path from the type that precedes it.
@@ -118,8 +134,12 @@ pub const MEETING: [&str; 1] = ["tokio::sync::barrier::*"];
 pub const MPSC: &str = "tokio::sync::mpsc::";
 /// The functions of [`MPSC`] that wait for room in a channel.
 pub const MPSC_SENDING: [&str; 2] = ["::send", "::reserve"];
-pub const RECEIVING: [&str; 4] =
-    ["tokio::sync::mpsc::*", "tokio::sync::broadcast::*", "tokio::sync::watch::*", "tokio::signal::*"];
+pub const RECEIVING: [&str; 4] = [
+    "tokio::sync::mpsc::*",
+    "tokio::sync::broadcast::*",
+    "tokio::sync::watch::*",
+    "tokio::signal::*",
+];
 pub const NETWORKING: [&str; 1] = ["tokio::net::*"];
 pub const TICKING: [&str; 1] = ["tokio::time::interval::*"];
 
@@ -136,6 +156,17 @@ pub const SPLIT_SHARED: &str = "tokio::io::split::Inner";
 
 pub const CONTAINMENTS: &[Containment] = &[
     contains(ACQUIRERS, ACQUIRE, Loss::Waits),
-    contains(&["tokio::sync::mpsc::*::Receiver", "tokio::sync::mpsc::*::UnboundedReceiver"], RECEIVER, Loss::Waits),
-    contains(&["tokio::net::*::UdpSocket", "tokio::net::*::UnixStream"], REGISTERED, Loss::Waits),
+    contains(
+        &[
+            "tokio::sync::mpsc::*::Receiver",
+            "tokio::sync::mpsc::*::UnboundedReceiver",
+        ],
+        RECEIVER,
+        Loss::Waits,
+    ),
+    contains(
+        &["tokio::net::*::UdpSocket", "tokio::net::*::UnixStream"],
+        REGISTERED,
+        Loss::Waits,
+    ),
 ];

@@ -14,8 +14,11 @@ unsafe extern "C" {
 pub(crate) fn constructors() -> Vec<usize> {
     let (start, end) = (&raw const __init_array_start, &raw const __init_array_end);
     // SAFETY: between its bounds, the table holds one word for each constructor.
-    let table = (0..(end.addr() - start.addr()) / size_of::<usize>()).map(|at| unsafe { start.add(at).read() });
-    table.filter(|word| ![0, usize::MAX].contains(word)).collect()
+    let table = (0..(end.addr() - start.addr()) / size_of::<usize>())
+        .map(|at| unsafe { start.add(at).read() });
+    table
+        .filter(|word| ![0, usize::MAX].contains(word))
+        .collect()
 }
 
 /// Returns the build id that the linker wrote into a note section of the running executable.

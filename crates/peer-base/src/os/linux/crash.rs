@@ -37,13 +37,20 @@ thread_local! {
 static INSTALLED: AtomicBool = AtomicBool::new(false);
 
 /// The signals that a process raises itself when it crashes.
-pub const CRASH_SIGNALS: [c_int; 5] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGABRT];
+pub const CRASH_SIGNALS: [c_int; 5] = [
+    libc::SIGSEGV,
+    libc::SIGBUS,
+    libc::SIGILL,
+    libc::SIGFPE,
+    libc::SIGABRT,
+];
 
 /// The exit status of a process whose `main` panicked. The panic message already gives the source location.
 const PANICKED: c_int = 101;
 
 /// The action that each crash signal had before this module installed its handler.
-static PREVIOUS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] = [const { OnceLock::new() }; CRASH_SIGNALS.len()];
+static PREVIOUS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] =
+    [const { OnceLock::new() }; CRASH_SIGNALS.len()];
 
 /// The pid of the process whose crashes are announced to the origin. The pid tells this process apart from its forked
 /// children, which must not announce crashes.
@@ -93,7 +100,11 @@ struct HandlerStack(*mut c_void, usize);
 impl Drop for HandlerStack {
     fn drop(&mut self) {
         STACK_LOW.set(0);
-        let none = libc::stack_t { ss_sp: std::ptr::null_mut(), ss_flags: libc::SS_DISABLE, ss_size: self.1 };
+        let none = libc::stack_t {
+            ss_sp: std::ptr::null_mut(),
+            ss_flags: libc::SS_DISABLE,
+            ss_size: self.1,
+        };
         // SAFETY: the stack is disabled before it is freed, and the pointer came from `malloc`.
         unsafe {
             libc::sigaltstack(&raw const none, std::ptr::null_mut());
@@ -124,7 +135,11 @@ pub fn watch_this_thread() {
         }
         let (mut low, mut size) = (std::ptr::null_mut::<c_void>(), 0);
         if libc::pthread_attr_getstack(&raw const attributes, &raw mut low, &raw mut size) == 0 {
-            let alternative = libc::stack_t { ss_sp: stack.0, ss_flags: 0, ss_size: stack.1 };
+            let alternative = libc::stack_t {
+                ss_sp: stack.0,
+                ss_flags: 0,
+                ss_size: stack.1,
+            };
             libc::sigaltstack(&raw const alternative, std::ptr::null_mut());
             STACK_LOW.set(low as usize);
         }
@@ -139,7 +154,8 @@ unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: 
     unsafe {
         let (address, low) = ((*info).si_addr() as usize, STACK_LOW.get());
         let is_fault = matches!(signal, libc::SIGSEGV | libc::SIGBUS);
-        let overflows = is_fault && low != 0 && (low.saturating_sub(GUARD)..low + GUARD).contains(&address);
+        let overflows =
+            is_fault && low != 0 && (low.saturating_sub(GUARD)..low + GUARD).contains(&address);
         if overflows {
             let text = b"\nthread has overflowed its stack\nfatal runtime error: stack overflow, aborting\n";
             libc::write(2, text.as_ptr().cast(), text.len());
@@ -178,13 +194,23 @@ pub(super) fn own_context() -> libc::ucontext_t {
 #[cfg(target_arch = "x86_64")]
 pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
     let register = |at: c_int| context.uc_mcontext.gregs[at as usize].cast_unsigned();
-    [register(libc::REG_RIP), register(libc::REG_RSP), register(libc::REG_RBP), 0]
+    [
+        register(libc::REG_RIP),
+        register(libc::REG_RSP),
+        register(libc::REG_RBP),
+        0,
+    ]
 }
 
 /// Extracts the registers needed for unwinding from a signal context.
 #[cfg(target_arch = "aarch64")]
 pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
-    [context.uc_mcontext.pc, context.uc_mcontext.sp, context.uc_mcontext.regs[29], context.uc_mcontext.regs[30]]
+    [
+        context.uc_mcontext.pc,
+        context.uc_mcontext.sp,
+        context.uc_mcontext.regs[29],
+        context.uc_mcontext.regs[30],
+    ]
 }
 
 #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
@@ -195,27 +221,46 @@ pub(super) fn registers(_: &libc::ucontext_t) -> FrameRegisters {
 /// Asks the origin to inspect this process, and waits until it has done so. Only the first crash is announced.
 /// `registers` holds the register values at the time of the fault.
 fn announce(registers: FrameRegisters) {
-    let Some((console, _)) = CONSOLE.get().filter(|(console, before)| inode(console) == *before) else { return };
+    let Some((console, _)) = CONSOLE
+        .get()
+        .filter(|(console, before)| inode(console) == *before)
+    else {
+        return;
+    };
     // SAFETY: `getpid` has no arguments and cannot fail.
     let pid = unsafe { libc::getpid() };
-    let is_first = match WATCHED.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
-        Ok(_) => true,
-        // Another thread has already announced a crash. This thread must wait too, or it would end the process before
-        // the origin has inspected it.
-        Err(ANNOUNCED) => false,
-        Err(_) => return,
-    };
+    let is_first =
+        match WATCHED.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
+            Ok(_) => true,
+            // Another thread has already announced a crash. This thread must wait too, or it would end the process before
+            // the origin has inspected it.
+            Err(ANNOUNCED) => false,
+            Err(_) => return,
+        };
     let line = CrashNotice { registers }.line();
-    let again = libc::timespec { tv_sec: 0, tv_nsec: ANNOUNCE_AGAIN.subsec_nanos().into() };
+    let again = libc::timespec {
+        tv_sec: 0,
+        tv_nsec: ANNOUNCE_AGAIN.subsec_nanos().into(),
+    };
     for _ in 0..LOOK_AT_CRASH.as_millis() / ANNOUNCE_AGAIN.as_millis() {
         // SAFETY: the system calls get valid pointers, and are allowed in a handler.
         unsafe {
             if is_first {
                 // Write the notice in every iteration: the origin may have missed the previous one if it was split
                 // across two reads.
-                libc::write(console.as_raw_fd(), line.bytes().as_ptr().cast(), line.bytes().len());
+                libc::write(
+                    console.as_raw_fd(),
+                    line.bytes().as_ptr().cast(),
+                    line.bytes().len(),
+                );
             }
-            libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAIT, 0, &raw const again);
+            libc::syscall(
+                libc::SYS_futex,
+                IS_SEEN.as_ptr(),
+                libc::FUTEX_WAIT,
+                0,
+                &raw const again,
+            );
         }
         if IS_SEEN.load(Ordering::Acquire) != 0 {
             break;
@@ -227,7 +272,14 @@ fn announce(registers: FrameRegisters) {
 pub fn crash_is_seen() {
     IS_SEEN.store(1, Ordering::Release);
     // SAFETY: the futex word is a static, so it lives as long as the process.
-    unsafe { libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAKE, i32::MAX) };
+    unsafe {
+        libc::syscall(
+            libc::SYS_futex,
+            IS_SEEN.as_ptr(),
+            libc::FUTEX_WAKE,
+            i32::MAX,
+        )
+    };
 }
 
 /// Arranges for the origin to inspect this process when it crashes or exits with an error status.
@@ -247,7 +299,12 @@ pub fn expect_exit() {
 /// Whether a thread has announced a crash and still waits for the origin's answer. As a side effect, if no crash has
 /// been announced, this function turns off future announcements.
 pub fn has_unseen_crash() -> bool {
-    let before = WATCHED.compare_exchange(std::process::id().cast_signed(), 0, Ordering::Relaxed, Ordering::Relaxed);
+    let before = WATCHED.compare_exchange(
+        std::process::id().cast_signed(),
+        0,
+        Ordering::Relaxed,
+        Ordering::Relaxed,
+    );
     before == Err(ANNOUNCED) && IS_SEEN.load(Ordering::Acquire) == 0
 }
 

@@ -17,7 +17,9 @@ pub fn save_last_words(file: CString, output: &'static OwnedFd) {
 
 /// Writes the remaining output to the file. Runs in the signal handler.
 pub(super) fn save(signal: c_int) {
-    let Some((file, output)) = SAVED.get() else { return };
+    let Some((file, output)) = SAVED.get() else {
+        return;
+    };
     let mut slogan = *b"=erl_crash_dump:0.5\nSlogan: killed by signal 00\n";
     let end = slogan.len() - 3;
     slogan[end] += u8::try_from(signal / 10).unwrap_or_default();
@@ -26,12 +28,18 @@ pub(super) fn save(signal: c_int) {
     // SAFETY: the pointers are valid for the given lengths, and all these functions are async-signal-safe. The `output`
     // descriptor is non-blocking, and stays open as long as the process runs.
     unsafe {
-        let file = libc::open(file.as_ptr(), libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC | libc::O_CLOEXEC, 0o600);
+        let file = libc::open(
+            file.as_ptr(),
+            libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC | libc::O_CLOEXEC,
+            0o600,
+        );
         libc::write(file, slogan.as_ptr().cast::<c_void>(), slogan.len());
         // Copy at most 64 KiB, the capacity of a pipe.
         for _ in 0..128 {
             let read = libc::read(*output, buffer.as_mut_ptr().cast(), buffer.len());
-            let Ok(length @ 1..) = usize::try_from(read) else { break };
+            let Ok(length @ 1..) = usize::try_from(read) else {
+                break;
+            };
             libc::write(file, buffer.as_ptr().cast(), length);
         }
         libc::close(file);

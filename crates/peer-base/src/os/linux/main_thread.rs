@@ -14,7 +14,9 @@ impl MainThread {
     /// Whether the main thread has blocked since this snapshot. This is an estimate from the kernel's counters. Returns
     /// `true` if the counters are unavailable.
     pub fn has_waited_since(&self) -> bool {
-        self.0.zip(Sample::read()).is_none_or(|(before, now)| now.has_waited_since(before))
+        self.0
+            .zip(Sample::read())
+            .is_none_or(|(before, now)| now.has_waited_since(before))
     }
 }
 
@@ -31,7 +33,11 @@ impl Sample {
     fn read() -> Option<Self> {
         let stat = Proc::OwnTask(std::process::id()).stat().ok()?;
         let switches = Proc::Own.status().ok()?.waits()?;
-        Some(Self { state: stat.state()?, switches, major_faults: stat.number(Stat::MAJOR_FAULTS)? })
+        Some(Self {
+            state: stat.state()?,
+            switches,
+            major_faults: stat.number(Stat::MAJOR_FAULTS)?,
+        })
     }
 
     /// Whether the thread has blocked since `before`.
@@ -42,7 +48,8 @@ impl Sample {
     fn has_waited_since(self, before: Self) -> bool {
         // The kernel counts a page fault only after it completes, so add one for a thread that is waiting for the disk.
         let faults = self.major_faults + u64::from(self.state == RunState::Uninterruptible);
-        self.state == RunState::Sleeping || self.switches + before.major_faults > before.switches + faults
+        self.state == RunState::Sleeping
+            || self.switches + before.major_faults > before.switches + faults
     }
 }
 
@@ -53,9 +60,19 @@ mod tests {
 
     #[test]
     fn a_page_fault_is_not_a_wait() {
-        let before = Sample { state: Runnable, switches: 10, major_faults: 4 };
-        let has_waited =
-            |state, switches, major_faults| Sample { state, switches, major_faults }.has_waited_since(before);
+        let before = Sample {
+            state: Runnable,
+            switches: 10,
+            major_faults: 4,
+        };
+        let has_waited = |state, switches, major_faults| {
+            Sample {
+                state,
+                switches,
+                major_faults,
+            }
+            .has_waited_since(before)
+        };
         assert!(!has_waited(Runnable, 10, 4));
         assert!(!has_waited(Runnable, 12, 6));
         assert!(!has_waited(Runnable, 10, 5));

@@ -22,7 +22,11 @@ pub(super) unsafe fn segment(info: &libc::dl_phdr_info, kind: u32) -> Option<Ran
 /// # Safety
 /// `slot` is the address of an entry of the table, and `function` has the type of the function in that entry.
 pub(super) unsafe fn write_slot(slot: usize, function: usize) -> bool {
-    unsafe extern "C" fn first(info: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
+    unsafe extern "C" fn first(
+        info: *mut libc::dl_phdr_info,
+        _: usize,
+        found: *mut c_void,
+    ) -> c_int {
         // SAFETY: the loader passes a valid `info`, and `found` is the pointer that `write_slot` passed to it.
         unsafe { *found.cast() = segment(&*info, libc::PT_GNU_RELRO).unwrap_or_default() };
         // The first object is the executable.
@@ -35,7 +39,9 @@ pub(super) unsafe fn write_slot(slot: usize, function: usize) -> bool {
         let size = libc::sysconf(libc::_SC_PAGESIZE).unsigned_abs() as usize;
         // The loader has made the pages of the RELRO segment read-only, except for a partial page at its end.
         let is_protected = (relro.start / size * size..relro.end / size * size).contains(&slot);
-        let protect = |rights| !is_protected || libc::mprotect((slot / size * size) as *mut c_void, size, rights) == 0;
+        let protect = |rights| {
+            !is_protected || libc::mprotect((slot / size * size) as *mut c_void, size, rights) == 0
+        };
         let is_writable = protect(libc::PROT_READ | libc::PROT_WRITE);
         if is_writable {
             AtomicUsize::from_ptr(slot as *mut usize).store(function, Ordering::SeqCst);

@@ -41,14 +41,27 @@ static REQUEST: AtomicPtr<Copy> = AtomicPtr::new(ptr::null_mut());
 pub fn copy_process(deadline: Deadline) -> Option<ProcessCopy> {
     let others = Proc::Own.threads().filter(|tid| *tid != thread_id());
     let mut threads: Vec<_> = others.filter_map(|tid| copy_stack(tid, deadline)).collect();
-    let (maps, Fields(status)) = (Proc::Own.maps().ok()?, Proc::Own.status().unwrap_or_default());
+    let (maps, Fields(status)) = (
+        Proc::Own.maps().ok()?,
+        Proc::Own.status().unwrap_or_default(),
+    );
     let executable = Proc::Own.executable_name().unwrap_or_default();
     threads.iter_mut().for_each(|thread| thread.trim(&maps));
-    Some(ProcessCopy { threads, maps, executable, status })
+    Some(ProcessCopy {
+        threads,
+        maps,
+        executable,
+        status,
+    })
 }
 
 fn sample(registers: Registers, stack: Vec<u8>) -> ThreadSample {
-    ThreadSample { tid: None, start: registers.sp, registers, stack }
+    ThreadSample {
+        tid: None,
+        start: registers.sp,
+        registers,
+        stack,
+    }
 }
 
 /// Returns the registers of a thread, and its stack starting at the stack pointer. Returns `None` if the thread does
@@ -56,7 +69,12 @@ fn sample(registers: Registers, stack: Vec<u8>) -> ThreadSample {
 pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
     let memory = Proc::Own.memory().ok()?;
     let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
-    let copy = Copy { registers: Snapshot::default(), stack: vec![0; STACK], memory: descriptor, is_done };
+    let copy = Copy {
+        registers: Snapshot::default(),
+        stack: vec![0; STACK],
+        memory: descriptor,
+        is_done,
+    };
     let _turn = TURN.lock();
     let copy = Box::into_raw(Box::new(copy));
     TID.store(tid, Ordering::Release);
@@ -82,7 +100,9 @@ pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
             }
             std::thread::yield_now();
         }
-        let Copy { registers, stack, .. } = *Box::from_raw(copy);
+        let Copy {
+            registers, stack, ..
+        } = *Box::from_raw(copy);
         Some(sample(registers.for_unwinding(), stack))
     }
 }
@@ -110,9 +130,16 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
         if !copy.is_null() {
             let errno = *libc::__errno_location();
             (*copy).registers = Snapshot::at_signal(&*context.cast());
-            let (stack, start) =
-                (&mut (*copy).stack, libc::off_t::try_from((*copy).registers.frame[1]).unwrap_or_default());
-            let read = libc::pread((*copy).memory, stack.as_mut_ptr().cast(), stack.len(), start);
+            let (stack, start) = (
+                &mut (*copy).stack,
+                libc::off_t::try_from((*copy).registers.frame[1]).unwrap_or_default(),
+            );
+            let read = libc::pread(
+                (*copy).memory,
+                stack.as_mut_ptr().cast(),
+                stack.len(),
+                start,
+            );
             // `truncate` keeps the capacity, so it frees no memory and is safe in a signal handler.
             stack.truncate(usize::try_from(read).unwrap_or_default());
             *libc::__errno_location() = errno;
@@ -124,5 +151,8 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
 /// Returns the kernel's id of the calling thread.
 pub fn thread_id() -> u32 {
     // Uses rustix, because glibc provides `gettid` only since version 2.30.
-    rustix::thread::gettid().as_raw_nonzero().get().unsigned_abs()
+    rustix::thread::gettid()
+        .as_raw_nonzero()
+        .get()
+        .unsigned_abs()
 }

@@ -17,12 +17,16 @@ impl Snapshot {
     /// has already reset the registers to restart that system call.
     pub fn at_signal(context: &libc::ucontext_t) -> Self {
         #[cfg(target_arch = "x86_64")]
-        let call = [libc::REG_RAX, libc::REG_RDI].map(|at| context.uc_mcontext.gregs[at as usize].cast_unsigned());
+        let call = [libc::REG_RAX, libc::REG_RDI]
+            .map(|at| context.uc_mcontext.gregs[at as usize].cast_unsigned());
         #[cfg(target_arch = "aarch64")]
         let call = [8, 0].map(|at| context.uc_mcontext.regs[at]);
         #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
         let call = [0; 2];
-        Self { frame: crash::registers(context), call }
+        Self {
+            frame: crash::registers(context),
+            call,
+        }
     }
 
     /// If the thread is in the system call with the number `call`, returns the first argument of that system call.
@@ -33,7 +37,12 @@ impl Snapshot {
     pub fn for_unwinding(&self) -> Registers {
         // Ignore small and negative values, which are not addresses. On aarch64, a finished system call overwrites the
         // futex address with its result, which is a count or an error code.
-        let futex = self.argument_of(libc::SYS_futex).filter(|address| address.cast_signed() >= 4096);
-        Registers { futex, ..Registers::at_crash(self.frame) }
+        let futex = self
+            .argument_of(libc::SYS_futex)
+            .filter(|address| address.cast_signed() >= 4096);
+        Registers {
+            futex,
+            ..Registers::at_crash(self.frame)
+        }
     }
 }

@@ -19,7 +19,12 @@ use crate::util::threads::Prologue;
 
 /// The start routine of a thread. It is `C-unwind` because `pthread_exit` and `pthread_cancel` unwind through it.
 type Routine = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
-type Create = unsafe extern "C" fn(*mut libc::pthread_t, *const libc::pthread_attr_t, Routine, *mut c_void) -> c_int;
+type Create = unsafe extern "C" fn(
+    *mut libc::pthread_t,
+    *const libc::pthread_attr_t,
+    Routine,
+    *mut c_void,
+) -> c_int;
 
 const NAME: &CStr = c"pthread_create";
 
@@ -97,13 +102,25 @@ unsafe extern "C" fn create(
         OF_STD.get_or_init(|| routine);
         return libc::EAGAIN;
     }
-    let Some(create) = CREATE.get() else { return libc::EAGAIN };
-    let is_of_std = OF_STD.get().is_some_and(|of_std| ptr::fn_addr_eq(*of_std, routine));
-    let Some(prologue) = ON_SPAWN.get().filter(|_| is_of_std).and_then(|on_spawn| on_spawn()) else {
+    let Some(create) = CREATE.get() else {
+        return libc::EAGAIN;
+    };
+    let is_of_std = OF_STD
+        .get()
+        .is_some_and(|of_std| ptr::fn_addr_eq(*of_std, routine));
+    let Some(prologue) = ON_SPAWN
+        .get()
+        .filter(|_| is_of_std)
+        .and_then(|on_spawn| on_spawn())
+    else {
         // SAFETY: these are the caller's arguments.
         return unsafe { create(thread, attributes, routine, argument) };
     };
-    let launch = Box::into_raw(Box::new(Launch { prologue, routine, argument }));
+    let launch = Box::into_raw(Box::new(Launch {
+        prologue,
+        routine,
+        argument,
+    }));
     // SAFETY: `start` takes the box if the thread was created. Otherwise nothing else refers to the box.
     unsafe {
         let result = create(thread, attributes, start, launch.cast());
@@ -123,7 +140,11 @@ struct Launch {
 unsafe extern "C-unwind" fn start(launch: *mut c_void) -> *mut c_void {
     // SAFETY: `create` passes a box of this type, whose `argument` is meant for its `routine`.
     unsafe {
-        let Launch { prologue, routine, argument } = *Box::from_raw(launch.cast::<Launch>());
+        let Launch {
+            prologue,
+            routine,
+            argument,
+        } = *Box::from_raw(launch.cast::<Launch>());
         prologue();
         routine(argument)
     }
@@ -134,14 +155,29 @@ unsafe extern "C-unwind" fn start(launch: *mut c_void) -> *mut c_void {
 const REPLACED: c_int = 1;
 const UNCHANGED: c_int = 2;
 
-unsafe extern "C" fn replace_import(info: *mut libc::dl_phdr_info, _: usize, _: *mut c_void) -> c_int {
+unsafe extern "C" fn replace_import(
+    info: *mut libc::dl_phdr_info,
+    _: usize,
+    _: *mut c_void,
+) -> c_int {
     // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the executable. Each import
     // table slot holds a pointer to a function with the same type as `create`.
     unsafe {
         let base = (*info).dlpi_addr as usize;
-        let slots = segment(&*info, libc::PT_DYNAMIC).and_then(|dynamic| slots(base, dynamic.start));
+        let slots =
+            segment(&*info, libc::PT_DYNAMIC).and_then(|dynamic| slots(base, dynamic.start));
         let replace = |slot: &usize| write_slot(*slot, create as Create as usize);
-        if slots.unwrap_or_default().into_iter().filter(replace).count() > 0 { REPLACED } else { UNCHANGED }
+        if slots
+            .unwrap_or_default()
+            .into_iter()
+            .filter(replace)
+            .count()
+            > 0
+        {
+            REPLACED
+        } else {
+            UNCHANGED
+        }
     }
 }
 
@@ -153,21 +189,44 @@ unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
     // SAFETY: the dynamic section is a list of tag-value pairs that ends with the tag 0. The tables that it points to
     // are valid, since the loader has already used them.
     unsafe {
-        let entries = (0..).map(|at| (dynamic as *const [usize; 2]).add(at).read()).take_while(|[tag, _]| *tag != 0);
-        let value = |wanted| entries.clone().find(|[tag, _]| *tag == wanted).map(|[_, value]| value);
+        let entries = (0..)
+            .map(|at| (dynamic as *const [usize; 2]).add(at).read())
+            .take_while(|[tag, _]| *tag != 0);
+        let value = |wanted| {
+            entries
+                .clone()
+                .find(|[tag, _]| *tag == wanted)
+                .map(|[_, value]| value)
+        };
         // The loader has already added `base` to these addresses, unless the dynamic section is read-only.
         let address = |tag| value(tag).map(|value| if value < base { base + value } else { value });
         let table = |start, bytes| {
-            Some(slice::from_raw_parts(address(start)? as *const [u64; 3], value(bytes)? / size_of::<[u64; 3]>()))
+            Some(slice::from_raw_parts(
+                address(start)? as *const [u64; 3],
+                value(bytes)? / size_of::<[u64; 3]>(),
+            ))
         };
-        let (symbols, names) = (address(DT_SYMTAB)? as *const libc::Elf64_Sym, address(DT_STRTAB)? as *const c_char);
+        let (symbols, names) = (
+            address(DT_SYMTAB)? as *const libc::Elf64_Sym,
+            address(DT_STRTAB)? as *const c_char,
+        );
         // Skip the relative relocations, which have no symbol. They come first and make up most of the table.
-        let of_data = table(DT_RELA, DT_RELASZ).and_then(|all| all.get(value(DT_RELACOUNT).unwrap_or(0)..));
-        let relocations = of_data.into_iter().chain(table(DT_JMPREL, DT_PLTRELSZ)).flatten();
+        let of_data =
+            table(DT_RELA, DT_RELASZ).and_then(|all| all.get(value(DT_RELACOUNT).unwrap_or(0)..));
+        let relocations = of_data
+            .into_iter()
+            .chain(table(DT_JMPREL, DT_PLTRELSZ))
+            .flatten();
         let is_wanted = |[_, info, _]: &&[u64; 3]| {
             IMPORTS.contains(&(info & 0xffff_ffff))
-                && CStr::from_ptr(names.add((*symbols.add((info >> 32) as usize)).st_name as usize)) == NAME
+                && CStr::from_ptr(names.add((*symbols.add((info >> 32) as usize)).st_name as usize))
+                    == NAME
         };
-        Some(relocations.filter(is_wanted).map(|[offset, ..]| base + *offset as usize).collect())
+        Some(
+            relocations
+                .filter(is_wanted)
+                .map(|[offset, ..]| base + *offset as usize)
+                .collect(),
+        )
     }
 }

@@ -11,7 +11,9 @@ use rustix::event::{EventfdFlags, eventfd};
 /// The data of every epoll event. Events need not be told apart, since each only means that there may be work.
 const EVENT: EventData = EventData::new_u64(0);
 /// The epoll flags for incoming data. They are edge-triggered, so that new bytes wake only one thread.
-const ARRIVAL: EventFlags = EventFlags::IN.union(EventFlags::RDHUP).union(EventFlags::ET);
+const ARRIVAL: EventFlags = EventFlags::IN
+    .union(EventFlags::RDHUP)
+    .union(EventFlags::ET);
 
 /// Lets threads wait, and wakes one of them on request. The caller chooses whether the wake-up happens immediately, or
 /// when a connection has input.
@@ -25,12 +27,22 @@ pub struct Wakeups {
 impl Wakeups {
     /// Creates an instance whose first wait returns immediately. Each descriptor that the instance keeps is duplicated
     /// with `copy`, which lets the caller choose the descriptor numbers.
-    pub fn new(connection: BorrowedFd<'_>, copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>) -> io::Result<Self> {
-        let (epoll, connection) = (copy(epoll::create(CreateFlags::CLOEXEC)?.as_fd())?, copy(connection)?);
+    pub fn new(
+        connection: BorrowedFd<'_>,
+        copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>,
+    ) -> io::Result<Self> {
+        let (epoll, connection) = (
+            copy(epoll::create(CreateFlags::CLOEXEC)?.as_fd())?,
+            copy(connection)?,
+        );
         let counter = copy(eventfd(1, EventfdFlags::CLOEXEC)?.as_fd())?;
         epoll::add(&epoll, &counter, EVENT, EventFlags::IN | EventFlags::ET)?;
         epoll::add(&epoll, &connection, EVENT, EventFlags::ONESHOT)?;
-        Ok(Self { epoll, connection, counter })
+        Ok(Self {
+            epoll,
+            connection,
+            counter,
+        })
     }
 
     /// Waits for a wake-up. It may return early.
@@ -56,7 +68,12 @@ impl Wakeups {
 
     fn watch(&self, events: EventFlags) {
         // Modifying a registered descriptor allocates nothing, so it cannot fail.
-        let _ = epoll::modify(&self.epoll, &self.connection, EVENT, events | EventFlags::ONESHOT);
+        let _ = epoll::modify(
+            &self.epoll,
+            &self.connection,
+            EVENT,
+            events | EventFlags::ONESHOT,
+        );
     }
 }
 
@@ -74,7 +91,9 @@ impl Arrivals {
     /// wait.
     pub fn wait(&self, _: &TcpStream) -> io::Result<bool> {
         let mut events = [MaybeUninit::uninit()];
-        Ok(matches!(epoll::wait(&self.0, &mut events, None)?.0, &mut [event] if { event.flags } != EventFlags::IN))
+        Ok(
+            matches!(epoll::wait(&self.0, &mut events, None)?.0, &mut [event] if { event.flags } != EventFlags::IN),
+        )
     }
 
     /// Triggers another wake-up if the stream is still readable. It stays readable if a read did not consume all bytes,

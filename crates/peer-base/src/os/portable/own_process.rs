@@ -26,14 +26,21 @@ pub fn at_exit_with(run: ExitHandler) {
 }
 
 pub fn allow_debugger() -> &'static str {
-    if cfg!(target_os = "macos") { "lldb" } else { "gdb" }
+    if cfg!(target_os = "macos") {
+        "lldb"
+    } else {
+        "gdb"
+    }
 }
 
 pub fn terminal_variable() -> Option<Vec<u8>> {
     let mut name = [0_u8; 256];
     // SAFETY: `ttyname_r` writes at most `name.len()` bytes.
-    let is_terminal = unsafe { libc::ttyname_r(libc::STDIN_FILENO, name.as_mut_ptr().cast(), name.len()) } == 0;
-    let name = CStr::from_bytes_until_nul(&name).ok().filter(|_| is_terminal)?;
+    let is_terminal =
+        unsafe { libc::ttyname_r(libc::STDIN_FILENO, name.as_mut_ptr().cast(), name.len()) } == 0;
+    let name = CStr::from_bytes_until_nul(&name)
+        .ok()
+        .filter(|_| is_terminal)?;
     Some([TERMINAL.as_bytes(), b"=", name.to_bytes()].concat())
 }
 

@@ -15,12 +15,21 @@ pub struct Wakeups {
 }
 
 impl Wakeups {
-    pub fn new(_: BorrowedFd<'_>, _: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>) -> io::Result<Self> {
-        Ok(Self { is_due: Mutex::new(true), changed: Condvar::new() })
+    pub fn new(
+        _: BorrowedFd<'_>,
+        _: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>,
+    ) -> io::Result<Self> {
+        Ok(Self {
+            is_due: Mutex::new(true),
+            changed: Condvar::new(),
+        })
     }
 
     pub fn wait(&self) {
-        *self.changed.wait_while(self.is_due.lock(), |is_due| !*is_due).unwrap_or_else(PoisonError::into_inner) = false;
+        *self
+            .changed
+            .wait_while(self.is_due.lock(), |is_due| !*is_due)
+            .unwrap_or_else(PoisonError::into_inner) = false;
     }
 
     pub fn wake(&self) {

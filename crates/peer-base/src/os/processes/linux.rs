@@ -33,9 +33,25 @@ impl Seen {
     pub fn read(pid: u32) -> Option<Self> {
         let stat = Proc::Id(pid).stat().ok()?;
         let small = |field| u32::try_from(stat.number(field)?).ok();
-        let (parent, group, session) = (small(Stat::PARENT)?, small(Stat::GROUP)?, small(Stat::SESSION)?);
-        let (state, threads, started) = (stat.state()?, small(Stat::THREADS)?, stat.number(Stat::START_TIME)?);
-        Some(Self { pid, parent, group, session, state, threads, started })
+        let (parent, group, session) = (
+            small(Stat::PARENT)?,
+            small(Stat::GROUP)?,
+            small(Stat::SESSION)?,
+        );
+        let (state, threads, started) = (
+            stat.state()?,
+            small(Stat::THREADS)?,
+            stat.number(Stat::START_TIME)?,
+        );
+        Some(Self {
+            pid,
+            parent,
+            group,
+            session,
+            state,
+            threads,
+            started,
+        })
     }
 
     /// Whether the process is a zombie: it has exited, but its parent has not reaped it.
@@ -52,7 +68,12 @@ impl Seen {
     /// Whether SIGSTOP has taken effect, meaning that no thread of the process runs. A thread in an uninterruptible
     /// wait counts as stopped, since it will stop before it returns to user space.
     pub fn stands_still(&self) -> bool {
-        let still = |state| !matches!(state, RunState::Runnable | RunState::Sleeping | RunState::Other);
+        let still = |state| {
+            !matches!(
+                state,
+                RunState::Runnable | RunState::Sleeping | RunState::Other
+            )
+        };
         if self.threads <= 1 {
             return still(self.state);
         }
@@ -72,7 +93,10 @@ pub struct Activity {
 impl Activity {
     pub fn read(pid: u32) -> Option<Self> {
         let is_runnable = |stat: Stat| stat.state() == Some(RunState::Runnable);
-        Some(Self { is_runnable: thread_stats(pid).any(is_runnable), cpu_time: cpu_time(pid)? })
+        Some(Self {
+            is_runnable: thread_stats(pid).any(is_runnable),
+            cpu_time: cpu_time(pid)?,
+        })
     }
 }
 
@@ -81,40 +105,60 @@ impl Activity {
 pub fn is_exiting(pid: u32) -> bool {
     match Proc::Id(pid).stat() {
         // Check all threads, since the main thread may exit long before the others.
-        Ok(stat) => is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat)),
+        Ok(stat) => {
+            is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat))
+        }
         // These two errors mean that the process was reaped before or during the read. Any other error says nothing
         // about the process.
-        Err(error) => matches!(error.raw_os_error().map(Errno::from_raw_os_error), Some(Errno::NOENT | Errno::SRCH)),
+        Err(error) => matches!(
+            error.raw_os_error().map(Errno::from_raw_os_error),
+            Some(Errno::NOENT | Errno::SRCH)
+        ),
     }
 }
 
 /// Returns the CPU time of a process, if one of its threads is running, is ready to run, or waits for a disk.
 pub fn busy(pid: u32) -> Option<Duration> {
     thread_stats(pid)
-        .any(|stat| matches!(stat.state(), Some(RunState::Runnable | RunState::Uninterruptible)))
+        .any(|stat| {
+            matches!(
+                stat.state(),
+                Some(RunState::Runnable | RunState::Uninterruptible)
+            )
+        })
         .then(|| cpu_time(pid))?
 }
 
 fn cpu_time(pid: u32) -> Option<Duration> {
     let stat = Proc::Id(pid).stat().ok()?;
-    Some(Duration::from_millis((stat.number(Stat::USER_TIME)? + stat.number(Stat::SYSTEM_TIME)?) * 10))
+    Some(Duration::from_millis(
+        (stat.number(Stat::USER_TIME)? + stat.number(Stat::SYSTEM_TIME)?) * 10,
+    ))
 }
 
 /// Whether this process has enough free descriptors to inspect the threads of a process.
 pub fn can_inspect(pid: u32) -> bool {
     let opened = [(); 2].map(|()| Proc::Id(pid).open("task"));
-    let is_short = |error: &std::io::Error| matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE));
+    let is_short = |error: &std::io::Error| {
+        matches!(
+            Errno::from_io_error(error),
+            Some(Errno::MFILE | Errno::NFILE)
+        )
+    };
     !opened.iter().any(|file| file.as_ref().is_err_and(is_short))
 }
 
 fn thread_stats(pid: u32) -> impl Iterator<Item = Stat> {
-    Proc::Id(pid).threads().filter_map(move |tid| Proc::Task(pid, tid).stat().ok())
+    Proc::Id(pid)
+        .threads()
+        .filter_map(move |tid| Proc::Task(pid, tid).stat().ok())
 }
 
 /// Whether the thread with this `stat` file is exiting. A pending SIGKILL counts, since the kernel ends a process by
 /// making SIGKILL pending in each of its threads.
 pub fn is_thread_exiting(stat: &Stat) -> bool {
-    let [flags, pending] = [Stat::FLAGS, Stat::PENDING_SIGNALS].map(|field| stat.number(field).unwrap_or(0));
+    let [flags, pending] =
+        [Stat::FLAGS, Stat::PENDING_SIGNALS].map(|field| stat.number(field).unwrap_or(0));
     flags & EXITING != 0 || pending >> (rustix::process::Signal::KILL.as_raw() - 1) & 1 == 1
 }
 
@@ -137,13 +181,20 @@ pub fn is_debugged() -> bool {
 }
 
 pub fn is_traced(pid: u32) -> bool {
-    Proc::of(pid).status().is_ok_and(|status| status.number("TracerPid").is_some_and(|pid| pid != 0))
+    Proc::of(pid)
+        .status()
+        .is_ok_and(|status| status.number("TracerPid").is_some_and(|pid| pid != 0))
 }
 
 /// Reads the umask of this process from `/proc`. The `umask` system call is avoided, because it also changes the mask
 /// for all threads.
 pub fn own_umask() -> Option<u32> {
-    Proc::Own.status().ok()?.number_in(8, "Umask")?.try_into().ok()
+    Proc::Own
+        .status()
+        .ok()?
+        .number_in(8, "Umask")?
+        .try_into()
+        .ok()
 }
 
 /// The signals that this process ignores or handles, with bit 0 for signal 1.
@@ -154,12 +205,20 @@ pub fn changed_signals() -> Option<u64> {
 
 /// Returns the process to which a thread belongs, or `tid` itself if the thread is gone.
 pub fn of_thread(tid: u32) -> u32 {
-    Proc::Id(tid).status().ok().and_then(|status| status.number("Tgid")).map_or(tid, |pid| pid as u32)
+    Proc::Id(tid)
+        .status()
+        .ok()
+        .and_then(|status| status.number("Tgid"))
+        .map_or(tid, |pid| pid as u32)
 }
 
 /// The short name of a process; empty if it is gone.
 pub fn name(pid: u32) -> String {
-    Proc::Id(pid).text("comm").unwrap_or_default().trim_end().to_owned()
+    Proc::Id(pid)
+        .text("comm")
+        .unwrap_or_default()
+        .trim_end()
+        .to_owned()
 }
 
 /// The command line of a process; empty if it has ended.
@@ -175,10 +234,16 @@ pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
     // is 0 until the program is loaded.
     let layout = || {
         let stat = Proc::Id(pid).stat().ok()?;
-        Some((stat.number(Stat::MEMORY_SIZE)? > 0, stat.number(Stat::CODE_ADDRESS)?, stat.number(Stat::STACK_ADDRESS)?))
+        Some((
+            stat.number(Stat::MEMORY_SIZE)? > 0,
+            stat.number(Stat::CODE_ADDRESS)?,
+            stat.number(Stat::STACK_ADDRESS)?,
+        ))
     };
     let before = layout();
-    let Ok(variables) = Proc::Id(pid).strings("environ") else { return Some(Vec::new()) };
+    let Ok(variables) = Proc::Id(pid).strings("environ") else {
+        return Some(Vec::new());
+    };
     (!matches!(before, Some((true, 0, _))) && before == layout()).then_some(variables)
 }
 
@@ -191,6 +256,9 @@ pub fn executable(pid: u32) -> PathBuf {
 /// executable on disk. New processes therefore run the same version as this one.
 pub fn own_executable() -> &'static Path {
     // Under valgrind, executing `/proc/self/exe` would run valgrind's tool, so use the real path there.
-    static UNDER_VALGRIND: LazyLock<Option<PathBuf>> = LazyLock::new(|| valgrind::is_running().then(name::own_path));
-    UNDER_VALGRIND.as_deref().unwrap_or(Path::new(procfs::OWN_EXECUTABLE))
+    static UNDER_VALGRIND: LazyLock<Option<PathBuf>> =
+        LazyLock::new(|| valgrind::is_running().then(name::own_path));
+    UNDER_VALGRIND
+        .as_deref()
+        .unwrap_or(Path::new(procfs::OWN_EXECUTABLE))
 }

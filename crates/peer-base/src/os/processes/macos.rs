@@ -35,7 +35,14 @@ impl Seen {
         // SAFETY: `getsid` accepts any pid.
         let session = u32::try_from(unsafe { libc::getsid(pid.cast_signed()) }).unwrap_or_default();
         let started = info.pbi_start_tvsec * 1_000_000 + info.pbi_start_tvusec;
-        Some(Self { pid, parent: info.pbi_ppid, group: info.pbi_pgid, session, state: info.pbi_status, started })
+        Some(Self {
+            pid,
+            parent: info.pbi_ppid,
+            group: info.pbi_pgid,
+            session,
+            state: info.pbi_status,
+            started,
+        })
     }
 
     pub fn has_ended(&self) -> bool {
@@ -56,14 +63,26 @@ fn info(pid: u32) -> io::Result<libc::proc_bsdinfo> {
     // SAFETY: zeroes are valid for the struct, and the kernel writes at most `size` bytes.
     unsafe {
         let mut info: libc::proc_bsdinfo = std::mem::zeroed();
-        let read =
-            libc::proc_pidinfo(pid.cast_signed(), libc::PROC_PIDTBSDINFO, WITH_ZOMBIES, (&raw mut info).cast(), size);
-        if read == size { Ok(info) } else { Err(io::Error::last_os_error()) }
+        let read = libc::proc_pidinfo(
+            pid.cast_signed(),
+            libc::PROC_PIDTBSDINFO,
+            WITH_ZOMBIES,
+            (&raw mut info).cast(),
+            size,
+        );
+        if read == size {
+            Ok(info)
+        } else {
+            Err(io::Error::last_os_error())
+        }
     }
 }
 
 pub fn is_exiting(pid: u32) -> bool {
-    info(pid).map_or_else(|error| error.raw_os_error() == Some(libc::ESRCH), |info| info.pbi_flags & EXITING != 0)
+    info(pid).map_or_else(
+        |error| error.raw_os_error() == Some(libc::ESRCH),
+        |info| info.pbi_flags & EXITING != 0,
+    )
 }
 
 /// Always `None`, because this module does not read the states of threads.
@@ -79,9 +98,14 @@ pub fn can_inspect(_: u32) -> bool {
 pub fn all() -> impl Iterator<Item = u32> {
     let mut pids = vec![0_u32; PIDS];
     // SAFETY: `proc_listallpids` receives the size of the buffer in bytes. It returns the number of pids.
-    let count = unsafe { libc::proc_listallpids(pids.as_mut_ptr().cast(), size_of_val(&pids[..]) as c_int) };
+    let count = unsafe {
+        libc::proc_listallpids(pids.as_mut_ptr().cast(), size_of_val(&pids[..]) as c_int)
+    };
     // The kernel lists the newest process first, and includes itself with pid 0.
-    pids.into_iter().take(usize::try_from(count).unwrap_or_default()).rev().filter(|pid| *pid != 0)
+    pids.into_iter()
+        .take(usize::try_from(count).unwrap_or_default())
+        .rev()
+        .filter(|pid| *pid != 0)
 }
 
 pub fn start_time(pid: u32) -> SystemTime {
@@ -93,7 +117,11 @@ pub fn is_debugged() -> bool {
 }
 
 pub fn name(pid: u32) -> String {
-    executable(pid).file_name().unwrap_or_default().to_string_lossy().into_owned()
+    executable(pid)
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned()
 }
 
 pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
@@ -104,7 +132,9 @@ pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
     // If the `sysctl` fails, return an empty environment only if the process is exiting. Otherwise return `None`, since
     // the `sysctl` also fails during an `exec`.
-    arguments_and_environment(pid).map(|(_, environment)| environment).or_else(|| is_exiting(pid).then(Vec::new))
+    arguments_and_environment(pid)
+        .map(|(_, environment)| environment)
+        .or_else(|| is_exiting(pid).then(Vec::new))
 }
 
 type Strings = Vec<Vec<u8>>;
@@ -116,18 +146,44 @@ fn arguments_and_environment(pid: u32) -> Option<(Strings, Strings)> {
     let mut size = usize::try_from(unsafe { libc::sysconf(libc::_SC_ARG_MAX) }).ok()?;
     let mut buffer = vec![0_u8; size];
     // SAFETY: the kernel writes at most `size` bytes, and sets `size` to their number.
-    if unsafe { libc::sysctl(name.as_mut_ptr(), 3, buffer.as_mut_ptr().cast(), &raw mut size, null_mut(), 0) } != 0 {
+    if unsafe {
+        libc::sysctl(
+            name.as_mut_ptr(),
+            3,
+            buffer.as_mut_ptr().cast(),
+            &raw mut size,
+            null_mut(),
+            0,
+        )
+    } != 0
+    {
         return None;
     }
     let (count, rest) = buffer.get(..size)?.split_first_chunk()?;
-    let mut strings = rest.split(|byte| *byte == 0).skip(1).skip_while(|text| text.is_empty()).map(<[u8]>::to_vec);
-    Some((strings.by_ref().take(u32::from_ne_bytes(*count) as usize).collect(), strings.collect()))
+    let mut strings = rest
+        .split(|byte| *byte == 0)
+        .skip(1)
+        .skip_while(|text| text.is_empty())
+        .map(<[u8]>::to_vec);
+    Some((
+        strings
+            .by_ref()
+            .take(u32::from_ne_bytes(*count) as usize)
+            .collect(),
+        strings.collect(),
+    ))
 }
 
 pub fn executable(pid: u32) -> PathBuf {
     let mut path = vec![0_u8; libc::PROC_PIDPATHINFO_MAXSIZE as usize];
     // SAFETY: `proc_pidpath` receives the size of the buffer. It returns the length of the path, or 0.
-    let length = unsafe { libc::proc_pidpath(pid.cast_signed(), path.as_mut_ptr().cast(), path.len() as u32) };
+    let length = unsafe {
+        libc::proc_pidpath(
+            pid.cast_signed(),
+            path.as_mut_ptr().cast(),
+            path.len() as u32,
+        )
+    };
     path.truncate(usize::try_from(length).unwrap_or_default());
     OsString::from_vec(path).into()
 }
@@ -147,7 +203,8 @@ pub fn own_executable() -> &'static Path {
     static OWN: LazyLock<PathBuf> = LazyLock::new(|| {
         // The kernel has no path for a deleted file.
         let path = Some(executable(std::process::id())).filter(|path| !path.as_os_str().is_empty());
-        path.or_else(|| std::env::current_exe().ok()).unwrap_or_default()
+        path.or_else(|| std::env::current_exe().ok())
+            .unwrap_or_default()
     });
     &OWN
 }

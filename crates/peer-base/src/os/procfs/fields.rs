@@ -8,7 +8,10 @@ pub struct Fields(pub String);
 
 impl Fields {
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix([':', ' '])).map(str::trim_ascii)
+        self.0
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix([':', ' ']))
+            .map(str::trim_ascii)
     }
 
     /// Parses the first word of a value. Returns `None` for a word such as `unlimited`.
@@ -50,6 +53,9 @@ mod tests {
         let text = "Name:\tVmRSS: 1\nVmRSS:\t  2048 kB\noom_kills 1\noom_kill 2\nMax data size  unlimited  9  bytes\n";
         let fields = Fields(text.to_owned());
         assert_eq!(fields.bytes("VmRSS"), Some(2 << 20));
-        assert_eq!(["oom_kill", "Max data size", "Vm"].map(|name| fields.number(name)), [Some(2), None, None]);
+        assert_eq!(
+            ["oom_kill", "Max data size", "Vm"].map(|name| fields.number(name)),
+            [Some(2), None, None]
+        );
     }
 }

@@ -40,8 +40,16 @@ pub fn mappings(text: &str) -> impl Iterator<Item = Mapping<'_>> {
 fn mapping(line: &str) -> Option<Mapping<'_>> {
     let (start, rest) = line.split_once('-')?;
     let (end, rest) = rest.split_once(' ')?;
-    let (start, end) = (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
-    Some(Mapping { start, end, permissions: rest.get(..4)?, rest: rest.get(5..).unwrap_or_default() })
+    let (start, end) = (
+        u64::from_str_radix(start, 16).ok()?,
+        u64::from_str_radix(end, 16).ok()?,
+    );
+    Some(Mapping {
+        start,
+        end,
+        permissions: rest.get(..4)?,
+        rest: rest.get(5..).unwrap_or_default(),
+    })
 }
 
 #[cfg(test)]
@@ -51,11 +59,19 @@ mod tests {
     #[test]
     fn a_path_may_contain_spaces() {
         let found = mapping("55d0-55d8 r-xp 00001000 fe:01 4711   /opt/my kv (deleted)").unwrap();
-        assert_eq!((found.start, found.end, found.permissions), (0x55d0, 0x55d8, "r-xp"));
+        assert_eq!(
+            (found.start, found.end, found.permissions),
+            (0x55d0, 0x55d8, "r-xp")
+        );
         assert_eq!(
             (found.offset(), found.inode(), found.path()),
             (Some(4096), Some(4711), Some("/opt/my kv (deleted)"))
         );
-        assert_eq!(mapping("10-20 rw-p 00000000 00:00 0   [heap]").unwrap().path(), None);
+        assert_eq!(
+            mapping("10-20 rw-p 00000000 00:00 0   [heap]")
+                .unwrap()
+                .path(),
+            None
+        );
     }
 }

@@ -53,8 +53,18 @@ pub(super) fn row(line: &str) -> Option<TcpRow> {
     };
     let queued = u64::from_str_radix(fields.next()?.split_once(':')?.1, 16).ok()?;
     // Skip closed connections early, since a busy machine has thousands of them.
-    let inode = fields.nth(4)?.parse().ok().filter(|inode| *inode != 0 || state != TcpState::Unconnected)?;
-    Some(TcpRow { local: address(local)?, remote: address(remote)?, state, queued, inode })
+    let inode = fields
+        .nth(4)?
+        .parse()
+        .ok()
+        .filter(|inode| *inode != 0 || state != TcpState::Unconnected)?;
+    Some(TcpRow {
+        local: address(local)?,
+        remote: address(remote)?,
+        state,
+        queued,
+        inode,
+    })
 }
 
 /// Lists the closed connections in the table that `open` returns. `now` reads the clock.
@@ -62,12 +72,20 @@ pub(super) fn row(line: &str) -> Option<TcpRow> {
 /// A row has only an age, which the kernel computes during the `read` that returns the row. If this thread is delayed
 /// between its look at the clock and that moment, the connection seems to have closed earlier, but never later. So the
 /// latest time of several readings is the best one.
-pub(super) fn closed<R: Read>(open: impl Fn() -> io::Result<R>, now: impl Fn() -> Instant) -> Vec<Closed> {
-    let read = || open().map(|table| read_closed(table, &now)).unwrap_or_default();
+pub(super) fn closed<R: Read>(
+    open: impl Fn() -> io::Result<R>,
+    now: impl Fn() -> Instant,
+) -> Vec<Closed> {
+    let read = || {
+        open()
+            .map(|table| read_closed(table, &now))
+            .unwrap_or_default()
+    };
     let mut all: HashMap<_, _> = read().into_iter().collect();
     let readings = if all.is_empty() { 1 } else { READINGS };
     for (addresses, at) in (1..readings).flat_map(|_| read()) {
-        all.entry(addresses).and_modify(|best| *best = at.max(*best));
+        all.entry(addresses)
+            .and_modify(|best| *best = at.max(*best));
     }
     all.into_iter().collect()
 }
@@ -77,7 +95,10 @@ fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<Closed> {
     let (mut table, mut line, mut all) = (BufReader::new(table), String::new(), Vec::new());
     let mut read_at = now();
     while table.read_line(&mut line).is_ok_and(|bytes| bytes > 0) {
-        all.extend(closed_row(&line).and_then(|(addresses, age)| Some((addresses, read_at.checked_sub(age)?))));
+        all.extend(
+            closed_row(&line)
+                .and_then(|(addresses, age)| Some((addresses, read_at.checked_sub(age)?))),
+        );
         line.clear();
         if table.buffer().is_empty() {
             read_at = now();
@@ -92,16 +113,25 @@ fn closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
     let (local, remote) = (fields.next()?, fields.next()?);
     fields.next().filter(|state| *state == "06")?;
     let left = u32::from_str_radix(fields.nth(1)?.split_once(':')?.1, 16).ok()?;
-    Some(([address(local)?, address(remote)?], (TIME_WAIT + TICK).saturating_sub(TICK * left)))
+    Some((
+        [address(local)?, address(remote)?],
+        (TIME_WAIT + TICK).saturating_sub(TICK * left),
+    ))
 }
 
 /// Parses an address and port. The kernel prints the address as 32-bit words in native byte order.
 fn address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
-    let word = |at: usize| u32::from_str_radix(ip.get(8 * at..8 * at + 8)?, 16).ok().map(u32::to_ne_bytes);
+    let word = |at: usize| {
+        u32::from_str_radix(ip.get(8 * at..8 * at + 8)?, 16)
+            .ok()
+            .map(u32::to_ne_bytes)
+    };
     let ip = match ip.len() {
         8 => IpAddr::from(word(0)?),
-        _ => IpAddr::from(<[u8; 16]>::try_from([word(0)?, word(1)?, word(2)?, word(3)?].concat()).ok()?),
+        _ => IpAddr::from(
+            <[u8; 16]>::try_from([word(0)?, word(1)?, word(2)?, word(3)?].concat()).ok()?,
+        ),
     };
     Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
 }
@@ -120,10 +150,14 @@ mod tests {
 
     impl Read for SlowTable<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-            let Some(delay) = self.delays.split_off_first() else { return Ok(0) };
+            let Some(delay) = self.delays.split_off_first() else {
+                return Ok(0);
+            };
             self.clock.set(self.clock.get() + delay);
             let (port, left) = (self.delays.len(), 6001 - self.clock.get());
-            format!("1: 0100007F:1B58 0200007F:{port:04X} 06 0:0 03:{left:08X} 0 0 0 0\n").as_bytes().read(buffer)
+            format!("1: 0100007F:1B58 0200007F:{port:04X} 06 0:0 03:{left:08X} 0 0 0 0\n")
+                .as_bytes()
+                .read(buffer)
         }
     }
 
@@ -133,24 +167,49 @@ mod tests {
         let delays = [[50, 0, 50], [0, 50, 50], [50, 50, 0]];
         let open = || {
             clock.set(clock.get() + 100);
-            Ok(SlowTable { clock: &clock, delays: &delays[readings.replace(readings.get() + 1)] })
+            Ok(SlowTable {
+                clock: &clock,
+                delays: &delays[readings.replace(readings.get() + 1)],
+            })
         };
         let all = closed(open, || closed_at + TICK * clock.get());
-        assert_eq!(all.iter().map(|(_, at)| *at).collect::<Vec<_>>(), [closed_at; 3]);
+        assert_eq!(
+            all.iter().map(|(_, at)| *at).collect::<Vec<_>>(),
+            [closed_at; 3]
+        );
     }
 
     #[test]
     fn a_row_has_both_addresses_and_its_queue() {
         let line = "1: 0000000000000000FFFF00000100007F:1B58 0200007F:D2F0 08 0:1A 0:0 0 0 0 47";
-        let [local, remote] = ["[::ffff:127.0.0.1]:7000", "127.0.0.2:54000"].map(|it| it.parse().unwrap());
-        assert_eq!(row(line), Some(TcpRow { local, remote, state: TcpState::HungUp, queued: 26, inode: 47 }));
-        assert_eq!(row("1: 0100007F:1B58 0200007F:D2F0 06 0:0 0:0 0 0 0 0"), None);
+        let [local, remote] =
+            ["[::ffff:127.0.0.1]:7000", "127.0.0.2:54000"].map(|it| it.parse().unwrap());
+        assert_eq!(
+            row(line),
+            Some(TcpRow {
+                local,
+                remote,
+                state: TcpState::HungUp,
+                queued: 26,
+                inode: 47
+            })
+        );
+        assert_eq!(
+            row("1: 0100007F:1B58 0200007F:D2F0 06 0:0 0:0 0 0 0 0"),
+            None
+        );
     }
 
     #[test]
     fn the_timer_of_a_closed_connection_gives_its_age() {
-        let age =
-            |state| Some(closed_row(&format!("1: 0100007F:1B58 0200007F:D2F0 {state} 0:0 03:0000170D 0 0 0 0"))?.1);
+        let age = |state| {
+            Some(
+                closed_row(&format!(
+                    "1: 0100007F:1B58 0200007F:D2F0 {state} 0:0 03:0000170D 0 0 0 0"
+                ))?
+                .1,
+            )
+        };
         assert_eq!([age("06"), age("01")], [Some(Duration::from_secs(1)), None]);
     }
 }

@@ -25,11 +25,13 @@ pub fn reads_values(build: u128) -> bool {
 /// file.
 pub fn build_id() -> u128 {
     static ID: OnceLock<u128> = OnceLock::new();
-    let id = ID.get_or_init(|| match image::linker_id().or_else(|| std::fs::read(processes::own_executable()).ok()) {
-        Some(bytes) => hash(&bytes),
-        // The build cannot be identified, so use a random id that matches no other process. Remote calls then identify
-        // all functions by name.
-        None => UnwrapErr(SysRng).random::<u128>(),
+    let id = ID.get_or_init(|| {
+        match image::linker_id().or_else(|| std::fs::read(processes::own_executable()).ok()) {
+            Some(bytes) => hash(&bytes),
+            // The build cannot be identified, so use a random id that matches no other process. Remote calls then identify
+            // all functions by name.
+            None => UnwrapErr(SysRng).random::<u128>(),
+        }
     });
     id & !MARK_MASK | MARK
 }

@@ -39,7 +39,10 @@ impl Line {
 impl Write for Line {
     fn write_str(&mut self, text: &str) -> std::fmt::Result {
         let end = self.length + text.len();
-        self.bytes.get_mut(self.length..end).ok_or(std::fmt::Error)?.copy_from_slice(text.as_bytes());
+        self.bytes
+            .get_mut(self.length..end)
+            .ok_or(std::fmt::Error)?
+            .copy_from_slice(text.as_bytes());
         self.length = end;
         Ok(())
     }
@@ -47,7 +50,13 @@ impl Write for Line {
 
 impl CrashNotice {
     pub fn line(&self) -> Line {
-        let ([pc, sp, frame, link], mut line) = (self.registers, Line { bytes: [0; LONGEST], length: 0 });
+        let ([pc, sp, frame, link], mut line) = (
+            self.registers,
+            Line {
+                bytes: [0; LONGEST],
+                length: 0,
+            },
+        );
         // This cannot fail, since the buffer is large enough for any notice.
         let _ = writeln!(line, "{MARK}{pc:x} {sp:x} {frame:x} {link:x}");
         line
@@ -60,13 +69,22 @@ impl CrashNotice {
         if !printed.contains(&MARK.as_bytes()[0]) {
             return None;
         }
-        let start = printed.windows(MARK.len()).position(|part| part == MARK.as_bytes())?;
+        let start = printed
+            .windows(MARK.len())
+            .position(|part| part == MARK.as_bytes())?;
         let end = start + printed[start..].iter().position(|byte| *byte == b'\n')?;
         let numbers = std::str::from_utf8(&printed[start + MARK.len()..end]).ok()?;
-        let mut numbers = numbers.split(' ').map(|number| u64::from_str_radix(number, 16).ok());
+        let mut numbers = numbers
+            .split(' ')
+            .map(|number| u64::from_str_radix(number, 16).ok());
         let mut next = || numbers.next().flatten();
         // Servers of earlier releases omit the link register.
-        Some((start..end + 1, Self { registers: [next()?, next()?, next()?, next().unwrap_or_default()] }))
+        Some((
+            start..end + 1,
+            Self {
+                registers: [next()?, next()?, next()?, next().unwrap_or_default()],
+            },
+        ))
     }
 }
 
@@ -107,32 +125,72 @@ mod tests {
 
     #[test]
     fn a_notice_is_joined_wherever_it_is_split() {
-        let notice = CrashNotice { registers: [u64::MAX; 4] };
+        let notice = CrashNotice {
+            registers: [u64::MAX; 4],
+        };
         let printed = [b"\x1elistening\x1e", notice.line().bytes(), b"bye\x1epeer"].concat();
         for size in 1..=printed.len() {
             let mut joiner = NoticeJoiner::default();
-            let pieces: Vec<_> = printed.chunks(size).map(|piece| joiner.push(piece)).collect();
-            let found: Vec<_> = pieces.iter().filter_map(|piece| Some(CrashNotice::find(piece)?.1)).collect();
+            let pieces: Vec<_> = printed
+                .chunks(size)
+                .map(|piece| joiner.push(piece))
+                .collect();
+            let found: Vec<_> = pieces
+                .iter()
+                .filter_map(|piece| Some(CrashNotice::find(piece)?.1))
+                .collect();
             assert_eq!(found, [notice], "pieces of {size}");
-            assert_eq!([&pieces.concat(), joiner.rest()].concat(), printed, "pieces of {size}");
+            assert_eq!(
+                [&pieces.concat(), joiner.rest()].concat(),
+                printed,
+                "pieces of {size}"
+            );
         }
     }
 
     #[test]
     fn other_output_is_not_held_back() {
         let endless = format!("{MARK}{}", "1".repeat(LONGEST));
-        for printed in ["prompt: ", "\x1e{\"record\": 1}", "\x1epeer looks at x\n", &endless] {
-            assert_eq!(NoticeJoiner::default().push(printed.as_bytes()), printed.as_bytes());
+        for printed in [
+            "prompt: ",
+            "\x1e{\"record\": 1}",
+            "\x1epeer looks at x\n",
+            &endless,
+        ] {
+            assert_eq!(
+                NoticeJoiner::default().push(printed.as_bytes()),
+                printed.as_bytes()
+            );
         }
     }
 
     #[test]
     fn a_notice_is_found_between_other_output() {
-        let notice = CrashNotice { registers: [u64::MAX; 4] };
+        let notice = CrashNotice {
+            registers: [u64::MAX; 4],
+        };
         let printed = [b"\x1elistening\n", notice.line().bytes(), b"bye"].concat();
-        assert_eq!(CrashNotice::find(&printed), Some((11..printed.len() - 3, notice)));
-        assert_eq!(CrashNotice::find(b"\x1epeer looks at 1 2 3\n").unwrap().1.registers, [1, 2, 3, 0]);
-        let others = [&b"\x1e"[..], b"\x1epeer looks at x\n", b"peer looks at 1 2 3\n", &printed[..30]];
-        assert!(others.iter().all(|other| CrashNotice::find(other).is_none()));
+        assert_eq!(
+            CrashNotice::find(&printed),
+            Some((11..printed.len() - 3, notice))
+        );
+        assert_eq!(
+            CrashNotice::find(b"\x1epeer looks at 1 2 3\n")
+                .unwrap()
+                .1
+                .registers,
+            [1, 2, 3, 0]
+        );
+        let others = [
+            &b"\x1e"[..],
+            b"\x1epeer looks at x\n",
+            b"peer looks at 1 2 3\n",
+            &printed[..30],
+        ];
+        assert!(
+            others
+                .iter()
+                .all(|other| CrashNotice::find(other).is_none())
+        );
     }
 }

@@ -12,7 +12,10 @@ pub const SEND_QUIETLY: SendFlags = SendFlags::from_bits_retain(libc::MSG_NOSIGN
 
 /// Registers a descriptor with the I/O thread's runtime. That runtime must be the current tokio runtime.
 pub fn watch(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<OwnedFd>> {
-    #[allow(deprecated, reason = "it is sound for an `OwnedFd`, and older versions of tokio lack its replacement")]
+    #[allow(
+        deprecated,
+        reason = "it is sound for an `OwnedFd`, and older versions of tokio lack its replacement"
+    )]
     AsyncFd::with_interest(fd, interest)
 }
 
@@ -24,6 +27,12 @@ pub fn be_writable_when_sent(socket: &OwnedFd) -> bool {
     let bytes = 1_i32;
     // SAFETY: the option takes an integer of 4 bytes.
     unsafe {
-        libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, TCP_NOTSENT_LOWAT, (&raw const bytes).cast(), 4) == 0
+        libc::setsockopt(
+            socket.as_raw_fd(),
+            libc::IPPROTO_TCP,
+            TCP_NOTSENT_LOWAT,
+            (&raw const bytes).cast(),
+            4,
+        ) == 0
     }
 }

@@ -33,7 +33,9 @@ pub fn library_path(folder: &str, previous: Option<OsString>) -> OsString {
 /// Removes the portable copy from `LD_LIBRARY_PATH`, which restores the previous value for this process and its
 /// children.
 pub fn hide_variable(start: &Start) {
-    let Ok(path) = std::env::var(LIBRARY_PATH) else { return };
+    let Ok(path) = std::env::var(LIBRARY_PATH) else {
+        return;
+    };
     let (folder, previous) = path.split_once(':').unwrap_or((&path, ""));
     if folder.ends_with(PORTABLE) {
         match previous {

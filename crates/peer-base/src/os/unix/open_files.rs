@@ -19,7 +19,10 @@ const SAMPLE: usize = 16;
 /// A limit that is high enough for any keeper.
 pub const PLENTY: u64 = 1 << 20;
 
-static SOFT: Mutex<Soft> = Mutex::new(Soft { chosen: 0, known: 0 });
+static SOFT: Mutex<Soft> = Mutex::new(Soft {
+    chosen: 0,
+    known: 0,
+});
 
 /// What this process knows about its soft limit. A limit other than `known` was set by the user's code.
 struct Soft {
@@ -31,17 +34,29 @@ struct Soft {
 
 impl Soft {
     fn chosen(&self, current: u64) -> u64 {
-        if current == self.known { self.chosen } else { current }
+        if current == self.known {
+            self.chosen
+        } else {
+            current
+        }
     }
 
     /// Raises the limit from `current` towards `wanted`. `set` returns whether the kernel accepts a limit.
-    fn raise(&mut self, (current, hard): (u64, u64), wanted: u64, mut set: impl FnMut(u64) -> bool) {
+    fn raise(
+        &mut self,
+        (current, hard): (u64, u64),
+        wanted: u64,
+        mut set: impl FnMut(u64) -> bool,
+    ) {
         // Avoid the values that user code is likely to set, the hard limit and round numbers, so that such a change is
         // noticed.
         let mut limit = (wanted | 1).min(hard.saturating_sub(1));
         while limit > current {
             if set(limit) {
-                *self = Self { chosen: self.chosen(current), known: limit };
+                *self = Self {
+                    chosen: self.chosen(current),
+                    known: limit,
+                };
                 return;
             }
             // macOS refuses more than `kern.maxfilesperproc`, even if the hard limit is unlimited.
@@ -67,7 +82,10 @@ pub fn set(soft: u64) -> bool {
 /// Records the limit that this process starts with. Call it before `main`.
 pub fn record() {
     let (current, _) = limits();
-    *SOFT.lock() = Soft { chosen: current, known: current };
+    *SOFT.lock() = Soft {
+        chosen: current,
+        known: current,
+    };
 }
 
 /// Returns the limit that this process would have if this module had never raised it.
@@ -113,7 +131,10 @@ mod tests {
             (256, 256, 256..=256),
             (u64::MAX, 700, 478..=700),
         ] {
-            let mut soft = Soft { chosen: 256, known: 256 };
+            let mut soft = Soft {
+                chosen: 256,
+                known: 256,
+            };
             soft.raise((256, hard), 1024, |limit| limit <= accepted);
             assert!(expected.contains(&soft.known), "{hard}: {}", soft.known);
             assert_eq!(soft.chosen(soft.known), 256);
@@ -122,10 +143,16 @@ mod tests {
 
     #[test]
     fn a_limit_that_user_code_sets_becomes_the_chosen_one() {
-        let mut soft = Soft { chosen: 256, known: 256 };
+        let mut soft = Soft {
+            chosen: 256,
+            known: 256,
+        };
         soft.raise((256, 4096), 1024, |_| true);
         soft.raise((soft.known, 4096), PLENTY, |_| true);
-        assert_eq!([soft.known, 100, 1024, 4096].map(|current| soft.chosen(current)), [256, 100, 1024, 4096]);
+        assert_eq!(
+            [soft.known, 100, 1024, 4096].map(|current| soft.chosen(current)),
+            [256, 100, 1024, 4096]
+        );
         soft.raise((100, 4096), PLENTY, |_| true);
         assert_eq!(soft.chosen(soft.known), 100);
     }

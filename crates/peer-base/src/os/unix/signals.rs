@@ -12,7 +12,9 @@ pub fn ignore_sigpipe() {
 /// Resets signals to their default actions. `changed` is a bit set of the signals to reset, and `None` selects all
 /// signals. Without the reset, a signal that a parent such as `nohup` ignored would stay ignored in all descendants.
 pub fn reset_signals(changed: Option<u64>) {
-    for signal in (1..=64).filter(|signal| changed.is_none_or(|changed| changed >> (signal - 1) & 1 == 1)) {
+    for signal in
+        (1..=64).filter(|signal| changed.is_none_or(|changed| changed >> (signal - 1) & 1 == 1))
+    {
         // SAFETY: SIG_DFL runs no code. The C library rejects invalid signal numbers, and the signals that it reserves
         // for itself.
         unsafe { libc::signal(signal, libc::SIG_DFL) };
@@ -25,7 +27,8 @@ pub fn handles(signal: rustix::process::Signal) -> bool {
     // nothing.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
-        libc::sigaction(signal.as_raw(), std::ptr::null(), &raw mut action) == 0 && action.sa_sigaction != libc::SIG_DFL
+        libc::sigaction(signal.as_raw(), std::ptr::null(), &raw mut action) == 0
+            && action.sa_sigaction != libc::SIG_DFL
     }
 }
 
@@ -41,7 +44,11 @@ pub(crate) fn is_crash_signal(signal: i32) -> bool {
 
 /// Whether the default action of this signal dumps core.
 pub fn dumps_core(signal: i32) -> bool {
-    is_trap(signal) || matches!(signal, SIGABRT | SIGQUIT | SIGSYS | SIGTRAP | SIGXCPU | SIGXFSZ)
+    is_trap(signal)
+        || matches!(
+            signal,
+            SIGABRT | SIGQUIT | SIGSYS | SIGTRAP | SIGXCPU | SIGXFSZ
+        )
 }
 
 /// The name of a signal, without `SIG`.

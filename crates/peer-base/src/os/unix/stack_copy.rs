@@ -21,12 +21,34 @@ pub struct Registers {
 impl Registers {
     /// The inverse of [`at_crash`](Self::at_crash).
     pub fn frame(&self) -> FrameRegisters {
-        [self.pc, self.sp, self.unwind[2], if cfg!(target_arch = "aarch64") { self.unwind[0] } else { 0 }]
+        [
+            self.pc,
+            self.sp,
+            self.unwind[2],
+            if cfg!(target_arch = "aarch64") {
+                self.unwind[0]
+            } else {
+                0
+            },
+        ]
     }
 
     /// Builds the registers of a thread that is not blocked on a futex, such as a crashing thread.
     pub fn at_crash([pc, sp, frame, link]: FrameRegisters) -> Self {
-        Self { pc, sp, unwind: [if cfg!(target_arch = "aarch64") { link } else { pc }, sp, frame], futex: None }
+        Self {
+            pc,
+            sp,
+            unwind: [
+                if cfg!(target_arch = "aarch64") {
+                    link
+                } else {
+                    pc
+                },
+                sp,
+                frame,
+            ],
+            futex: None,
+        }
     }
 }
 
@@ -58,7 +80,8 @@ impl ThreadSample {
     /// Removes the copied bytes that lie beyond the end of the stack's mapping in `maps`.
     pub fn trim(&mut self, maps: &str) {
         if let Some(end) = end_of_stack(maps, self.start) {
-            self.stack.truncate(usize::try_from(end - self.start).unwrap_or(usize::MAX));
+            self.stack
+                .truncate(usize::try_from(end - self.start).unwrap_or(usize::MAX));
         }
     }
 }
@@ -67,5 +90,9 @@ impl ThreadSample {
 /// skipped, because after a stack overflow `address` lies in the guard mapping below the stack.
 pub fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
     let mut above = procfs::mappings(maps).skip_while(|mapping| mapping.end <= address);
-    Some(above.find(|mapping| mapping.permissions.starts_with('r'))?.end)
+    Some(
+        above
+            .find(|mapping| mapping.permissions.starts_with('r'))?
+            .end,
+    )
 }

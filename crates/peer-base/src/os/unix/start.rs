@@ -20,9 +20,15 @@ pub type Constructor = extern "C" fn(c_int, *mut *mut c_char, *const *const c_ch
 macro_rules! before_main {
     ($function:path) => {
         #[used]
-        #[allow(unsafe_code, reason = "the table of constructors contains functions of exactly this type")]
+        #[allow(
+            unsafe_code,
+            reason = "the table of constructors contains functions of exactly this type"
+        )]
         #[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array.00200"))]
-        #[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func,mod_init_funcs"))]
+        #[cfg_attr(
+            target_os = "macos",
+            unsafe(link_section = "__DATA,__mod_init_func,mod_init_funcs")
+        )]
         static BEFORE_MAIN: $crate::os::Constructor = {
             extern "C" fn call(
                 argc: std::ffi::c_int,
@@ -52,19 +58,36 @@ impl Start {
     ///
     /// # Safety
     /// The arguments must be those that the loader has passed to the constructor `own`.
-    pub unsafe fn new(argc: c_int, argv: *mut *mut c_char, envp: *const *const c_char, own: Constructor) -> Self {
-        let (argc, argv, envp) = if cfg!(target_env = "musl") { initial_stack() } else { (argc, argv, envp) };
-        Self { argc, argv, envp, own }
+    pub unsafe fn new(
+        argc: c_int,
+        argv: *mut *mut c_char,
+        envp: *const *const c_char,
+        own: Constructor,
+    ) -> Self {
+        let (argc, argv, envp) = if cfg!(target_env = "musl") {
+            initial_stack()
+        } else {
+            (argc, argv, envp)
+        };
+        Self {
+            argc,
+            argv,
+            envp,
+            own,
+        }
     }
 
     /// Returns the command-line arguments. With musl, `std::env::args` does not have them until `main` starts.
     pub fn args(&self) -> Vec<OsString> {
         // SAFETY: `argv` has `argc` pointers.
-        let pointers =
-            (0..usize::try_from(self.argc).unwrap_or_default()).map(|at| unsafe { self.argv.add(at).read() });
+        let pointers = (0..usize::try_from(self.argc).unwrap_or_default())
+            .map(|at| unsafe { self.argv.add(at).read() });
         // SAFETY: each pointer before the first null one is a C string.
-        let args = pointers.take_while(|arg| !arg.is_null()).map(|arg| unsafe { CStr::from_ptr(arg) });
-        args.map(|arg| OsString::from_vec(arg.to_bytes().to_vec())).collect()
+        let args = pointers
+            .take_while(|arg| !arg.is_null())
+            .map(|arg| unsafe { CStr::from_ptr(arg) });
+        args.map(|arg| OsString::from_vec(arg.to_bytes().to_vec()))
+            .collect()
     }
 
     /// Removes argument number `index` from what `std::env::args` and `main` see.
@@ -86,10 +109,16 @@ impl Start {
     /// from the current constructor. Every node needs these constructors, because they initialize the static objects of
     /// linked C++ libraries and the tables of other crates.
     pub fn run_later_constructors(&self) {
-        for address in image::constructors().into_iter().skip_while(|address| *address != self.own as usize).skip(1) {
+        for address in image::constructors()
+            .into_iter()
+            .skip_while(|address| *address != self.own as usize)
+            .skip(1)
+        {
             // SAFETY: `address` is a constructor of this executable. The loader would call it next, with the same
             // arguments.
-            unsafe { std::mem::transmute::<usize, Constructor>(address)(self.argc, self.argv, self.envp) };
+            unsafe {
+                std::mem::transmute::<usize, Constructor>(address)(self.argc, self.argv, self.envp)
+            };
         }
     }
 }
@@ -110,7 +139,11 @@ fn initial_stack() -> (c_int, *mut *mut c_char, *const *const c_char) {
         while environ.sub(count + 2).read().addr() != count {
             count += 1;
         }
-        (c_int::try_from(count).unwrap_or_default(), environ.sub(count + 1), environ.cast())
+        (
+            c_int::try_from(count).unwrap_or_default(),
+            environ.sub(count + 1),
+            environ.cast(),
+        )
     }
 }
 

@@ -50,28 +50,53 @@ pub(crate) fn draw(
     guide: Option<&mut Guide>,
     check: impl Fn(&Step) -> Result<(), BadFault>,
 ) -> Result<(Schedule, Duration), DrawError> {
-    let mut round = Round { menu, dice: Dice::new(seed.rotate_left(32)), guide };
+    let mut round = Round {
+        menu,
+        dice: Dice::new(seed.rotate_left(32)),
+        guide,
+    };
     let [is_long, is_fast, is_patient, tears, pairs, holds, ambushes] =
         [0.06, 0.3, 0.5, 0.6, 0.4, 0.5, 0.85].map(|chance| round.dice.happens(chance));
     // A trigger would disturb the timing of a pair, and another lane the writes that a recovery has to catch up with.
-    let holds = holds && !pairs && round.guide.as_ref().is_some_and(|guide| guide.knows_syncs());
+    let holds = holds
+        && !pairs
+        && round
+            .guide
+            .as_ref()
+            .is_some_and(|guide| guide.knows_syncs());
     let duration = terms.duration * if is_long { FACTOR } else { 1 };
-    let extras =
-        Extras { guide: round.guide.as_deref_mut(), lane: !pairs && !holds, ambush: ambushes && !pairs && !holds };
-    let (mut schedule, time) = (variation::draw(menu, seed, duration, extras, check)?, duration.max(SHORTEST_ROUND));
+    let extras = Extras {
+        guide: round.guide.as_deref_mut(),
+        lane: !pairs && !holds,
+        ambush: ambushes && !pairs && !holds,
+    };
+    let (mut schedule, time) = (
+        variation::draw(menu, seed, duration, extras, check)?,
+        duration.max(SHORTEST_ROUND),
+    );
     let steps = &mut schedule.steps;
     steps.retain(|step| step.at < time);
     // The functions of a custom fault may need a healthy cluster.
-    let may_add = !steps.iter().any(|step| matches!(step.action, Action::Custom(_)));
+    let may_add = !steps
+        .iter()
+        .any(|step| matches!(step.action, Action::Custom(_)));
     let timed = || steps.iter().filter(|step| step.trigger.is_none());
-    if pairs && may_add && timed().zip(timed().skip(1)).all(|(one, next)| one.end() <= next.at) {
+    if pairs
+        && may_add
+        && timed()
+            .zip(timed().skip(1))
+            .all(|(one, next)| one.end() <= next.at)
+    {
         *steps = round.with_followers(steps)?;
     }
     if holds && may_add {
         steps.extend(round.sync_triggers(steps)?);
     }
     steps.sort_by_key(|step| step.at);
-    for step in steps.iter_mut().filter(|step| tears && terms.may_tear && step.action == Action::PowerOff) {
+    for step in steps
+        .iter_mut()
+        .filter(|step| tears && terms.may_tear && step.action == Action::PowerOff)
+    {
         // A completed sync leaves nothing to tear.
         if !matches!(step.event(), Some(Event::Sync(Moment::After, _))) {
             step.action = Action::TornPowerOff(round.dice.seed());
@@ -82,7 +107,16 @@ pub(crate) fn draw(
         schedule.rest = GAPS.end;
     }
     let patience = is_patient.then(|| PATIENCE.min(terms.recovery / 3));
-    Ok((Schedule { clients: Manner { patience, pace: (is_fast || is_long).then_some(FACTOR) }, ..schedule }, time))
+    Ok((
+        Schedule {
+            clients: Manner {
+                patience,
+                pace: (is_fast || is_long).then_some(FACTOR),
+            },
+            ..schedule
+        },
+        time,
+    ))
 }
 
 impl Round<'_> {
@@ -90,12 +124,17 @@ impl Round<'_> {
     fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
         let (mut all, mut shift) = (Vec::new(), Duration::ZERO);
         for step in steps {
-            let first = Step { at: step.at + shift, ..step.clone() };
+            let first = Step {
+                at: step.at + shift,
+                ..step.clone()
+            };
             let followers = match self.nested(&first)? {
                 Some(nested) => vec![nested],
                 None => self.crashes(&first)?,
             };
-            shift += followers.last().map_or(Duration::ZERO, |last| last.end().saturating_sub(first.end()));
+            shift += followers.last().map_or(Duration::ZERO, |last| {
+                last.end().saturating_sub(first.end())
+            });
             all.extend([first].into_iter().chain(followers));
         }
         Ok(all)
@@ -103,14 +142,35 @@ impl Round<'_> {
 
     /// Chooses a fault of the test, with a chance in proportion to its weight.
     fn choose(&mut self, weight: impl Fn(&Fault) -> f64) -> Option<Fault> {
-        let mut timed = self.menu.lanes.iter().flatten().filter(|fault| fault.event.is_none());
-        timed.nth(self.dice.weighted(timed.clone().map(&weight))?).cloned()
+        let mut timed = self
+            .menu
+            .lanes
+            .iter()
+            .flatten()
+            .filter(|fault| fault.event.is_none());
+        timed
+            .nth(self.dice.weighted(timed.clone().map(&weight))?)
+            .cloned()
     }
 
     /// Draws a step that begins at `at`. It lasts as wished, unless the test has set its time.
-    fn step(&mut self, fault: &Fault, at: Duration, wish: Range<Duration>) -> Result<Step, BadFault> {
-        let lasting = fault.lasting.clone().or(self.menu.lasting.clone()).unwrap_or(wish);
-        Ok(Step { at, ..self.menu.step(&fault.clone().lasting(lasting), at, &mut self.dice)? })
+    fn step(
+        &mut self,
+        fault: &Fault,
+        at: Duration,
+        wish: Range<Duration>,
+    ) -> Result<Step, BadFault> {
+        let lasting = fault
+            .lasting
+            .clone()
+            .or(self.menu.lasting.clone())
+            .unwrap_or(wish);
+        Ok(Step {
+            at,
+            ..self
+                .menu
+                .step(&fault.clone().lasting(lasting), at, &mut self.dice)?
+        })
     }
 
     /// Returns a fault that begins during `first`. A node that is stopped and cut off runs again before it is reconnected,
@@ -119,16 +179,28 @@ impl Round<'_> {
         if first.action.ends_process() || self.dice.happens(0.15) {
             return Ok(None);
         }
-        let at = if self.dice.happens(0.7) { first.at } else { self.dice.time(&(first.at..first.end()))? };
+        let at = if self.dice.happens(0.7) {
+            first.at
+        } else {
+            self.dice.time(&(first.at..first.end()))?
+        };
         let weight = |fault: &Fault| match &fault.action {
             action if !may_follow(fault, first, at) || is_alike(action, &first.action) => 0.0,
             Action::Pause | Action::Isolate | Action::Partition => 4.0,
             _ => 1.0,
         };
-        let (Some(fault), left) = (self.choose(weight), first.end() - at) else { return Ok(None) };
-        let wish =
-            if fault.action.is_of_network() { left + SOON.end / 2..left + SOON.end } else { left / 2..left * 9 / 10 };
-        Ok(Some(Step { target: Target::Same, ..self.step(&fault, at, wish)? }))
+        let (Some(fault), left) = (self.choose(weight), first.end() - at) else {
+            return Ok(None);
+        };
+        let wish = if fault.action.is_of_network() {
+            left + SOON.end / 2..left + SOON.end
+        } else {
+            left / 2..left * 9 / 10
+        };
+        Ok(Some(Step {
+            target: Target::Same,
+            ..self.step(&fault, at, wish)?
+        }))
     }
 
     /// Returns crashes that follow `first` and each other quickly, so that a recovery reads what the last one has written.
@@ -142,8 +214,13 @@ impl Round<'_> {
                 Action::PowerOff if may_follow(fault, first, at) => 3.0,
                 _ => 0.0,
             };
-            let Some(fault) = self.choose(weight) else { break };
-            crashes.push(Step { target: Target::Same, ..self.step(&fault, at, BRIEF)? });
+            let Some(fault) = self.choose(weight) else {
+                break;
+            };
+            crashes.push(Step {
+                target: Target::Same,
+                ..self.step(&fault, at, BRIEF)?
+            });
         }
         Ok(crashes)
     }
@@ -159,11 +236,27 @@ impl Round<'_> {
             ref action => f64::from(action.is_of_network()),
         };
         for cause in steps.iter().filter(|step| step.trigger.is_none()) {
-            for at in self.dice.happens(0.3).then_some(cause.at).into_iter().chain([cause.end()]) {
+            for at in self
+                .dice
+                .happens(0.3)
+                .then_some(cause.at)
+                .into_iter()
+                .chain([cause.end()])
+            {
                 let event = self.guide.as_deref_mut().and_then(Guide::sync);
-                let Some(fault) = self.choose(weight).filter(|_| event.is_some()) else { continue };
-                let wish = if fault.action.ends_process() { BRIEF } else { LASTING };
-                triggers.push(self.step(&Fault { event, ..fault }.after(Duration::ZERO..Duration::ZERO), at, wish)?);
+                let Some(fault) = self.choose(weight).filter(|_| event.is_some()) else {
+                    continue;
+                };
+                let wish = if fault.action.ends_process() {
+                    BRIEF
+                } else {
+                    LASTING
+                };
+                triggers.push(self.step(
+                    &Fault { event, ..fault }.after(Duration::ZERO..Duration::ZERO),
+                    at,
+                    wish,
+                )?);
             }
         }
         Ok(triggers)
@@ -181,7 +274,10 @@ fn may_follow(fault: &Fault, first: &Step, at: Duration) -> bool {
         (Aim::Usual, Target::Role(_)) => true,
         _ => false,
     };
-    let adds_up = matches!(fault.action, Action::Damage { .. } | Action::Custom(_) | Action::Clock(_));
+    let adds_up = matches!(
+        fault.action,
+        Action::Damage { .. } | Action::Custom(_) | Action::Clock(_)
+    );
     can_aim && !adds_up && first.trigger.is_none()
 }
 
@@ -198,13 +294,33 @@ mod tests {
     use crate::nemesis::nodes::triggers::Sign;
 
     fn rounds(faults: &[Fault], may_tear: bool, mut guide: Option<Guide>) -> Vec<Schedule> {
-        let menu = Menu { lanes: vec![faults.to_vec()], lasting: None, gaps: None, nodes: 3 };
-        let terms = Terms { duration: Duration::from_secs(10), recovery: Duration::from_secs(30), may_tear };
-        (0..200).map(|seed| draw(&menu, seed, terms, guide.as_mut(), |_| Ok(())).unwrap().0).collect()
+        let menu = Menu {
+            lanes: vec![faults.to_vec()],
+            lasting: None,
+            gaps: None,
+            nodes: 3,
+        };
+        let terms = Terms {
+            duration: Duration::from_secs(10),
+            recovery: Duration::from_secs(30),
+            may_tear,
+        };
+        (0..200)
+            .map(|seed| {
+                draw(&menu, seed, terms, guide.as_mut(), |_| Ok(()))
+                    .unwrap()
+                    .0
+            })
+            .collect()
     }
 
     fn usual() -> [Fault; 4] {
-        [Fault::kill(), Fault::pause(), Fault::isolate(), Fault::power_off().of_all()]
+        [
+            Fault::kill(),
+            Fault::pause(),
+            Fault::isolate(),
+            Fault::power_off().of_all(),
+        ]
     }
 
     /// If this test fails, fix the code instead of updating the expected schedule.
@@ -215,30 +331,84 @@ mod tests {
             wait 85ms\nstart pause 2 for 2.418s\nwait 0ns\nisolate same node for 2.951s\n\
             wait 7ms\ntorn_power_off 802809784 all for 36ms\n\
             wait 325ms\ntorn_power_off 1706845909 same node for 288ms\nwait 1.5s\nend\n";
-        assert_eq!(Schedule { steps: round.steps[..4].to_vec(), ..round }.to_string(), pinned);
+        assert_eq!(
+            Schedule {
+                steps: round.steps[..4].to_vec(),
+                ..round
+            }
+            .to_string(),
+            pinned
+        );
     }
 
     #[test]
     fn rounds_have_each_addition_and_survive_their_file() {
         let (mut guide, mut log) = (Guide::default(), Log::default());
-        (0..2).for_each(|_| log.add(Sign::Sync(Moment::After, "vote".as_ref()), 0, Duration::ZERO));
+        (0..2).for_each(|_| {
+            log.add(
+                Sign::Sync(Moment::After, "vote".as_ref()),
+                0,
+                Duration::ZERO,
+            )
+        });
         guide.learn(&Sightings::of(log, &[]), &[]);
         let rounds = rounds(&usual(), true, Some(guide));
-        let is_nested = |pair: &[Step]| pair[1].target == Target::Same && pair[1].end() < pair[0].end();
-        assert!(rounds.iter().any(|round| round.steps.windows(2).any(is_nested)));
-        assert!(rounds.iter().flat_map(|round| &round.steps).any(Step::holds_sync));
-        assert!((1..30).contains(&rounds.iter().filter(|round| round.end().as_secs() > 35).count()));
-        rounds.into_iter().for_each(|round| assert_eq!(parse(&round.to_string(), |_| Ok(())), Ok(round)));
+        let is_nested =
+            |pair: &[Step]| pair[1].target == Target::Same && pair[1].end() < pair[0].end();
+        assert!(
+            rounds
+                .iter()
+                .any(|round| round.steps.windows(2).any(is_nested))
+        );
+        assert!(
+            rounds
+                .iter()
+                .flat_map(|round| &round.steps)
+                .any(Step::holds_sync)
+        );
+        assert!(
+            (1..30).contains(
+                &rounds
+                    .iter()
+                    .filter(|round| round.end().as_secs() > 35)
+                    .count()
+            )
+        );
+        rounds
+            .into_iter()
+            .for_each(|round| assert_eq!(parse(&round.to_string(), |_| Ok(())), Ok(round)));
     }
 
     #[test]
     fn a_round_asks_no_more_than_its_test() {
-        for round in rounds(&[Fault::pause(), Fault::power_off(), Fault::kill().of("spare")], false, None) {
+        for round in rounds(
+            &[
+                Fault::pause(),
+                Fault::power_off(),
+                Fault::kill().of("spare"),
+            ],
+            false,
+            None,
+        ) {
             assert!(!round.to_string().contains("torn"), "{round}");
-            for pair in round.steps.windows(2).filter(|pair| pair[1].action.ends_process()) {
-                assert!(!(pair[0].action.ends_process() && pair[1].at < pair[0].end()), "{round}");
-                let aimed = if pair[1].target == Target::Same { &pair[0] } else { &pair[1] };
-                assert!(pair[1].action != Action::Kill || aimed.target == Target::Role("spare".into()), "{round}");
+            for pair in round
+                .steps
+                .windows(2)
+                .filter(|pair| pair[1].action.ends_process())
+            {
+                assert!(
+                    !(pair[0].action.ends_process() && pair[1].at < pair[0].end()),
+                    "{round}"
+                );
+                let aimed = if pair[1].target == Target::Same {
+                    &pair[0]
+                } else {
+                    &pair[1]
+                };
+                assert!(
+                    pair[1].action != Action::Kill || aimed.target == Target::Role("spare".into()),
+                    "{round}"
+                );
             }
         }
     }

@@ -54,7 +54,10 @@ impl Kind {
     }
 
     fn of(injection: &Injection) -> Self {
-        Self::new(&injection.played.action, injection.roles.first().map(String::as_str))
+        Self::new(
+            &injection.played.action,
+            injection.roles.first().map(String::as_str),
+        )
     }
 }
 
@@ -73,7 +76,10 @@ struct Message {
 
 impl Message {
     fn weight(&self) -> f64 {
-        let (seldom, is_of_boot) = (self.rounds / self.lines, self.in_boots > EVERY_BOOT * self.boots);
+        let (seldom, is_of_boot) = (
+            self.rounds / self.lines,
+            self.in_boots > EVERY_BOOT * self.boots,
+        );
         self.score.weight() * self.rounds * seldom * if is_of_boot { OF_BOOT } else { 1.0 }
     }
 }
@@ -93,7 +99,10 @@ struct Score {
 
 impl Score {
     fn add(&mut self, is_new: bool) {
-        *self = Self { uses: self.uses + 1.0, news: self.news + f64::from(is_new) };
+        *self = Self {
+            uses: self.uses + 1.0,
+            news: self.news + f64::from(is_new),
+        };
     }
 
     /// Between 0 and 1. What was never used has the full weight.
@@ -117,9 +126,13 @@ impl Guide {
 
     /// Chooses the sync of a trigger. A file that was synced only once may have a random name.
     pub(in crate::nemesis) fn sync(&mut self) -> Option<Event> {
-        let recurring = self.syncs.iter_mut().filter(|(_, synced)| synced.count > 1.0);
+        let recurring = self
+            .syncs
+            .iter_mut()
+            .filter(|(_, synced)| synced.count > 1.0);
         let rank = |synced: &Synced| (synced.visits + CHOICE) * synced.count.cbrt();
-        let ((pattern, moment), synced) = recurring.min_by(|(_, one), (_, other)| rank(one).total_cmp(&rank(other)))?;
+        let ((pattern, moment), synced) =
+            recurring.min_by(|(_, one), (_, other)| rank(one).total_cmp(&rank(other)))?;
         synced.visits += CHOICE;
         Some(Event::Sync(*moment, pattern.clone()))
     }
@@ -130,16 +143,30 @@ impl Guide {
 
     /// Returns how often the message with this text has followed such a fault, for each use of that fault.
     pub(super) fn follows(&self, text: &str, fault: &Kind) -> f64 {
-        let followed = self.messages.get(text).and_then(|message| message.causes.get(fault));
-        followed.zip(self.faults.get(fault)).map_or(0.0, |(followed, score)| followed / (score.uses + 1.0))
+        let followed = self
+            .messages
+            .get(text)
+            .and_then(|message| message.causes.get(fault));
+        followed
+            .zip(self.faults.get(fault))
+            .map_or(0.0, |(followed, score)| followed / (score.uses + 1.0))
     }
 
     pub(crate) fn learn(&mut self, sightings: &Sightings, injected: &[Injection]) {
         self.fade();
         self.count(sightings, injected);
         let (mut news, mut previous) = (Vec::new(), None);
-        for Rare { text, rank, at, is_in_burst, .. } in sightings.lines.iter().filter(|line| line.follows_faults) {
-            let order = previous.filter(|_| !is_in_burst).map(|(earlier, of)| (earlier, of == rank, text));
+        for Rare {
+            text,
+            rank,
+            at,
+            is_in_burst,
+            ..
+        } in sightings.lines.iter().filter(|line| line.follows_faults)
+        {
+            let order = previous
+                .filter(|_| !is_in_burst)
+                .map(|(earlier, of)| (earlier, of == rank, text));
             if self.is_new(text) | order.is_some_and(|order| self.is_new(order)) {
                 news.push(*at);
             }
@@ -147,11 +174,22 @@ impl Guide {
         }
         for injection in injected {
             let is_new = news.iter().any(|at| may_cause(injection, *at));
-            self.faults.entry(Kind::of(injection)).or_default().add(is_new);
+            self.faults
+                .entry(Kind::of(injection))
+                .or_default()
+                .add(is_new);
             match injection.played.event().cloned() {
-                Some(Event::Line(text)) => _ = self.messages.entry(text).and_modify(|it| it.score.add(is_new)),
+                Some(Event::Line(text)) => {
+                    _ = self
+                        .messages
+                        .entry(text)
+                        .and_modify(|it| it.score.add(is_new))
+                }
                 Some(Event::Sync(moment, file)) => {
-                    _ = self.syncs.entry((file, moment)).and_modify(|it| it.visits += 1.0)
+                    _ = self
+                        .syncs
+                        .entry((file, moment))
+                        .and_modify(|it| it.visits += 1.0)
                 }
                 None => {}
             }
@@ -159,18 +197,31 @@ impl Guide {
     }
 
     fn fade(&mut self) {
-        for Message { score: Score { uses, news }, rounds, lines, boots, in_boots, causes } in
-            self.messages.values_mut()
+        for Message {
+            score: Score { uses, news },
+            rounds,
+            lines,
+            boots,
+            in_boots,
+            causes,
+        } in self.messages.values_mut()
         {
             [uses, news, rounds, lines, boots, in_boots]
                 .into_iter()
                 .chain(causes.values_mut())
                 .for_each(|count| *count *= MEMORY);
         }
-        self.messages.retain(|_, message| message.rounds > FORGOTTEN);
-        self.syncs.values_mut().flat_map(|Synced { count, visits }| [count, visits]).for_each(|count| *count *= MEMORY);
+        self.messages
+            .retain(|_, message| message.rounds > FORGOTTEN);
+        self.syncs
+            .values_mut()
+            .flat_map(|Synced { count, visits }| [count, visits])
+            .for_each(|count| *count *= MEMORY);
         self.syncs.retain(|_, synced| synced.count > FORGOTTEN);
-        self.faults.values_mut().flat_map(|Score { uses, news }| [uses, news]).for_each(|count| *count *= MEMORY);
+        self.faults
+            .values_mut()
+            .flat_map(|Score { uses, news }| [uses, news])
+            .for_each(|count| *count *= MEMORY);
     }
 
     /// Adds the rare lines and the syncs of a round to the candidates.
@@ -195,10 +246,14 @@ impl Guide {
         }
         let mut seen = HashSet::new();
         for Rare { text, at, .. } in &sightings.lines {
-            let Some(message) = self.messages.get_mut(text) else { continue };
+            let Some(message) = self.messages.get_mut(text) else {
+                continue;
+            };
             message.rounds += f64::from(seen.insert(text));
             message.lines += 1.0;
-            let causes = injected.iter().filter(|it| it.played.trigger.is_none() && may_cause(it, *at));
+            let causes = injected
+                .iter()
+                .filter(|it| it.played.trigger.is_none() && may_cause(it, *at));
             causes.for_each(|cause| *message.causes.entry(Kind::of(cause)).or_default() += 1.0);
         }
     }
@@ -225,10 +280,19 @@ mod tests {
     }
 
     /// Each line begins with its time in milliseconds. All are of the node with this rank, and the faults hit rank 0.
-    fn learn(guide: &mut Guide, rank: usize, lines: impl IntoIterator<Item: ToString>, injected: &[Injection]) {
+    fn learn(
+        guide: &mut Guide,
+        rank: usize,
+        lines: impl IntoIterator<Item: ToString>,
+        injected: &[Injection],
+    ) {
         let mut log = Log::default();
         for line in lines.into_iter().map(|line| line.to_string()) {
-            log.add(Sign::Line(&line), rank, Duration::from_millis(line.split(' ').next().unwrap().parse().unwrap()));
+            log.add(
+                Sign::Line(&line),
+                rank,
+                Duration::from_millis(line.split(' ').next().unwrap().parse().unwrap()),
+            );
         }
         guide.learn(&Sightings::of(log, injected), injected);
     }
@@ -243,25 +307,53 @@ mod tests {
         ];
         let frequent = (1800..1900).map(|at| format!("{at} INFO served a request for {at} bytes"));
         let mut guide = Guide::default();
-        learn(&mut guide, 0, frequent.chain(rare.map(String::from)), &[injection("kill 0 for 1s", 1)]);
-        assert_eq!(Vec::from_iter(guide.messages.keys()), ["Won election for term"]);
+        learn(
+            &mut guide,
+            0,
+            frequent.chain(rare.map(String::from)),
+            &[injection("kill 0 for 1s", 1)],
+        );
+        assert_eq!(
+            Vec::from_iter(guide.messages.keys()),
+            ["Won election for term"]
+        );
     }
 
     #[test]
     fn each_state_is_a_message_of_its_own() {
-        let (mut guide, states) = (Guide::default(), ["follower", "pre-candidate", "candidate", "leader"]);
-        learn(&mut guide, 0, states.map(|it| format!("1100 became {it} at term 2")), &[injection("pause 0 for 1s", 1)]);
-        assert!(guide.messages.contains_key("became leader at term"), "{:?}", guide.messages.keys());
+        let (mut guide, states) = (
+            Guide::default(),
+            ["follower", "pre-candidate", "candidate", "leader"],
+        );
+        learn(
+            &mut guide,
+            0,
+            states.map(|it| format!("1100 became {it} at term 2")),
+            &[injection("pause 0 for 1s", 1)],
+        );
+        assert!(
+            guide.messages.contains_key("became leader at term"),
+            "{:?}",
+            guide.messages.keys()
+        );
     }
 
     #[test]
     fn the_lines_of_every_boot_rank_last() {
-        let (mut guide, injected) = (Guide::default(), [1, 5].map(|second| injection("kill 0 for 1s", second)));
-        let lines =
-            ["2000 listening on a port", "6000 listening on a port", "6100 installing a snapshot", "6101 done with it"];
+        let (mut guide, injected) = (
+            Guide::default(),
+            [1, 5].map(|second| injection("kill 0 for 1s", second)),
+        );
+        let lines = [
+            "2000 listening on a port",
+            "6000 listening on a port",
+            "6100 installing a snapshot",
+            "6101 done with it",
+        ];
         learn(&mut guide, 0, lines, &injected);
         assert!(
-            guide.messages["installing a snapshot"].weight() > 100.0 * guide.messages["listening on a port"].weight()
+            guide.messages["installing a snapshot"].weight()
+                > 100.0 * guide.messages["listening on a port"].weight()
         );
     }
 
@@ -273,15 +365,34 @@ mod tests {
         }
         guide.learn(&Sightings::of(log, &[]), &[]);
         let visits = [(); 5].map(|()| guide.sync().unwrap().to_string().replace('"', ""));
-        assert_eq!(visits, ["syncing snap.*", "synced snap.*", "syncing log", "synced log", "syncing snap.*"]);
+        assert_eq!(
+            visits,
+            [
+                "syncing snap.*",
+                "synced snap.*",
+                "syncing log",
+                "synced log",
+                "syncing snap.*"
+            ]
+        );
     }
 
     #[test]
     fn what_leads_to_new_messages_or_orders_gains_weight() {
         let mut guide = Guide::default();
-        let injected = [injection("kill 0 for 1s", 1), injection("pause it for 1s when \"lost the leader\"", 5)];
-        for later in [["elected a leader", "took a snapshot"], ["took a snapshot", "elected a leader"]] {
-            let lines = ["1100 lost the leader".to_owned(), format!("5100 {}", later[0]), format!("5200 {}", later[1])];
+        let injected = [
+            injection("kill 0 for 1s", 1),
+            injection("pause it for 1s when \"lost the leader\"", 5),
+        ];
+        for later in [
+            ["elected a leader", "took a snapshot"],
+            ["took a snapshot", "elected a leader"],
+        ] {
+            let lines = [
+                "1100 lost the leader".to_owned(),
+                format!("5100 {}", later[0]),
+                format!("5200 {}", later[1]),
+            ];
             learn(&mut guide, 0, lines, &injected);
         }
         assert!(
@@ -289,20 +400,38 @@ mod tests {
                 && guide.weight(&Kind::new(&Action::Kill, None)) < 0.7
         );
         learn(&mut guide, 0, ["1100 lost the leader"], &injected);
-        assert!(guide.messages["lost the leader"].score.weight() < guide.messages["took a snapshot"].score.weight());
+        assert!(
+            guide.messages["lost the leader"].score.weight()
+                < guide.messages["took a snapshot"].score.weight()
+        );
     }
 
     #[test]
     fn a_message_that_is_seldom_in_its_round_is_preferred_and_its_fault_is_known() {
-        let (mut guide, injected) = (Guide::default(), [injection("kill 0 for 1s", 1), injection("pause 0 for 1s", 5)]);
+        let (mut guide, injected) = (
+            Guide::default(),
+            [
+                injection("kill 0 for 1s", 1),
+                injection("pause 0 for 1s", 5),
+            ],
+        );
         learn(
             &mut guide,
             1,
-            ["1100 lost a peer", "1200 lost a peer", "1300 lost a peer", "5100 won an election"],
+            [
+                "1100 lost a peer",
+                "1200 lost a peer",
+                "1300 lost a peer",
+                "5100 won an election",
+            ],
             &injected,
         );
-        assert!(guide.messages["won an election"].weight() > 2.0 * guide.messages["lost a peer"].weight());
-        let follows = [Action::Kill, Action::Pause].map(|it| guide.follows("won an election", &Kind::new(&it, None)));
+        assert!(
+            guide.messages["won an election"].weight()
+                > 2.0 * guide.messages["lost a peer"].weight()
+        );
+        let follows = [Action::Kill, Action::Pause]
+            .map(|it| guide.follows("won an election", &Kind::new(&it, None)));
         assert_eq!(follows, [0.0, 0.5]);
         (0..100).for_each(|_| learn(&mut guide, 0, [""; 0], &injected));
         assert_eq!(guide.text(&mut Dice::new(7)), None);

@@ -58,21 +58,40 @@ impl Menu {
         // The first lane uses the seed itself, so that another lane does not change it.
         let dice = |lane: usize| Dice::new(seed.wrapping_add((lane as u64) << 32));
         let (mut steps, mut total) = (Vec::new(), Duration::ZERO);
-        for (number, fault) in self.lanes.iter().flatten().filter(|fault| fault.event.is_some()).enumerate() {
+        for (number, fault) in self
+            .lanes
+            .iter()
+            .flatten()
+            .filter(|fault| fault.event.is_some())
+            .enumerate()
+        {
             let armed = self.armings(fault, dice(self.lanes.len() + number), duration, &check)?;
             steps.extend(armed.into_iter().map(|step| (step, None)));
         }
-        let only_triggers = |lane: &&Vec<Fault>| !lane.is_empty() && lane.iter().all(|fault| fault.event.is_some());
+        let only_triggers =
+            |lane: &&Vec<Fault>| !lane.is_empty() && lane.iter().all(|fault| fault.event.is_some());
         let has_lanes = self.lanes.len() - self.lanes.iter().filter(only_triggers).count() > 1;
         for (lane, faults) in self.lanes.iter().enumerate() {
-            let timed: Vec<_> = faults.iter().filter(|fault| fault.event.is_none()).cloned().collect();
+            let timed: Vec<_> = faults
+                .iter()
+                .filter(|fault| fault.event.is_none())
+                .cloned()
+                .collect();
             let drawn = self.lane(&timed, dice(lane), duration, &check)?;
             total = total.max(drawn.end() + drawn.rest);
-            steps.extend(drawn.steps.into_iter().map(|step| (step, has_lanes.then_some(lane))));
+            steps.extend(
+                drawn
+                    .steps
+                    .into_iter()
+                    .map(|step| (step, has_lanes.then_some(lane))),
+            );
         }
         steps.sort_by_key(|(step, _)| step.at);
         let (steps, lanes) = steps.into_iter().unzip();
-        let mut schedule = Schedule { steps, ..Schedule::default() };
+        let mut schedule = Schedule {
+            steps,
+            ..Schedule::default()
+        };
         schedule.rest = total - schedule.end();
         Ok((schedule, lanes))
     }
@@ -82,7 +101,11 @@ impl Menu {
     }
 
     fn lasting(&self, fault: &Fault) -> Range<Duration> {
-        fault.lasting.clone().or(self.lasting.clone()).unwrap_or(LASTING)
+        fault
+            .lasting
+            .clone()
+            .or(self.lasting.clone())
+            .unwrap_or(LASTING)
     }
 
     /// Fails if the fault is invalid, or could hit a node that cannot take it. The result is the same for every seed.
@@ -94,11 +117,19 @@ impl Menu {
     ) -> Result<(), DrawError> {
         let checked = self.step(fault, Duration::ZERO, dice).and_then(|step| {
             let is_random = matches!(step.target, Target::Ranks(_)) && step.action != Action::Ring;
-            let alone = |rank| Step { target: Target::Ranks(vec![rank]), ..step.clone() };
+            let alone = |rank| Step {
+                target: Target::Ranks(vec![rank]),
+                ..step.clone()
+            };
             check(&step)?;
-            (0..self.nodes).filter(|_| is_random).try_for_each(|rank| check(&alone(rank)))
+            (0..self.nodes)
+                .filter(|_| is_random)
+                .try_for_each(|rank| check(&alone(rank)))
         });
-        checked.map_err(|why| DrawError::Fault { name: fault.action.configured(), why })
+        checked.map_err(|why| DrawError::Fault {
+            name: fault.action.configured(),
+            why,
+        })
     }
 
     /// Generates the steps of a trigger. It is armed at the start, and again after each gap and duration.
@@ -113,7 +144,10 @@ impl Menu {
         let (mut steps, mut at) = (Vec::new(), Duration::ZERO);
         while steps.is_empty() || at < duration {
             for _ in 0..=dice.below(IN_A_ROW) {
-                steps.push(Step { at, ..self.step(fault, at, &mut dice)? });
+                steps.push(Step {
+                    at,
+                    ..self.step(fault, at, &mut dice)?
+                });
             }
             if steps.len() > MOST {
                 return Err(DrawError::TooMany);
@@ -134,15 +168,26 @@ impl Menu {
     ) -> Result<Schedule, DrawError> {
         // Validate every fault first, so that an invalid fault is rejected with any seed, even if the schedule would
         // omit it.
-        faults.iter().try_for_each(|fault| self.validate(fault, &mut dice, &check))?;
-        let (mut schedule, mut round) = (Schedule { rest: duration, ..Schedule::default() }, Vec::new());
+        faults
+            .iter()
+            .try_for_each(|fault| self.validate(fault, &mut dice, &check))?;
+        let (mut schedule, mut round) = (
+            Schedule {
+                rest: duration,
+                ..Schedule::default()
+            },
+            Vec::new(),
+        );
         while !faults.is_empty() {
             if round.is_empty() {
                 round.extend(faults);
             }
             let now = schedule.steps.last().map(Step::end).unwrap_or_default();
             let step = self.step(dice.take(&mut round), now, &mut dice)?;
-            let rest = schedule.rest.checked_sub(step.end() - now).filter(|rest| *rest >= self.gaps().start);
+            let rest = schedule
+                .rest
+                .checked_sub(step.end() - now)
+                .filter(|rest| *rest >= self.gaps().start);
             // Always complete the first round, so that a test cannot pass without running each of its faults.
             if rest.is_none() && schedule.steps.len() >= faults.len() {
                 break;
@@ -157,38 +202,72 @@ impl Menu {
     }
 
     /// Generates a step that begins one gap after `now`.
-    pub(in crate::nemesis) fn step(&self, fault: &Fault, now: Duration, dice: &mut Dice) -> Result<Step, BadFault> {
+    pub(in crate::nemesis) fn step(
+        &self,
+        fault: &Fault,
+        now: Duration,
+        dice: &mut Dice,
+    ) -> Result<Step, BadFault> {
         let target = match (&fault.aim, fault.action == Action::Ring) {
             (Aim::Fixed(Target::All), true) => dice.order(self.nodes),
-            (_, true) => return Err(BadFault::Rule("a ring consists of all nodes, so it takes no target")),
+            (_, true) => {
+                return Err(BadFault::Rule(
+                    "a ring consists of all nodes, so it takes no target",
+                ));
+            }
             (Aim::Fixed(target), _) => target.clone(),
             (Aim::Any(count), _) => dice.ranks(*count, self.nodes)?,
             (Aim::Usual, _) if fault.event.is_some() => Target::Source,
-            (Aim::Usual, _) if fault.action == Action::Partition => dice.ranks((self.nodes / 2).max(1), self.nodes)?,
+            (Aim::Usual, _) if fault.action == Action::Partition => {
+                dice.ranks((self.nodes / 2).max(1), self.nodes)?
+            }
             (Aim::Usual | Aim::Preferably(_), _) => dice.ranks(1, self.nodes)?,
         };
         let holders = match (&fault.aim, &target) {
-            (Aim::Preferably(role), Target::Ranks(ranks)) => vec![Holder { role: role.clone(), rank: ranks[0] }],
+            (Aim::Preferably(role), Target::Ranks(ranks)) => vec![Holder {
+                role: role.clone(),
+                rank: ranks[0],
+            }],
             _ => Vec::new(),
         };
         let (wait, lasting) = (dice.time(&self.gaps())?, dice.time(&self.lasting(fault))?);
         let action = match fault.action.clone() {
             _ if fault.stops_node && fault.custom.is_none() => {
-                return Err(BadFault::Rule("only `Fault::custom(..)` takes `stops_node()`"));
+                return Err(BadFault::Rule(
+                    "only `Fault::custom(..)` takes `stops_node()`",
+                ));
             }
             Action::PowerOff if fault.is_torn => Action::TornPowerOff(dice.seed()),
-            _ if fault.is_torn => return Err(BadFault::Rule("only `Fault::power_off()` can be `torn()`")),
-            Action::Damage { harm, pattern, .. } => Action::Damage { harm, seed: dice.seed(), pattern },
+            _ if fault.is_torn => {
+                return Err(BadFault::Rule("only `Fault::power_off()` can be `torn()`"));
+            }
+            Action::Damage { harm, pattern, .. } => Action::Damage {
+                harm,
+                seed: dice.seed(),
+                pattern,
+            },
             action => action,
         };
         let trigger = match (&fault.event, &fault.delay) {
-            (Some(event), delay) => {
-                Some(Trigger { event: event.clone(), delay: dice.time(delay.as_ref().unwrap_or(&DELAY))? })
+            (Some(event), delay) => Some(Trigger {
+                event: event.clone(),
+                delay: dice.time(delay.as_ref().unwrap_or(&DELAY))?,
+            }),
+            (None, Some(_)) => {
+                return Err(BadFault::Rule(
+                    "`after(..)` needs `when(..)` or `when_synced(..)`",
+                ));
             }
-            (None, Some(_)) => return Err(BadFault::Rule("`after(..)` needs `when(..)` or `when_synced(..)`")),
             (None, None) => None,
         };
-        Ok(Step { at: now + wait, action, target, lasting, trigger, holders })
+        Ok(Step {
+            at: now + wait,
+            action,
+            target,
+            lasting,
+            trigger,
+            holders,
+        })
     }
 }
 
@@ -197,12 +276,25 @@ mod tests {
     use super::*;
     use crate::nemesis::file::parse;
 
-    fn drawn_beside(seed: u64, seconds: u64, beside: Vec<Vec<Fault>>) -> (Schedule, Vec<Option<usize>>) {
+    fn drawn_beside(
+        seed: u64,
+        seconds: u64,
+        beside: Vec<Vec<Fault>>,
+    ) -> (Schedule, Vec<Option<usize>>) {
         let [one, two, three] = [1, 2, 3].map(Duration::from_secs);
-        let faults = vec![Fault::isolate().of("leader"), Fault::partition(), Fault::kill().lasting(one..one)];
-        let menu =
-            Menu { lanes: [vec![faults], beside].concat(), lasting: Some(one..three), gaps: Some(one..two), nodes: 5 };
-        menu.draw(seed, Duration::from_secs(seconds), |_| Ok(())).unwrap()
+        let faults = vec![
+            Fault::isolate().of("leader"),
+            Fault::partition(),
+            Fault::kill().lasting(one..one),
+        ];
+        let menu = Menu {
+            lanes: [vec![faults], beside].concat(),
+            lasting: Some(one..three),
+            gaps: Some(one..two),
+            nodes: 5,
+        };
+        menu.draw(seed, Duration::from_secs(seconds), |_| Ok(()))
+            .unwrap()
     }
 
     fn drawn(seed: u64, seconds: u64) -> Schedule {
@@ -211,7 +303,10 @@ mod tests {
 
     fn other_lanes() -> Vec<Vec<Fault>> {
         let leave = Fault::custom("leave", async |_| Ok(()), async |_| Ok(()));
-        vec![vec![Fault::ring(), Fault::flip_bit("*.Log")], vec![leave.of_any(2), Fault::truncate("a b")]]
+        vec![
+            vec![Fault::ring(), Fault::flip_bit("*.Log")],
+            vec![leave.of_any(2), Fault::truncate("a b")],
+        ]
     }
 
     /// Users save seeds to reproduce failures. If this test fails, fix the code instead of updating the expected
@@ -254,7 +349,10 @@ mod tests {
     }
 
     fn triggers() -> Vec<Vec<Fault>> {
-        vec![vec![Fault::partition().when("Won"), Fault::kill().of_any(2).when_synced("wal/*")]]
+        vec![vec![
+            Fault::partition().when("Won"),
+            Fault::kill().of_any(2).when_synced("wal/*"),
+        ]]
     }
 
     /// If this test fails, fix the code instead of updating the expected schedule.
@@ -274,9 +372,18 @@ mod tests {
     fn triggers_leave_the_lanes_as_they_are_and_survive_their_file() {
         for seed in 0..100 {
             let (schedule, lanes) = drawn_beside(seed, 15, triggers());
-            assert!(schedule.steps.iter().filter(|step| step.trigger.is_none()).eq(&drawn(seed, 15).steps));
+            assert!(
+                schedule
+                    .steps
+                    .iter()
+                    .filter(|step| step.trigger.is_none())
+                    .eq(&drawn(seed, 15).steps)
+            );
             assert!(lanes.iter().all(Option::is_none));
-            assert_eq!((schedule.steps[0].at, &schedule.steps[0].target), (Duration::ZERO, &Target::Source));
+            assert_eq!(
+                (schedule.steps[0].at, &schedule.steps[0].target),
+                (Duration::ZERO, &Target::Source)
+            );
             assert_eq!(schedule.end() + schedule.rest, Duration::from_secs(15));
             assert_eq!(parse(&schedule.to_string(), |_| Ok(())), Ok(schedule));
         }
@@ -286,10 +393,20 @@ mod tests {
     fn lanes_are_independent_and_survive_their_file() {
         for seed in 0..100 {
             let (schedule, lanes) = drawn_beside(seed, 15, other_lanes());
-            let of_lane =
-                |lane| schedule.steps.iter().zip(&lanes).filter(move |(_, it)| **it == Some(lane)).map(|it| it.0);
+            let of_lane = |lane| {
+                schedule
+                    .steps
+                    .iter()
+                    .zip(&lanes)
+                    .filter(move |(_, it)| **it == Some(lane))
+                    .map(|it| it.0)
+            };
             assert!(of_lane(0).eq(&drawn(seed, 15).steps));
-            assert!(of_lane(1).zip(of_lane(1).skip(1)).all(|(one, next)| one.end() < next.at));
+            assert!(
+                of_lane(1)
+                    .zip(of_lane(1).skip(1))
+                    .all(|(one, next)| one.end() < next.at)
+            );
             assert!(schedule.has_overlaps());
             assert_eq!(schedule.end() + schedule.rest, Duration::from_secs(15));
             assert_eq!(parse(&schedule.to_string(), |_| Ok(())), Ok(schedule));

@@ -55,7 +55,11 @@ pub(crate) struct Job {
 
 impl Job {
     pub(crate) fn label(&self) -> String {
-        let (kind, all) = if self.is_probe { ("try", PROBES.len()) } else { ("measurement", MEASUREMENTS) };
+        let (kind, all) = if self.is_probe {
+            ("try", PROBES.len())
+        } else {
+            ("measurement", MEASUREMENTS)
+        };
         format!("{}, {kind} {} of {all}", self.schedule.brief(), self.number)
     }
 }
@@ -95,18 +99,34 @@ impl Shrinker {
     /// `suspects` are the faults of `planned` that began before its failure. The others are dropped without a run.
     pub(crate) fn new(planned: &Schedule, suspects: &[Injection], timing: Timing) -> Self {
         let (mut whole, mut delays) = (planned.clone(), BTreeMap::new());
-        for Injection { index, played, began, healed, .. } in suspects {
+        for Injection {
+            index,
+            played,
+            began,
+            healed,
+            ..
+        } in suspects
+        {
             whole.steps[*index] = played.clone();
             let took = healed.map_or(played.lasting, |healed| healed - *began);
-            delays.insert(*index, took.saturating_sub(played.end() - played.at) + timing.recovery);
+            delays.insert(
+                *index,
+                took.saturating_sub(played.end() - played.at) + timing.recovery,
+            );
         }
         Self {
             longest: LONGEST.min(timing.room / 2),
-            best: Part { steps: delays.keys().copied().collect(), has_manner: whole.clients != Manner::default() },
+            best: Part {
+                steps: delays.keys().copied().collect(),
+                has_manner: whole.clients != Manner::default(),
+            },
             recent: suspects.iter().rev().map(|it| it.index).collect(),
             probed: BTreeMap::new(),
             open_probes: 0,
-            rate: Rate { passes: whole.repeat.unwrap_or(1), ..Rate::default() },
+            rate: Rate {
+                passes: whole.repeat.unwrap_or(1),
+                ..Rate::default()
+            },
             whole,
             delays,
         }
@@ -116,10 +136,23 @@ impl Shrinker {
     pub(crate) fn next(&self, may_probe: bool) -> Option<Job> {
         if let Some((part, tries)) = may_probe.then(|| self.next_probe()).flatten() {
             let schedule = self.schedule(&part, PROBES[tries].min(self.most_passes(&part)));
-            return Some(Job { schedule, is_probe: true, number: tries + 1, part });
+            return Some(Job {
+                schedule,
+                is_probe: true,
+                number: tries + 1,
+                part,
+            });
         }
-        let (schedule, number) = (self.schedule(&self.best, self.rate.passes), self.rate.begun + 1);
-        (number <= MEASUREMENTS).then(|| Job { schedule, is_probe: false, number, part: self.best.clone() })
+        let (schedule, number) = (
+            self.schedule(&self.best, self.rate.passes),
+            self.rate.begun + 1,
+        );
+        (number <= MEASUREMENTS).then(|| Job {
+            schedule,
+            is_probe: false,
+            number,
+            part: self.best.clone(),
+        })
     }
 
     pub(crate) fn begin(&mut self, job: &Job) {
@@ -132,20 +165,41 @@ impl Shrinker {
     }
 
     /// `left` is the time in which further runs may begin.
-    pub(crate) fn end(&mut self, Job { schedule, is_probe, part, .. }: Job, outcome: Outcome, left: Duration) {
+    pub(crate) fn end(
+        &mut self,
+        Job {
+            schedule,
+            is_probe,
+            part,
+            ..
+        }: Job,
+        outcome: Outcome,
+        left: Duration,
+    ) {
         self.open_probes -= usize::from(is_probe);
         let more = (self.rate.passes * 3).min(self.most_passes(&self.best));
         match outcome {
             Outcome::Failed(suspects) if is_probe && part.size() < self.best.size() => {
                 let steps = Vec::from_iter(&part.steps);
                 self.recent = suspects.iter().rev().map(|it| *steps[it.index]).collect();
-                self.best = Part { steps: self.recent.iter().copied().collect(), ..part };
-                self.rate = Rate { passes: schedule.repeat.unwrap_or(1), ..Rate::default() };
+                self.best = Part {
+                    steps: self.recent.iter().copied().collect(),
+                    ..part
+                };
+                self.rate = Rate {
+                    passes: schedule.repeat.unwrap_or(1),
+                    ..Rate::default()
+                };
             }
             _ if is_probe || schedule != self.schedule(&self.best, self.rate.passes) => {}
             // More passes need new measurements, and there must be time for some of those.
-            Outcome::Passed if more > self.rate.passes && left / 2 > self.time_of_pass(&self.best) * more => {
-                self.rate = Rate { passes: more, ..Rate::default() };
+            Outcome::Passed
+                if more > self.rate.passes && left / 2 > self.time_of_pass(&self.best) * more =>
+            {
+                self.rate = Rate {
+                    passes: more,
+                    ..Rate::default()
+                };
             }
             outcome => {
                 self.rate.runs += 1;
@@ -155,7 +209,15 @@ impl Shrinker {
     }
 
     pub(crate) fn result(&self) -> Shrunk {
-        let (schedule, Rate { passes, runs, failed, .. }) = (self.schedule(&self.best, self.rate.passes), &self.rate);
+        let (
+            schedule,
+            Rate {
+                passes,
+                runs,
+                failed,
+                ..
+            },
+        ) = (self.schedule(&self.best, self.rate.passes), &self.rate);
         Shrunk {
             schedule: schedule.to_string(),
             faults: schedule.steps.iter().map(ToString::to_string).collect(),
@@ -169,17 +231,34 @@ impl Shrinker {
 
     /// Returns the most promising part, and how often it has been probed.
     fn next_probe(&self) -> Option<(Part, usize)> {
-        let tried = self.parts().into_iter().map(|part| (self.probed.get(&part).copied().unwrap_or(0), part));
+        let tried = self
+            .parts()
+            .into_iter()
+            .map(|part| (self.probed.get(&part).copied().unwrap_or(0), part));
         // Usual clients are worth no further passes.
-        let most = |part: &Part| if part.steps == self.best.steps { 1 } else { PROBES.len() };
-        let open = tried.filter(|(tries, part)| *tries < most(part) && part.size() < self.best.size());
-        open.min_by_key(|(tries, part)| self.cost(part, PROBES[*tries])).map(|(tries, part)| (part, tries))
+        let most = |part: &Part| {
+            if part.steps == self.best.steps {
+                1
+            } else {
+                PROBES.len()
+            }
+        };
+        let open =
+            tried.filter(|(tries, part)| *tries < most(part) && part.size() < self.best.size());
+        open.min_by_key(|(tries, part)| self.cost(part, PROBES[*tries]))
+            .map(|(tries, part)| (part, tries))
     }
 
     /// Relates the faults that a probe plays to those that it would remove. The last faults before the failure are the
     /// most likely causes. The empty schedule comes last, because the test has passed with other faults.
     fn cost(&self, part: &Part, passes: u32) -> usize {
-        let Some(skipped) = self.recent.iter().position(|step| part.steps.contains(step)) else { return usize::MAX };
+        let Some(skipped) = self
+            .recent
+            .iter()
+            .position(|step| part.steps.contains(step))
+        else {
+            return usize::MAX;
+        };
         let (kept, all) = (part.steps.len(), self.recent.len());
         passes as usize * kept * (1 + skipped) * all * 4 / (4 * (all - kept)).max(1)
     }
@@ -187,10 +266,21 @@ impl Shrinker {
     /// Returns each short series of steps, each half, quarter and so on, and what remains without it.
     fn parts(&self) -> Vec<Part> {
         let part = |steps: BTreeSet<usize>| Part { steps, ..self.best };
-        let mut parts = vec![part(BTreeSet::new()), Part { has_manner: false, ..self.best.clone() }];
-        parts.extend((2..=3).flat_map(|size| self.recent.windows(size)).map(|it| part(it.iter().copied().collect())));
+        let mut parts = vec![
+            part(BTreeSet::new()),
+            Part {
+                has_manner: false,
+                ..self.best.clone()
+            },
+        ];
+        parts.extend(
+            (2..=3)
+                .flat_map(|size| self.recent.windows(size))
+                .map(|it| part(it.iter().copied().collect())),
+        );
         // A long schedule first loses larger pieces.
-        let sizes = std::iter::successors(Some(1), |size| Some(size * 2)).take_while(|size| *size < self.recent.len());
+        let sizes = std::iter::successors(Some(1), |size| Some(size * 2))
+            .take_while(|size| *size < self.recent.len());
         for chunk in sizes.flat_map(|size| self.recent.chunks(size).take(64)) {
             let chunk: BTreeSet<usize> = chunk.iter().copied().collect();
             parts.extend([part(&self.best.steps - &chunk), part(chunk)]);
@@ -203,11 +293,23 @@ impl Shrinker {
         let rest = match &steps[..] {
             // The bug may need no fault, but still as much time to appear.
             [] => self.whole.rest + timeline::fault_free_time(&self.whole),
-            _ if steps.iter().any(|step| step.trigger.is_some()) => self.whole.rest_after(part.steps.iter().copied()),
+            _ if steps.iter().any(|step| step.trigger.is_some()) => {
+                self.whole.rest_after(part.steps.iter().copied())
+            }
             _ => self.whole.rest,
         };
-        let clients = if part.has_manner { self.whole.clients } else { Manner::default() };
-        Schedule { steps, rest, clients, ..self.whole }.repeated(passes)
+        let clients = if part.has_manner {
+            self.whole.clients
+        } else {
+            Manner::default()
+        };
+        Schedule {
+            steps,
+            rest,
+            clients,
+            ..self.whole
+        }
+        .repeated(passes)
     }
 
     fn time_of_pass(&self, part: &Part) -> Duration {
@@ -216,7 +318,8 @@ impl Shrinker {
     }
 
     fn most_passes(&self, part: &Part) -> u32 {
-        let fitting = (self.longest.div_duration_f64(self.time_of_pass(part)) as u32).clamp(1, MOST_PASSES);
+        let fitting =
+            (self.longest.div_duration_f64(self.time_of_pass(part)) as u32).clamp(1, MOST_PASSES);
         self.schedule(part, fitting).repeat.unwrap_or(1)
     }
 }
@@ -228,19 +331,27 @@ mod tests {
     use super::*;
     use crate::nemesis::file::{PINNED_3, parse};
 
-    const TIMING: Timing = Timing { room: Duration::from_secs(60), recovery: Duration::ZERO };
+    const TIMING: Timing = Timing {
+        room: Duration::from_secs(60),
+        recovery: Duration::ZERO,
+    };
 
     fn read(lines: &str) -> Schedule {
         parse(&format!("peer schedule 6\n{lines}\nend"), |_| Ok(())).unwrap()
     }
 
     fn injected(schedule: &Schedule) -> Vec<Injection> {
-        (0..schedule.steps.len()).map(|index| Injection::example(schedule, index, schedule.steps[index].at)).collect()
+        (0..schedule.steps.len())
+            .map(|index| Injection::example(schedule, index, schedule.steps[index].at))
+            .collect()
     }
 
     /// Searches with so many runs at once.
     fn shrink(whole: &Schedule, slots: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
-        let (mut search, mut running) = (Shrinker::new(whole, &injected(whole), TIMING), VecDeque::new());
+        let (mut search, mut running) = (
+            Shrinker::new(whole, &injected(whole), TIMING),
+            VecDeque::new(),
+        );
         loop {
             while running.len() < slots
                 && let Some(job) = search.next(true)
@@ -248,8 +359,14 @@ mod tests {
                 search.begin(&job);
                 running.push_back(job);
             }
-            let Some(job) = running.pop_front() else { return search.result() };
-            let outcome = if fails(&job.schedule) { Outcome::Failed(injected(&job.schedule)) } else { Outcome::Passed };
+            let Some(job) = running.pop_front() else {
+                return search.result();
+            };
+            let outcome = if fails(&job.schedule) {
+                Outcome::Failed(injected(&job.schedule))
+            } else {
+                Outcome::Passed
+            };
             search.end(job, outcome, Duration::MAX);
         }
     }
@@ -259,7 +376,12 @@ mod tests {
         let lines = "client_pace 4\nwait 1s\nstart mute 0 for 2s\nwait 1s\nstart partition 1 for 9s\nwait 1s\n\
             pause 2 for 2s\nwait 1s\nkill 0 for 1s\nwait 9s\nkill 1 for 1s\nwait 3s";
         let shrunk = shrink(&read(lines), 2, |schedule| {
-            let of = |name| schedule.steps.iter().filter(move |step| step.to_string().starts_with(name));
+            let of = |name| {
+                schedule
+                    .steps
+                    .iter()
+                    .filter(move |step| step.to_string().starts_with(name))
+            };
             of("kill").any(|kill| of("partition").any(|cut| (cut.at..cut.end()).contains(&kill.at)))
         });
         let left = "repeat 1\nwait 1s\nstart partition 1 for 9s\nwait 4s\nkill 0 for 1s\nwait 7s";
@@ -270,23 +392,39 @@ mod tests {
     fn exactly_the_needed_faults_remain_although_each_first_run_passes() {
         let whole = parse(PINNED_3, |_| Ok(())).unwrap();
         for subset in 0..1 << whole.steps.len() {
-            let needed = whole.steps.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1);
-            let (needed, mut seen) = (Vec::from_iter(needed.map(|(_, step)| step.to_string())), BTreeSet::new());
+            let needed = whole
+                .steps
+                .iter()
+                .enumerate()
+                .filter(|(at, _)| subset >> at & 1 == 1);
+            let (needed, mut seen) = (
+                Vec::from_iter(needed.map(|(_, step)| step.to_string())),
+                BTreeSet::new(),
+            );
             let shrunk = shrink(&whole, 1 + subset % 5, |schedule| {
                 let lines = Vec::from_iter(schedule.steps.iter().map(ToString::to_string));
                 needed.iter().all(|step| lines.contains(step)) && !seen.insert(lines)
             });
-            assert_eq!((shrunk.faults, shrunk.is_complete, shrunk.runs), (needed, true, 10));
+            assert_eq!(
+                (shrunk.faults, shrunk.is_complete, shrunk.runs),
+                (needed, true, 10)
+            );
         }
     }
 
     #[test]
     fn a_rare_failure_gets_as_many_passes_as_it_needs_and_as_fit() {
-        for (fault, passes, failed) in
-            [("kill 0 for 1s", 9, 10), ("kill 0 for 6s", 5, 0), ("truncate 1 a 0 for 1s", 1, 0)]
-        {
+        for (fault, passes, failed) in [
+            ("kill 0 for 1s", 9, 10),
+            ("kill 0 for 6s", 5, 0),
+            ("truncate 1 a 0 for 1s", 1, 0),
+        ] {
             let shrunk = shrink(&read(fault), 3, |schedule| schedule.repeat > Some(6));
-            assert_eq!((shrunk.passes, shrunk.failed, shrunk.runs), (passes, failed, 10), "{fault}");
+            assert_eq!(
+                (shrunk.passes, shrunk.failed, shrunk.runs),
+                (passes, failed, 10),
+                "{fault}"
+            );
         }
     }
 
@@ -294,7 +432,10 @@ mod tests {
     fn later_faults_go_without_a_run_and_the_last_suspect_is_tried_first() {
         let whole = read("kill 0 for 1s\nkill 1 for 1s\nkill 2 for 1s");
         let search = Shrinker::new(&whole, &injected(&whole)[..2], TIMING);
-        assert_eq!((search.result().faults.len(), search.result().is_complete), (2, false));
+        assert_eq!(
+            (search.result().faults.len(), search.result().is_complete),
+            (2, false)
+        );
         assert_eq!(search.next(true).unwrap().schedule, read("kill 1 for 1s"));
     }
 }

@@ -47,7 +47,11 @@ impl Log {
     pub(crate) fn add(&mut self, sign: Sign<'_>, rank: usize, at: Duration) {
         match sign {
             Sign::Line(line) if self.lines.len() < LINES => {
-                self.lines.push(LogEntry { text: truncate::start(line, LINE_BYTES).to_owned(), rank, at });
+                self.lines.push(LogEntry {
+                    text: truncate::start(line, LINE_BYTES).to_owned(),
+                    rank,
+                    at,
+                });
             }
             Sign::Sync(Moment::After, path) => {
                 let pattern = pattern_of(path);
@@ -64,7 +68,14 @@ impl Log {
 fn pattern_of(path: &Path) -> String {
     let letters: Vec<char> = Pattern::escape(&path.to_string_lossy()).chars().collect();
     let runs = letters.chunk_by(|one, next| one.is_ascii_hexdigit() && next.is_ascii_hexdigit());
-    runs.flat_map(|run| if run.iter().any(char::is_ascii_digit) { &['*'] } else { run }).collect()
+    runs.flat_map(|run| {
+        if run.iter().any(char::is_ascii_digit) {
+            &['*']
+        } else {
+            run
+        }
+    })
+    .collect()
 }
 
 pub(crate) struct Sightings {
@@ -77,33 +88,51 @@ pub(crate) struct Sightings {
 impl Sightings {
     pub(crate) fn of(Log { lines, mut syncs }: Log, injected: &[Injection]) -> Self {
         syncs.retain(|pattern, _| triggers::pattern(pattern).is_ok());
-        Self { lines: rare(&lines, injected), syncs }
+        Self {
+            lines: rare(&lines, injected),
+            syncs,
+        }
     }
 
     /// Counts the events, which are named as in a schedule.
     pub(crate) fn counts(&self) -> BTreeMap<String, usize> {
         let synced = |pattern: &String| Event::Sync(Moment::After, pattern.clone()).to_string();
-        let mut counts: BTreeMap<_, _> = self.syncs.iter().map(|(pattern, count)| (synced(pattern), *count)).collect();
-        self.lines.iter().for_each(|line| *counts.entry(Event::Line(line.text.clone()).to_string()).or_default() += 1);
+        let mut counts: BTreeMap<_, _> = self
+            .syncs
+            .iter()
+            .map(|(pattern, count)| (synced(pattern), *count))
+            .collect();
+        self.lines.iter().for_each(|line| {
+            *counts
+                .entry(Event::Line(line.text.clone()).to_string())
+                .or_default() += 1
+        });
         counts
     }
 
     /// Returns the texts that each restarted node has printed first.
     pub(super) fn boots(&self, injected: &[Injection]) -> Vec<BTreeSet<&String>> {
         let ends = injected.iter().filter(|it| it.played.action.ends_process());
-        let boots = ends.flat_map(|end| end.ranks.iter().map(move |rank| (end, *rank))).map(|(end, rank)| {
-            self.lines
-                .iter()
-                .filter(|line| line.rank == rank && may_cause(end, line.at))
-                .map(|line| &line.text)
-                .collect()
-        });
-        boots.filter(|texts: &BTreeSet<_>| !texts.is_empty()).collect()
+        let boots = ends
+            .flat_map(|end| end.ranks.iter().map(move |rank| (end, *rank)))
+            .map(|(end, rank)| {
+                self.lines
+                    .iter()
+                    .filter(|line| line.rank == rank && may_cause(end, line.at))
+                    .map(|line| &line.text)
+                    .collect()
+            });
+        boots
+            .filter(|texts: &BTreeSet<_>| !texts.is_empty())
+            .collect()
     }
 }
 
 pub(super) fn may_cause(injection: &Injection, at: Duration) -> bool {
-    injection.began <= at && injection.healed.is_none_or(|healed| at <= healed + AFTERMATH)
+    injection.began <= at
+        && injection
+            .healed
+            .is_none_or(|healed| at <= healed + AFTERMATH)
 }
 
 /// A line whose message is rare.
@@ -121,32 +150,56 @@ pub(crate) struct Rare {
 /// Groups the lines by their message. `most` is the greatest size of a rare group.
 fn grouped(lines: &[LogEntry], most: usize) -> Vec<Vec<&LogEntry>> {
     let (mut similar, mut groups) = (BTreeMap::<usize, Vec<&LogEntry>>::new(), Vec::new());
-    for (line, sorted) in lines.iter().zip(log_groups::sort(lines.iter().map(|line| &*line.text))) {
+    for (line, sorted) in lines
+        .iter()
+        .zip(log_groups::sort(lines.iter().map(|line| &*line.text)))
+    {
         similar.entry(sorted.group).or_default().push(line);
     }
     for group in similar.into_values() {
         let mut variants = BTreeMap::<String, Vec<&LogEntry>>::new();
         for line in group.iter().filter(|_| group.len() <= STATES * most) {
-            variants.entry(pattern(&Logged::of(&line.text).message)).or_default().push(line);
+            variants
+                .entry(pattern(&Logged::of(&line.text).message))
+                .or_default()
+                .push(line);
         }
-        if (1..=STATES).contains(&variants.len()) { groups.extend(variants.into_values()) } else { groups.push(group) }
+        if (1..=STATES).contains(&variants.len()) {
+            groups.extend(variants.into_values())
+        } else {
+            groups.push(group)
+        }
     }
     groups
 }
 
 fn rare(lines: &[LogEntry], injected: &[Injection]) -> Vec<Rare> {
-    let nodes = lines.iter().map(|line| line.rank + 1).max().unwrap_or_default();
+    let nodes = lines
+        .iter()
+        .map(|line| line.rank + 1)
+        .max()
+        .unwrap_or_default();
     let most = RARE * nodes * injected.len();
     let groups = grouped(lines, most);
     let text_of = |group: &[&LogEntry]| {
-        let follows = |line: &&&LogEntry| injected.iter().any(|injection| may_cause(injection, line.at));
+        let follows = |line: &&&LogEntry| {
+            injected
+                .iter()
+                .any(|injection| may_cause(injection, line.at))
+        };
         let text = (group.len() <= most).then(|| shared_text(group))??;
         // The text may be a part of a frequent message, too.
-        let matching = groups.iter().filter(|other| other.len() > most && other[0].text.contains(&text));
-        (matching.count() == 0).then(|| (text, 2 * group.iter().filter(follows).count() > group.len()))
+        let matching = groups
+            .iter()
+            .filter(|other| other.len() > most && other[0].text.contains(&text));
+        (matching.count() == 0)
+            .then(|| (text, 2 * group.iter().filter(follows).count() > group.len()))
     };
     let (mut rare, mut next_of_node) = (Vec::new(), HashMap::new());
-    for (group, (text, follows_faults)) in groups.iter().filter_map(|group| Some((group, text_of(group)?))) {
+    for (group, (text, follows_faults)) in groups
+        .iter()
+        .filter_map(|group| Some((group, text_of(group)?)))
+    {
         let of = |line: &&LogEntry| Rare {
             text: text.clone(),
             rank: line.rank,
@@ -158,7 +211,9 @@ fn rare(lines: &[LogEntry], injected: &[Injection]) -> Vec<Rare> {
     }
     rare.sort_by_key(|line| line.at);
     for line in rare.iter_mut().rev() {
-        line.is_in_burst = next_of_node.insert(line.rank, line.at).is_some_and(|next| next - line.at < BURST);
+        line.is_in_burst = next_of_node
+            .insert(line.rank, line.at)
+            .is_some_and(|next| next - line.at < BURST);
     }
     rare
 }
@@ -168,9 +223,15 @@ fn shared_text(group: &[&LogEntry]) -> Option<String> {
     let message = Logged::of(&group[0].text).message;
     let words: Vec<&str> = message.split(' ').collect();
     let is_shared = |text: &str| group.iter().all(|line| line.text.contains(text));
-    let is_value = |word: &&str| word.contains(|it: char| it.is_ascii_digit() || it.is_control()) || !is_shared(word);
-    let runs = words.split(is_value).map(|run| truncate::start(run.join(" ").trim(), TEXT.1).to_owned());
-    runs.filter(|text| text.len() >= TEXT.0 && is_shared(text)).rev().max_by_key(String::len)
+    let is_value = |word: &&str| {
+        word.contains(|it: char| it.is_ascii_digit() || it.is_control()) || !is_shared(word)
+    };
+    let runs = words
+        .split(is_value)
+        .map(|run| truncate::start(run.join(" ").trim(), TEXT.1).to_owned());
+    runs.filter(|text| text.len() >= TEXT.0 && is_shared(text))
+        .rev()
+        .max_by_key(String::len)
 }
 
 #[cfg(test)]
@@ -179,9 +240,12 @@ mod tests {
 
     #[test]
     fn the_pattern_of_a_file_matches_its_successors() {
-        for (path, pattern) in
-            [("snap/00000002-000000af.snap", "snap/*-*.snap"), ("wal7", "wal*"), ("a[x]", "a[[]x[]]"), (".", ".")]
-        {
+        for (path, pattern) in [
+            ("snap/00000002-000000af.snap", "snap/*-*.snap"),
+            ("wal7", "wal*"),
+            ("a[x]", "a[[]x[]]"),
+            (".", "."),
+        ] {
             assert_eq!(pattern_of(path.as_ref()), pattern);
             assert!(triggers::pattern(pattern).unwrap().matches(path), "{path}");
         }

@@ -49,11 +49,22 @@ pub(crate) fn draw(
         Action::TornPowerOff(_) => Action::PowerOff.configured(),
         action => action.configured(),
     };
-    let has_lanes = menu.lanes.iter().filter(|lane| lane.iter().any(|fault| fault.event.is_none())).count() > 1;
-    let destructive = menu.lanes.iter().flatten().filter(|fault| !has_lanes && !menu.may_overlap(fault));
+    let has_lanes = menu
+        .lanes
+        .iter()
+        .filter(|lane| lane.iter().any(|fault| fault.event.is_none()))
+        .count()
+        > 1;
+    let destructive = menu
+        .lanes
+        .iter()
+        .flatten()
+        .filter(|fault| !has_lanes && !menu.may_overlap(fault));
     let destructive: Vec<String> = destructive.map(|fault| name(&fault.action)).collect();
     let gap = varied.gaps.map(|gaps| gaps.start).unwrap_or_default();
-    add_rests(&mut schedule.steps, gap, |step| destructive.contains(&name(&step.action)));
+    add_rests(&mut schedule.steps, gap, |step| {
+        destructive.contains(&name(&step.action))
+    });
     Ok(schedule)
 }
 
@@ -66,7 +77,9 @@ fn add_rests(steps: &mut [Step], gap: Duration, is_destructive: impl Fn(&Step) -
         if step.trigger.is_some() {
             continue;
         }
-        if step.at < end && step.at >= closes || step.at < end + gap && has_destructive && is_destructive(step) {
+        if step.at < end && step.at >= closes
+            || step.at < end + gap && has_destructive && is_destructive(step)
+        {
             shift += end + gap - step.at;
             step.at = end + gap;
         }
@@ -77,11 +90,27 @@ fn add_rests(steps: &mut [Step], gap: Duration, is_destructive: impl Fn(&Step) -
     }
 }
 
-fn varied(menu: &Menu, seed: u64, Extras { guide, lane, ambush }: Extras<'_>) -> Menu {
-    let mut round = Round { menu, dice: Dice::new(!seed), guide };
+fn varied(
+    menu: &Menu,
+    seed: u64,
+    Extras {
+        guide,
+        lane,
+        ambush,
+    }: Extras<'_>,
+) -> Menu {
+    let mut round = Round {
+        menu,
+        dice: Dice::new(!seed),
+        guide,
+    };
     let mut lanes: Vec<Vec<Fault>> = menu.lanes.iter().map(|lane| round.mix(lane)).collect();
     let listed: Vec<&Fault> = menu.lanes.iter().flatten().collect();
-    let spares: Vec<&Fault> = listed.iter().copied().filter(|it| it.event.is_none() && menu.may_overlap(it)).collect();
+    let spares: Vec<&Fault> = listed
+        .iter()
+        .copied()
+        .filter(|it| it.event.is_none() && menu.may_overlap(it))
+        .collect();
     // The functions of a custom fault may need a healthy cluster.
     if !spares.is_empty() && lanes.iter().flatten().all(|fault| fault.custom.is_none()) {
         if lane && round.dice.happens(0.5) {
@@ -99,7 +128,11 @@ fn varied(menu: &Menu, seed: u64, Extras { guide, lane, ambush }: Extras<'_>) ->
     } else {
         round.part_of(menu.gaps.as_ref().unwrap_or(&GAPS))
     };
-    Menu { lanes, gaps: Some(gaps), ..menu.clone() }
+    Menu {
+        lanes,
+        gaps: Some(gaps),
+        ..menu.clone()
+    }
 }
 
 pub(crate) struct Round<'a> {
@@ -111,18 +144,30 @@ pub(crate) struct Round<'a> {
 impl Round<'_> {
     /// Returns some of these faults, each once or twice. At least one of them needs no event, if there is such a fault.
     fn mix(&mut self, faults: &[Fault]) -> Vec<Fault> {
-        let best = faults.iter().map(|fault| self.weight(fault)).fold(0.0, f64::max);
-        let mut timed: Vec<&Fault> = faults.iter().filter(|fault| fault.event.is_none()).collect();
+        let best = faults
+            .iter()
+            .map(|fault| self.weight(fault))
+            .fold(0.0, f64::max);
+        let mut timed: Vec<&Fault> = faults
+            .iter()
+            .filter(|fault| fault.event.is_none())
+            .collect();
         let mut mix = Vec::from_iter((!timed.is_empty()).then(|| self.dice.take(&mut timed)));
         for fault in faults {
-            let chance = if fault.event.is_some() { 0.8 } else { 0.5 * self.weight(fault) / best };
+            let chance = if fault.event.is_some() {
+                0.8
+            } else {
+                0.5 * self.weight(fault) / best
+            };
             mix.extend(self.dice.happens(chance).then_some(fault));
         }
         mix.into_iter().map(|fault| self.timed(fault)).collect()
     }
 
     fn weight(&self, fault: &Fault) -> f64 {
-        self.guide.as_ref().map_or(1.0, |guide| guide.weight(&kind(fault)))
+        self.guide
+            .as_ref()
+            .map_or(1.0, |guide| guide.weight(&kind(fault)))
     }
 
     /// Chooses for how long the fault lasts in this round.
@@ -131,7 +176,11 @@ impl Round<'_> {
             Some(range) => self.part_of(range),
             None if fault.custom.is_some() => self.part_of(&LASTING),
             // Nothing happens while all nodes are down.
-            None if matches!(fault.action, Action::Kill | Action::PowerOff) && self.menu.hits_all(fault) => BRIEF,
+            None if matches!(fault.action, Action::Kill | Action::PowerOff)
+                && self.menu.hits_all(fault) =>
+            {
+                BRIEF
+            }
             None => self.dice.take(&mut LASTINGS.to_vec()),
         };
         fault.clone().lasting(lasting)
@@ -140,7 +189,11 @@ impl Round<'_> {
     /// Returns the range, its first third or its last third.
     fn part_of(&mut self, Range { start, end }: &Range<Duration>) -> Range<Duration> {
         let third = Duration::from_millis(end.saturating_sub(*start).as_millis() as u64 / 3);
-        self.dice.take(&mut vec![*start..*end, *start..*start + third, *end - third..*end])
+        self.dice.take(&mut vec![
+            *start..*end,
+            *start..*start + third,
+            *end - third..*end,
+        ])
     }
 
     /// Chooses a message that the guide has learned. Returns one of `faults` that this message follows, and one or two of
@@ -148,14 +201,30 @@ impl Round<'_> {
     fn ambush(&mut self, faults: &[&Fault]) -> Option<(Option<Fault>, Vec<Fault>)> {
         let guide = self.guide.as_deref_mut()?;
         let text = guide.text(&mut self.dice)?;
-        let cause = self.dice.weighted(faults.iter().map(|fault| guide.follows(&text, &kind(fault))));
+        let cause = self.dice.weighted(
+            faults
+                .iter()
+                .map(|fault| guide.follows(&text, &kind(fault))),
+        );
         let weights: Vec<f64> = faults.iter().map(|fault| self.weight(fault)).collect();
         let mut triggers = Vec::new();
         for _ in 0..=self.dice.below(2) {
             let fault = faults[self.dice.weighted(weights.iter().copied())?];
-            let aim = if matches!(fault.aim, Aim::Preferably(_)) { Aim::Usual } else { fault.aim.clone() };
-            let (event, delay) = (Event::Line(text.clone()), self.dice.take(&mut DELAYS.to_vec()));
-            triggers.push(Fault { event: Some(event), delay: Some(delay), aim, ..self.timed(fault) });
+            let aim = if matches!(fault.aim, Aim::Preferably(_)) {
+                Aim::Usual
+            } else {
+                fault.aim.clone()
+            };
+            let (event, delay) = (
+                Event::Line(text.clone()),
+                self.dice.take(&mut DELAYS.to_vec()),
+            );
+            triggers.push(Fault {
+                event: Some(event),
+                delay: Some(delay),
+                aim,
+                ..self.timed(fault)
+            });
         }
         Some((cause.map(|cause| self.timed(faults[cause])), triggers))
     }
@@ -176,15 +245,20 @@ impl Menu {
 
     /// Whether the fault destroys nothing, or no more than a fault that the test injects into all nodes at once.
     pub(super) fn may_overlap(&self, fault: &Fault) -> bool {
-        let mut of_all = self.lanes.iter().flatten().filter(|other| self.hits_all(other));
+        let mut of_all = self
+            .lanes
+            .iter()
+            .flatten()
+            .filter(|other| self.hits_all(other));
         match fault.action {
             Action::Damage { .. } | Action::Custom(_) => false,
             // Together, two faults could exceed the skew that the system is meant to tolerate.
             Action::Clock(_) => false,
-            Action::Kill => of_all.any(|other| matches!(other.action, Action::Kill | Action::PowerOff)),
-            Action::PowerOff => {
-                of_all.any(|other| other.action == Action::PowerOff && (other.is_torn || !fault.is_torn))
+            Action::Kill => {
+                of_all.any(|other| matches!(other.action, Action::Kill | Action::PowerOff))
             }
+            Action::PowerOff => of_all
+                .any(|other| other.action == Action::PowerOff && (other.is_torn || !fault.is_torn)),
             _ => true,
         }
     }
@@ -198,49 +272,97 @@ mod tests {
     use crate::nemesis::file::parse;
 
     fn rounds(faults: &[Fault], times: Option<Range<Duration>>) -> impl Iterator<Item = Schedule> {
-        let menu = Menu { lanes: vec![faults.to_vec()], lasting: times.clone(), gaps: times, nodes: 3 };
-        let extras = || Extras { guide: None, lane: true, ambush: false };
-        (0..200).map(move |seed| draw(&menu, seed, Duration::from_secs(20), extras(), |_| Ok(())).unwrap())
+        let menu = Menu {
+            lanes: vec![faults.to_vec()],
+            lasting: times.clone(),
+            gaps: times,
+            nodes: 3,
+        };
+        let extras = || Extras {
+            guide: None,
+            lane: true,
+            ambush: false,
+        };
+        (0..200).map(move |seed| {
+            draw(&menu, seed, Duration::from_secs(20), extras(), |_| Ok(())).unwrap()
+        })
     }
 
     fn overlap(schedule: &Schedule, actions: [Action; 2]) -> bool {
-        let is_during = |one: &Step, other: &Step| !std::ptr::eq(one, other) && (one.at..one.end()).contains(&other.at);
-        let of = |index: usize| schedule.steps.iter().filter(|step| step.action == actions[index]).collect::<Vec<_>>();
-        of(0).iter().any(|one| of(1).iter().any(|other| is_during(one, other)))
+        let is_during = |one: &Step, other: &Step| {
+            !std::ptr::eq(one, other) && (one.at..one.end()).contains(&other.at)
+        };
+        let of = |index: usize| {
+            schedule
+                .steps
+                .iter()
+                .filter(|step| step.action == actions[index])
+                .collect::<Vec<_>>()
+        };
+        of(0)
+            .iter()
+            .any(|one| of(1).iter().any(|other| is_during(one, other)))
     }
 
     /// If this test fails, fix the code instead of updating the expected schedule.
     #[test]
     fn a_seed_gives_the_same_round_in_every_release() {
-        let round = rounds(&[Fault::kill(), Fault::pause(), Fault::partition()], None).nth(7).unwrap();
+        let round = rounds(&[Fault::kill(), Fault::pause(), Fault::partition()], None)
+            .nth(7)
+            .unwrap();
         let pinned = "peer schedule 3\nwait 1.173s\nstart kill 1 for 3.044s\nwait 101ms\npause 1 for 2.122s\n\
             wait 1.279s\nstart partition 1 for 1.904s\nwait 1.03s\npause 2 for 2.684s\nwait 3.38s\nend\n";
-        assert_eq!(Schedule { steps: round.steps[..4].to_vec(), ..round }.to_string(), pinned);
+        assert_eq!(
+            Schedule {
+                steps: round.steps[..4].to_vec(),
+                ..round
+            }
+            .to_string(),
+            pinned
+        );
     }
 
     #[test]
     fn rounds_differ_in_their_mix_and_timing() {
-        let rounds: Vec<_> = rounds(&[Fault::kill(), Fault::pause(), Fault::partition()], None).collect();
-        let mixes: BTreeSet<BTreeSet<_>> = rounds.iter().map(|it| it.steps.iter().map(Step::fault).collect()).collect();
+        let rounds: Vec<_> =
+            rounds(&[Fault::kill(), Fault::pause(), Fault::partition()], None).collect();
+        let mixes: BTreeSet<BTreeSet<_>> = rounds
+            .iter()
+            .map(|it| it.steps.iter().map(Step::fault).collect())
+            .collect();
         assert_eq!(mixes.len(), 7, "{mixes:?}");
-        assert!(rounds.iter().any(Schedule::has_overlaps) && !rounds.iter().all(Schedule::has_overlaps));
-        assert!(rounds.iter().any(|round| round.steps.iter().all(|step| step.lasting < LASTING.start)));
+        assert!(
+            rounds.iter().any(Schedule::has_overlaps) && !rounds.iter().all(Schedule::has_overlaps)
+        );
+        assert!(
+            rounds
+                .iter()
+                .any(|round| round.steps.iter().all(|step| step.lasting < LASTING.start))
+        );
     }
 
     #[test]
     fn kills_overlap_only_if_the_test_takes_all_nodes_down() {
-        let kills = |faults: &[Fault]| rounds(faults, None).any(|it| overlap(&it, [Action::Kill, Action::Kill]));
+        let kills = |faults: &[Fault]| {
+            rounds(faults, None).any(|it| overlap(&it, [Action::Kill, Action::Kill]))
+        };
         assert!(!kills(&[Fault::kill(), Fault::pause().of_all()]));
         assert!(kills(&[Fault::kill(), Fault::power_off().of_all()]));
         let losses = [Action::PowerOff, Action::PowerOff];
-        assert!(!rounds(&[Fault::power_off(), Fault::kill().of_all()], None).any(|it| overlap(&it, losses.clone())));
+        assert!(
+            !rounds(&[Fault::power_off(), Fault::kill().of_all()], None)
+                .any(|it| overlap(&it, losses.clone()))
+        );
     }
 
     /// Returns the faults of each episode.
     fn episodes(schedule: &Schedule) -> Vec<Vec<&Step>> {
         let mut episodes: Vec<Vec<&Step>> = Vec::new();
         for step in &schedule.steps {
-            match episodes.last_mut().filter(|last| last.iter().any(|other| step.at < other.end())) {
+            match episodes
+                .last_mut()
+                .filter(|last| last.iter().any(|other| step.at < other.end()))
+            {
                 Some(last) => last.push(step),
                 None => episodes.push(vec![step]),
             }
@@ -250,11 +372,26 @@ mod tests {
 
     #[test]
     fn the_cluster_recovers_after_a_few_seconds_and_between_destructive_faults() {
-        for round in rounds(&[Fault::kill(), Fault::power_off().torn(), Fault::partition(), Fault::pause()], None) {
+        for round in rounds(
+            &[
+                Fault::kill(),
+                Fault::power_off().torn(),
+                Fault::partition(),
+                Fault::pause(),
+            ],
+            None,
+        ) {
             for episode in episodes(&round) {
-                let is_destructive = |step: &&&Step| ![Action::Partition, Action::Pause].contains(&step.action);
-                assert!(episode.iter().filter(is_destructive).count() <= 1, "{round}");
-                assert!(episode.iter().all(|step| step.at < episode[0].at + EPISODE), "{round}");
+                let is_destructive =
+                    |step: &&&Step| ![Action::Partition, Action::Pause].contains(&step.action);
+                assert!(
+                    episode.iter().filter(is_destructive).count() <= 1,
+                    "{round}"
+                );
+                assert!(
+                    episode.iter().all(|step| step.at < episode[0].at + EPISODE),
+                    "{round}"
+                );
             }
             assert_eq!(parse(&round.to_string(), |_| Ok(())), Ok(round));
         }
@@ -262,13 +399,22 @@ mod tests {
 
     #[test]
     fn a_round_keeps_to_what_the_test_has_set() {
-        let (times, leave) = (millis(400, 700), Fault::custom("leave", async |_| Ok(()), async |_| Ok(())));
+        let (times, leave) = (
+            millis(400, 700),
+            Fault::custom("leave", async |_| Ok(()), async |_| Ok(())),
+        );
         for round in rounds(&[leave, Fault::pause().of("spare")], Some(times.clone())) {
             let has_custom = round.steps.iter().any(|step| step.action != Action::Pause);
             assert!(!(has_custom && round.has_overlaps()), "{round}");
-            assert!(round.steps.iter().all(|step| times.contains(&step.lasting)) && times.contains(&round.steps[0].at));
             assert!(
-                round.steps.iter().all(|step| ["custom leave", "pause spare"].contains(&&*step.fault())),
+                round.steps.iter().all(|step| times.contains(&step.lasting))
+                    && times.contains(&round.steps[0].at)
+            );
+            assert!(
+                round
+                    .steps
+                    .iter()
+                    .all(|step| ["custom leave", "pause spare"].contains(&&*step.fault())),
                 "{round}"
             );
         }

@@ -36,20 +36,36 @@ impl Faults {
     /// Returns the faults that have an effect now.
     pub(crate) fn in_effect(&self) -> BTreeSet<usize> {
         let has_effect = |entry: &Entry| entry.stage <= Stage::InEffect && !entry.is_idle;
-        self.0.iter().filter(|(_, entry)| has_effect(entry)).map(|(step, _)| *step).collect()
+        self.0
+            .iter()
+            .filter(|(_, entry)| has_effect(entry))
+            .map(|(step, _)| *step)
+            .collect()
     }
 
     /// Returns the faults that the schedule has already ended. `during` are those that it has not.
-    pub(crate) fn lingering<'a>(&'a self, during: &'a BTreeSet<usize>) -> impl Iterator<Item = &'a Entry> {
-        self.0.iter().filter(|(step, entry)| !during.contains(step) && entry.source.is_none()).map(|(_, entry)| entry)
+    pub(crate) fn lingering<'a>(
+        &'a self,
+        during: &'a BTreeSet<usize>,
+    ) -> impl Iterator<Item = &'a Entry> {
+        self.0
+            .iter()
+            .filter(|(step, entry)| !during.contains(step) && entry.source.is_none())
+            .map(|(_, entry)| entry)
     }
 
     /// Whether the next fault may begin although some of the lingering faults are not healed. It may begin while a node
     /// boots. But a custom fault follows another only after its nodes are back, as membership changes require.
     pub(crate) fn admit(&self, during: &BTreeSet<usize>, is_custom: bool) -> bool {
-        let waits_for_trigger = is_custom && self.0.values().any(|entry| entry.is_custom && entry.source.is_some());
+        let waits_for_trigger = is_custom
+            && self
+                .0
+                .values()
+                .any(|entry| entry.is_custom && entry.source.is_some());
         !waits_for_trigger
-            && self.lingering(during).all(|entry| entry.stage == Stage::Restoring && !(is_custom && entry.is_custom))
+            && self
+                .lingering(during)
+                .all(|entry| entry.stage == Stage::Restoring && !(is_custom && entry.is_custom))
     }
 }
 
@@ -76,7 +92,13 @@ impl Board {
     }
 
     pub(crate) async fn until_begun(&self, step: usize) {
-        self.until(|faults| faults.0.get(&step).is_none_or(|entry| entry.stage > Stage::Beginning)).await;
+        self.until(|faults| {
+            faults
+                .0
+                .get(&step)
+                .is_none_or(|entry| entry.stage > Stage::Beginning)
+        })
+        .await;
     }
 
     /// Runs `work`, unless a fault begins first.
@@ -90,8 +112,16 @@ impl Board {
 
     pub(crate) fn add(&self, step: usize, is_custom: bool, source: Option<usize>) {
         let (stage, is_released) = (Stage::Beginning, source.is_some());
-        let entry = Entry { stage, is_custom, source, is_idle: false, is_released, is_overdue: false };
-        self.0.send_modify(|faults| _ = faults.0.insert(step, entry));
+        let entry = Entry {
+            stage,
+            is_custom,
+            source,
+            is_idle: false,
+            is_released,
+            is_overdue: false,
+        };
+        self.0
+            .send_modify(|faults| _ = faults.0.insert(step, entry));
     }
 
     pub(crate) fn remove(&self, step: usize) {
@@ -99,11 +129,17 @@ impl Board {
     }
 
     pub(crate) fn change(&self, step: usize, change: impl FnOnce(&mut Entry)) {
-        self.0.send_modify(|faults| _ = faults.0.get_mut(&step).map(change));
+        self.0
+            .send_modify(|faults| _ = faults.0.get_mut(&step).map(change));
     }
 
     pub(crate) fn change_all(&self, mut change: impl FnMut(usize, &mut Entry)) {
-        self.0.send_modify(|faults| faults.0.iter_mut().for_each(|(step, entry)| change(*step, entry)));
+        self.0.send_modify(|faults| {
+            faults
+                .0
+                .iter_mut()
+                .for_each(|(step, entry)| change(*step, entry))
+        });
     }
 }
 
@@ -125,7 +161,11 @@ mod tests {
             board.add(0, true, None);
             board.add(1, was_custom, None);
             board.change(1, |entry| entry.stage = stage);
-            assert_eq!(board.read(|faults| faults.admit(&[0].into(), is_custom)), may_begin, "{stage:?}");
+            assert_eq!(
+                board.read(|faults| faults.admit(&[0].into(), is_custom)),
+                may_begin,
+                "{stage:?}"
+            );
         }
     }
 }

@@ -16,7 +16,14 @@ pub(crate) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> 
     scope: &Scope,
     is_over: O,
 ) -> impl Future<Output = Option<Judged>> + use<F, O> {
-    let watch = |node: &Peer| Box::pin(failure_of(node.clone(), beginning(node, scope), scope.clone(), is_over())) as _;
+    let watch = |node: &Peer| {
+        Box::pin(failure_of(
+            node.clone(),
+            beginning(node, scope),
+            scope.clone(),
+            is_over(),
+        )) as _
+    };
     let mut watches: Pending<Option<Judged>> = nodes.iter().map(watch).collect();
     async move {
         while let Some(failure) = io_thread::next(&mut watches).await {
@@ -33,16 +40,28 @@ pub(crate) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> 
 fn beginning(node: &Peer, test: &Scope) -> Instant {
     let process = node.handle.current();
     let since = process.identity.since.max(test.since());
-    process.life.unexpected_exit().map_or(since, |exit| exit.at.min(since))
+    process
+        .life
+        .unexpected_exit()
+        .map_or(since, |exit| exit.at.min(since))
 }
 
-async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Future<Output = ()>) -> Option<Judged> {
+async fn failure_of(
+    node: Peer,
+    since: Instant,
+    test: Scope,
+    is_over: impl Future<Output = ()>,
+) -> Option<Judged> {
     // The node may belong to a group, or to another test.
     let (process, mut is_over) = (node.handle.current(), std::pin::pin!(is_over));
     let (name, incidents) = (&*process.identity.name, process.incidents());
     let first = || {
-        let failures = incidents.judged(since, Context::Nemesis, test.incidents().policy()).into_iter();
-        let own = failures.filter(|it| it.fails() && it.incident.node() == Some(name) && !is_unfinished(&it.incident));
+        let failures = incidents
+            .judged(since, Context::Nemesis, test.incidents().policy())
+            .into_iter();
+        let own = failures.filter(|it| {
+            it.fails() && it.incident.node() == Some(name) && !is_unfinished(&it.incident)
+        });
         own.min_by_key(|it| it.kind().is_some())
     };
     // A report may be the beginning of a crash, and the workload may be about to read an exit or to receive a panic.
@@ -67,6 +86,10 @@ async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Futur
 
 /// Whether this is a traceback without its last line, which may show that it is only a `KeyboardInterrupt`.
 fn is_unfinished(incident: &Incident) -> bool {
-    let Incident::Printed(printed) = incident else { return false };
-    printed.report().is_none_or(|report| report.kind == Kind::Exception && report.message.is_empty())
+    let Incident::Printed(printed) = incident else {
+        return false;
+    };
+    printed
+        .report()
+        .is_none_or(|report| report.kind == Kind::Exception && report.message.is_empty())
 }

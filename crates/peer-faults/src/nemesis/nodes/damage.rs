@@ -11,8 +11,11 @@ use crate::nemesis::bad_fault::BadFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::schedule::Harm;
 
-const OPTIONS: MatchOptions =
-    MatchOptions { case_sensitive: true, require_literal_separator: true, require_literal_leading_dot: false };
+const OPTIONS: MatchOptions = MatchOptions {
+    case_sensitive: true,
+    require_literal_separator: true,
+    require_literal_leading_dot: false,
+};
 
 /// What was done to a file, which had `length` bytes.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,9 +42,14 @@ pub(crate) fn pattern(text: &str) -> Result<Pattern, BadFault> {
             "the pattern must stay in the node's directory, so it cannot begin with `/` or contain `..`",
         ));
     }
-    let names: Vec<_> = text.split('/').filter(|name| !["", "."].contains(name)).collect();
+    let names: Vec<_> = text
+        .split('/')
+        .filter(|name| !["", "."].contains(name))
+        .collect();
     if names.is_empty() || text.ends_with('/') || text.contains(char::is_control) {
-        return Err(BadFault::Rule("the pattern must name files, as `data/*.log` does"));
+        return Err(BadFault::Rule(
+            "the pattern must name files, as `data/*.log` does",
+        ));
     }
     Pattern::new(&names.join("/")).map_err(|error| BadFault::Pattern(error.msg))
 }
@@ -51,7 +59,12 @@ pub(crate) fn matches(pattern: &Pattern, path: &Path) -> bool {
 }
 
 /// Damages one of the files that match `pattern`. The same seed and the same files give the same damage.
-pub(super) fn inflict(directory: &Path, pattern: &Pattern, harm: Harm, seed: u64) -> io::Result<Result<Damage, Miss>> {
+pub(super) fn inflict(
+    directory: &Path,
+    pattern: &Pattern,
+    harm: Harm,
+    seed: u64,
+) -> io::Result<Result<Damage, Miss>> {
     let (mut files, miss) = candidates(directory, pattern)?;
     if files.is_empty() {
         return Ok(Err(miss));
@@ -60,11 +73,18 @@ pub(super) fn inflict(directory: &Path, pattern: &Pattern, harm: Harm, seed: u64
     let (path, metadata) = dice.take(&mut files);
     let (length, byte) = (metadata.len(), dice.share_of(metadata.len()));
     let change = match harm {
-        Harm::FlipBit => FileChange::Flipped { byte, bit: dice.below(8) },
+        Harm::FlipBit => FileChange::Flipped {
+            byte,
+            bit: dice.below(8),
+        },
         Harm::Truncate => FileChange::Truncated { to: byte },
     };
     apply(&directory.join(&path), &metadata, change).map_err(about(&path))?;
-    Ok(Ok(Damage { path, length, change }))
+    Ok(Ok(Damage {
+        path,
+        length,
+        change,
+    }))
 }
 
 /// Returns the files that can be damaged, sorted by their relative paths. Follows no symbolic link, and enters no other
@@ -114,10 +134,18 @@ fn apply(path: &Path, listed: &Metadata, change: FileChange) -> io::Result<()> {
 /// Opens the file that was listed, even if it is read-only. Fails if another process has replaced it since.
 fn open_for_writing(path: &Path, listed: &Metadata) -> io::Result<File> {
     let open = |writes| {
-        let file = File::options().read(true).write(writes).custom_flags(libc::O_NOFOLLOW).open(path)?;
+        let file = File::options()
+            .read(true)
+            .write(writes)
+            .custom_flags(libc::O_NOFOLLOW)
+            .open(path)?;
         let found = file.metadata()?;
         let is_same = (found.dev(), found.ino(), found.nlink()) == (listed.dev(), listed.ino(), 1);
-        if is_same { Ok(file) } else { Err(io::Error::other("another process has replaced the file")) }
+        if is_same {
+            Ok(file)
+        } else {
+            Err(io::Error::other("another process has replaced the file"))
+        }
     };
     if listed.mode() & 0o200 != 0 {
         return open(true);
@@ -134,12 +162,21 @@ fn about(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { path, length, change } = self;
+        let Self {
+            path,
+            length,
+            change,
+        } = self;
         match change {
             FileChange::Flipped { byte, bit } => {
-                write!(f, "flipped bit {bit} of byte {byte} in {path:?} ({length} bytes)")
+                write!(
+                    f,
+                    "flipped bit {bit} of byte {byte} in {path:?} ({length} bytes)"
+                )
             }
-            FileChange::Truncated { to } => write!(f, "truncated {path:?} from {length} to {to} bytes"),
+            FileChange::Truncated { to } => {
+                write!(f, "truncated {path:?} from {length} to {to} bytes")
+            }
         }
     }
 }
@@ -147,7 +184,10 @@ impl fmt::Display for Damage {
 impl fmt::Display for Miss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("found no file to damage")?;
-        self.0.iter().take(3).try_for_each(|(path, why)| write!(f, "; {path:?} {why}"))
+        self.0
+            .iter()
+            .take(3)
+            .try_for_each(|(path, why)| write!(f, "; {path:?} {why}"))
     }
 }
 
@@ -157,7 +197,18 @@ mod tests {
 
     #[test]
     fn a_pattern_cannot_point_outside_the_directory() {
-        for text in ["/etc/*", "../*", "a/../../b", "**/..", "", ".", "data/", "a\nb", "a**", "[a"] {
+        for text in [
+            "/etc/*",
+            "../*",
+            "a/../../b",
+            "**/..",
+            "",
+            ".",
+            "data/",
+            "a\nb",
+            "a**",
+            "[a",
+        ] {
             assert!(pattern(text).is_err(), "{text}");
         }
     }
@@ -172,7 +223,13 @@ mod tests {
             ("./**//*.log", "wal/1/.a.log", true),
             ("a..b", "a..b", true),
         ] {
-            assert_eq!(pattern(text).unwrap().matches_path_with(Path::new(path), OPTIONS), matches, "{text} {path}");
+            assert_eq!(
+                pattern(text)
+                    .unwrap()
+                    .matches_path_with(Path::new(path), OPTIONS),
+                matches,
+                "{text} {path}"
+            );
         }
     }
 }

@@ -45,7 +45,14 @@ pub(crate) struct Evidence<'a> {
 impl<'a> Evidence<'a> {
     pub(crate) fn new(steps: &'a [Step]) -> Self {
         let (episode, losses, last_losses, damages, misses) = Default::default();
-        Self { steps, episode, losses, last_losses, damages, misses }
+        Self {
+            steps,
+            episode,
+            losses,
+            last_losses,
+            damages,
+            misses,
+        }
     }
 
     pub(crate) fn began(&mut self, index: usize, played: Step, opens_episode: bool) {
@@ -59,8 +66,13 @@ impl<'a> Evidence<'a> {
         let losses = self.losses.get_or_insert_default();
         losses.had_files |= loss.had_files();
         losses.had_syncs |= loss.has_synced;
-        self.last_losses.retain(|loss| self.episode.contains_key(&loss.step));
-        self.last_losses.push(Effect { step, node: node.to_owned(), what: loss });
+        self.last_losses
+            .retain(|loss| self.episode.contains_key(&loss.step));
+        self.last_losses.push(Effect {
+            step,
+            node: node.to_owned(),
+            what: loss,
+        });
     }
 
     pub(super) fn damaged(&mut self, step: usize, node: &str, result: Result<Damage, Miss>) {
@@ -86,13 +98,21 @@ impl<'a> Evidence<'a> {
 
     /// Whether the last episode lost or damaged data, so that more time is unlikely to help the cluster.
     pub(crate) fn has_destroyed_data(&self) -> bool {
-        let lost = self.last_losses.iter().filter(|loss| !loss.what.files().is_empty()).map(|loss| loss.step);
-        lost.chain(self.damages.iter().map(|damage| damage.step)).any(|step| self.episode.contains_key(&step))
+        let lost = self
+            .last_losses
+            .iter()
+            .filter(|loss| !loss.what.files().is_empty())
+            .map(|loss| loss.step);
+        lost.chain(self.damages.iter().map(|damage| damage.step))
+            .any(|step| self.episode.contains_key(&step))
     }
 
     /// Returns the last step that damaged a file of this node.
     pub(crate) fn last_damage_of(&self, node: &str) -> Option<&Step> {
-        self.damages.iter().rfind(|damage| damage.node == node).map(|damage| &self.steps[damage.step])
+        self.damages
+            .iter()
+            .rfind(|damage| damage.node == node)
+            .map(|damage| &self.steps[damage.step])
     }
 
     /// Adds the overlapping faults to an error whose first line does not name them all.
@@ -106,13 +126,28 @@ impl<'a> Evidence<'a> {
     /// Adds the files that the last power losses changed, and the last damaged files.
     pub(crate) fn with_files(&self, error: Error) -> Error {
         let mut notes = Vec::new();
-        for Effect { step, node, what } in self.last_losses.iter().filter(|loss| !loss.what.files().is_empty()) {
-            notes.push(format!("`{}` changed these files of `{node}`:", self.steps[*step]));
-            notes.extend(what.files().iter().take(SHOWN).map(|file| format!("  {file}")));
+        for Effect { step, node, what } in self
+            .last_losses
+            .iter()
+            .filter(|loss| !loss.what.files().is_empty())
+        {
+            notes.push(format!(
+                "`{}` changed these files of `{node}`:",
+                self.steps[*step]
+            ));
+            notes.extend(
+                what.files()
+                    .iter()
+                    .take(SHOWN)
+                    .map(|file| format!("  {file}")),
+            );
             let others = what.files().len().saturating_sub(SHOWN);
-            notes.extend((others > 0).then(|| format!("  and {others} more; the node's output lists them")));
+            notes.extend(
+                (others > 0).then(|| format!("  and {others} more; the node's output lists them")),
+            );
         }
-        for Effect { step, node, what } in &self.damages[self.damages.len().saturating_sub(SHOWN)..] {
+        for Effect { step, node, what } in &self.damages[self.damages.len().saturating_sub(SHOWN)..]
+        {
             notes.push(format!("`{}` {what} of `{node}`", self.steps[*step]));
         }
         notes.iter().fold(error, |error, note| error.note(note))
@@ -120,11 +155,16 @@ impl<'a> Evidence<'a> {
 
     /// Fails if a fault has looked for files to damage, and never found one.
     pub(crate) fn check_patterns(&self) -> Result<(), Error> {
-        let Some((fault, Effect { node, what, .. })) = self.misses.iter().find_map(|it| Some((it.0, it.1.as_ref()?)))
+        let Some((fault, Effect { node, what, .. })) = self
+            .misses
+            .iter()
+            .find_map(|it| Some((it.0, it.1.as_ref()?)))
         else {
             return Ok(());
         };
-        let what = format!("`{fault}` tested nothing: its pattern never matched a file\nin `{node}` it {what}");
+        let what = format!(
+            "`{fault}` tested nothing: its pattern never matched a file\nin `{node}` it {what}"
+        );
         let hint = "the pattern is relative to the node's directory, and `*` matches no `/`; begin it with `**/` to \
             search all subdirectories";
         Err(error(ErrorKind::Returned, what).hint(hint))

@@ -43,19 +43,26 @@ impl Holds {
     }
 
     pub(super) fn release(&mut self, step: usize, is_down: bool) -> Remedy {
-        let Some(index) = self.active.iter().position(|(holder, _)| *holder == step) else { return Remedy::Nothing };
+        let Some(index) = self.active.iter().position(|(holder, _)| *holder == step) else {
+            return Remedy::Nothing;
+        };
         let (_, hold) = self.active.remove(index);
         if !is_down && !self.has(Hold::Down) {
             // The workload may have restarted the node.
             self.downed_by.clear();
         }
-        self.downed_by.extend((is_down && hold == Hold::MayLeave).then_some(step));
-        let is_held = [Hold::Down, Hold::Paused, Hold::MayLeave].into_iter().any(|hold| self.has(hold));
+        self.downed_by
+            .extend((is_down && hold == Hold::MayLeave).then_some(step));
+        let is_held = [Hold::Down, Hold::Paused, Hold::MayLeave]
+            .into_iter()
+            .any(|hold| self.has(hold));
         match hold {
-            Hold::SlowSyncs(_) => Remedy::DelaySyncs(self.active.iter().rev().find_map(|(_, hold)| match hold {
-                Hold::SlowSyncs(delay) => Some(*delay),
-                _ => None,
-            })),
+            Hold::SlowSyncs(_) => {
+                Remedy::DelaySyncs(self.active.iter().rev().find_map(|(_, hold)| match hold {
+                    Hold::SlowSyncs(delay) => Some(*delay),
+                    _ => None,
+                }))
+            }
             Hold::Paused if !is_down && !self.has(Hold::Paused) => Remedy::Resume,
             _ if is_down && !is_held && !self.downed_by.is_empty() => {
                 Remedy::Restart(std::mem::take(&mut self.downed_by))
@@ -77,7 +84,10 @@ mod tests {
 
     fn remedies<const N: usize>(added: [Hold; N], order: [usize; N], is_down: bool) -> [Remedy; N] {
         let mut holds = Holds::default();
-        added.into_iter().enumerate().for_each(|(step, hold)| holds.add(step, hold));
+        added
+            .into_iter()
+            .enumerate()
+            .for_each(|(step, hold)| holds.add(step, hold));
         order.map(|step| holds.release(step, is_down))
     }
 
@@ -85,10 +95,22 @@ mod tests {
     fn a_node_comes_back_when_the_last_fault_ends() {
         for order in [[0, 1], [1, 0]] {
             assert_eq!(remedies([Paused, Paused], order, false), [Nothing, Resume]);
-            assert_eq!(remedies([Down, Down], order, true), [Nothing, Restart(vec![0, 1])]);
-            assert_eq!(remedies([Paused, Down], order, true), [Nothing, Restart(vec![1])]);
-            assert_eq!(remedies([Down, MayLeave], order, true), [Nothing, Restart(vec![0, 1])]);
-            assert_eq!(remedies([Paused, MayLeave], order, true), [Nothing, Restart(vec![1])]);
+            assert_eq!(
+                remedies([Down, Down], order, true),
+                [Nothing, Restart(vec![0, 1])]
+            );
+            assert_eq!(
+                remedies([Paused, Down], order, true),
+                [Nothing, Restart(vec![1])]
+            );
+            assert_eq!(
+                remedies([Down, MayLeave], order, true),
+                [Nothing, Restart(vec![0, 1])]
+            );
+            assert_eq!(
+                remedies([Paused, MayLeave], order, true),
+                [Nothing, Restart(vec![1])]
+            );
         }
     }
 
@@ -96,7 +118,10 @@ mod tests {
     fn slow_syncs_fall_back_to_the_other_delay_and_keep_no_node_down() {
         let [short, long] = [1, 2].map(Duration::from_secs);
         let expected = [Restart(vec![2]), DelaySyncs(Some(short)), DelaySyncs(None)];
-        assert_eq!(remedies([SlowSyncs(short), SlowSyncs(long), Down], [2, 1, 0], true), expected);
+        assert_eq!(
+            remedies([SlowSyncs(short), SlowSyncs(long), Down], [2, 1, 0], true),
+            expected
+        );
     }
 
     #[test]

@@ -61,7 +61,10 @@ impl Member {
     /// Returns `None` if the node is down for another reason than a fault.
     pub(crate) async fn turn(&self) -> Option<NodeGuard<'_>> {
         let holds = self.holds.lock().await;
-        holds.accepts_faults(self.is_down()).then_some(NodeGuard { member: self, holds })
+        holds.accepts_faults(self.is_down()).then_some(NodeGuard {
+            member: self,
+            holds,
+        })
     }
 
     /// Keeps the node down until `step` releases it, if it is down or goes down.
@@ -75,23 +78,33 @@ impl Member {
         let (steps, healed) = match holds.release(step, self.is_down()) {
             Remedy::Nothing => return Ok(()),
             Remedy::Resume => (vec![step], self.node.resume().await),
-            Remedy::DelaySyncs(Some(delay)) => (vec![step], self.node.disk().delay_syncs(delay).await),
+            Remedy::DelaySyncs(Some(delay)) => {
+                (vec![step], self.node.disk().delay_syncs(delay).await)
+            }
             Remedy::DelaySyncs(None) => (vec![step], self.node.disk().heal_io().await),
             Remedy::Restart(steps) => (steps, self.restart(holds).await),
         };
-        unless_down(healed).map(drop).map_err(|error| NotHealed { steps, error })
+        unless_down(healed)
+            .map(drop)
+            .map_err(|error| NotHealed { steps, error })
     }
 
     async fn restart(&self, holds: MutexGuard<'_, Holds>) -> Result<(), Error> {
         let _restart = self.restart.lock().await;
         self.is_restart_cut_short.send_replace(false);
         let old = self.node.handle.current();
-        let (spawned, mut booted) = (self.node.handle.next_process(), pin!(restart_process(self.node.clone(), None)));
+        let (spawned, mut booted) = (
+            self.node.handle.next_process(),
+            pin!(restart_process(self.node.clone(), None)),
+        );
         let booted = tokio::select! {
             booted = &mut booted => (booted, drop(holds)).0,
             () = spawned => (drop(holds), booted.await).1,
         };
-        let (mut is_cut_short, process) = (self.is_restart_cut_short.subscribe(), self.node.handle.current());
+        let (mut is_cut_short, process) = (
+            self.is_restart_cut_short.subscribe(),
+            self.node.handle.current(),
+        );
         if Arc::ptr_eq(&process, &old) {
             // The restart spawned no process. That the old one was allowed to exit does not excuse this failure.
             return booted;
@@ -110,12 +123,24 @@ impl Member {
     async fn prepare(&self) -> Result<(), Error> {
         let mut recovered = Deadline::after(Duration::ZERO);
         loop {
-            match self.node.handle.leniency().watch(run_each(&self.node)).await {
+            match self
+                .node
+                .handle
+                .leniency()
+                .watch(run_each(&self.node))
+                .await
+            {
                 (Err(_), true) => {
-                    self.node.handle.leniency().unhindered_for(Duration::ZERO).await;
+                    self.node
+                        .handle
+                        .leniency()
+                        .unhindered_for(Duration::ZERO)
+                        .await;
                     recovered = Deadline::after(self.recovery);
                 }
-                (Err(_), false) if !recovered.left().is_zero() => io_thread::sleep(BETWEEN_ATTEMPTS).await,
+                (Err(_), false) if !recovered.left().is_zero() => {
+                    io_thread::sleep(BETWEEN_ATTEMPTS).await
+                }
                 (result, _) => return result,
             }
         }
@@ -130,7 +155,12 @@ impl NodeGuard<'_> {
 
     /// Kills the node, unless it is down already.
     pub(crate) async fn kill(&self) -> Result<(), Error> {
-        let Member { node, restart, is_restart_cut_short, .. } = self.member;
+        let Member {
+            node,
+            restart,
+            is_restart_cut_short,
+            ..
+        } = self.member;
         if !self.member.is_down() {
             is_restart_cut_short.send_replace(true);
             node.kill().await?;
@@ -141,12 +171,22 @@ impl NodeGuard<'_> {
 
     /// Kills the node if it is booting, because a power loss is refused during a restart.
     pub(super) async fn end_restart(&self) -> Result<(), Error> {
-        if self.member.restart.try_lock().is_ok() { Ok(()) } else { self.kill().await }
+        if self.member.restart.try_lock().is_ok() {
+            Ok(())
+        } else {
+            self.kill().await
+        }
     }
 }
 
 /// Turns the error for a node that is down into `None`. Either the workload is stopping or restarting that node, or it
 /// has crashed and `first_failure` reports the crash.
 pub(super) fn unless_down<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
-    result.map(Some).or_else(|error| if error.is_noproc() { Ok(None) } else { Err(error) })
+    result.map(Some).or_else(|error| {
+        if error.is_noproc() {
+            Ok(None)
+        } else {
+            Err(error)
+        }
+    })
 }

@@ -21,7 +21,8 @@ const GLANCE: Duration = Duration::from_millis(500);
 const ASSUMED: Duration = Duration::from_secs(2);
 
 /// Makes one attempt to find the node with a role.
-pub(crate) type Finder<'a> = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<Peer, String>> + 'a>> + 'a>;
+pub(crate) type Finder<'a> =
+    Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<Peer, String>> + 'a>> + 'a>;
 
 #[derive(Default)]
 pub(crate) struct Roles<'a> {
@@ -35,41 +36,75 @@ pub(crate) struct Roles<'a> {
 impl<'a> Roles<'a> {
     /// Adds a role, in place of an earlier one with the same name.
     pub(crate) fn define(&mut self, role: &str, finder: Finder<'a>) {
-        self.finders.retain(|(name, _)| !name.eq_ignore_ascii_case(role));
+        self.finders
+            .retain(|(name, _)| !name.eq_ignore_ascii_case(role));
         self.finders.push((role.to_owned(), finder));
     }
 
     /// Returns the roles that a schedule can name.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        self.finders.iter().map(|(name, _)| &**name).filter(|name| is_role(name))
+        self.finders
+            .iter()
+            .map(|(name, _)| &**name)
+            .filter(|name| is_role(name))
     }
 
     pub(crate) fn finder(&self, role: &str) -> Result<&Finder<'a>, BadFault> {
         if !is_role(role) {
             return Err(BadFault::RoleName(role.to_owned()));
         }
-        let found = self.finders.iter().find(|(name, _)| name.eq_ignore_ascii_case(role));
+        let found = self
+            .finders
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(role));
         let known = || self.names().map(str::to_owned).collect();
-        found.map(|(_, finder)| finder).ok_or_else(|| BadFault::UnknownRole { role: role.to_owned(), known: known() })
+        found
+            .map(|(_, finder)| finder)
+            .ok_or_else(|| BadFault::UnknownRole {
+                role: role.to_owned(),
+                known: known(),
+            })
     }
 
     async fn find(&self, role: &str) -> Result<Peer, String> {
         let _turn = self.turn.lock().await;
-        self.asked.borrow_mut().entry(role.to_ascii_lowercase()).or_default();
+        self.asked
+            .borrow_mut()
+            .entry(role.to_ascii_lowercase())
+            .or_default();
         let finder = self.finder(role).map_err(|why| why.to_string())?;
-        finder().await.inspect(|_| _ = self.asked.borrow_mut().insert(role.to_ascii_lowercase(), true))
+        finder().await.inspect(|_| {
+            _ = self
+                .asked
+                .borrow_mut()
+                .insert(role.to_ascii_lowercase(), true)
+        })
     }
 
     /// Returns the node that has `role`, or `None` if the role is still vacant after `limit`.
     pub(crate) async fn holder_within(&self, role: &str, limit: Duration) -> Option<Peer> {
-        io_thread::within(Deadline::after(limit), eventually(UNLIMITED, || self.find(role))).await?.ok()
+        io_thread::within(
+            Deadline::after(limit),
+            eventually(UNLIMITED, || self.find(role)),
+        )
+        .await?
+        .ok()
     }
 
     /// Returns the node that has `role`, or else why the last attempt failed. `limit` counts only while no fault is on
     /// the board, because a fault may keep the role vacant.
-    pub(crate) async fn holder(&self, role: &str, board: &Board, limit: Duration) -> Result<Peer, Option<String>> {
+    pub(crate) async fn holder(
+        &self,
+        role: &str,
+        board: &Board,
+        limit: Duration,
+    ) -> Result<Peer, Option<String>> {
         let problem = Cell::new(None);
-        let find = async || self.find(role).await.inspect_err(|why| problem.set(Some(why.clone())));
+        let find = async || {
+            self.find(role)
+                .await
+                .inspect_err(|why| problem.set(Some(why.clone())))
+        };
         loop {
             let found = tokio::select! {
                 biased;
@@ -86,11 +121,19 @@ impl<'a> Roles<'a> {
     /// those in `assumed`.
     pub(crate) async fn holders(&self, known: &str, assumed: &[Holder]) -> Vec<(String, Peer)> {
         let mut holders = Vec::new();
-        for role in self.names().filter(|role| !role.eq_ignore_ascii_case(known)) {
-            let node = if assumed.iter().any(|holder| holder.role.eq_ignore_ascii_case(role)) {
+        for role in self
+            .names()
+            .filter(|role| !role.eq_ignore_ascii_case(known))
+        {
+            let node = if assumed
+                .iter()
+                .any(|holder| holder.role.eq_ignore_ascii_case(role))
+            {
                 self.holder_within(role, ASSUMED).await
             } else {
-                io_thread::within(Deadline::after(GLANCE), self.find(role)).await.and_then(Result::ok)
+                io_thread::within(Deadline::after(GLANCE), self.find(role))
+                    .await
+                    .and_then(Result::ok)
             };
             holders.extend(node.map(|node| (role.to_owned(), node)));
         }
@@ -100,10 +143,17 @@ impl<'a> Roles<'a> {
 
 /// Translates `ranks` among `nodes` from the holders that they assume to the `actual` ones. The two holders of each role
 /// change places. If the roles disagree, the earlier one wins.
-pub(crate) fn recast(ranks: &[usize], nodes: usize, assumed: &[Holder], actual: &[Holder]) -> Vec<usize> {
+pub(crate) fn recast(
+    ranks: &[usize],
+    nodes: usize,
+    assumed: &[Holder],
+    actual: &[Holder],
+) -> Vec<usize> {
     let (mut places, mut settled): (Vec<usize>, _) = ((0..nodes).collect(), Vec::new());
     for Holder { role, rank } in assumed {
-        let now = actual.iter().find(|holder| holder.role.eq_ignore_ascii_case(role));
+        let now = actual
+            .iter()
+            .find(|holder| holder.role.eq_ignore_ascii_case(role));
         if let Some(place) = now.and_then(|now| places.iter().position(|it| *it == now.rank))
             && !settled.contains(rank)
             && !settled.contains(&place)
@@ -120,22 +170,43 @@ mod tests {
     use super::*;
 
     fn holders(ranks: &[usize]) -> Vec<Holder> {
-        ["leader", "spare"].iter().zip(ranks).map(|(role, rank)| Holder { role: (*role).into(), rank: *rank }).collect()
+        ["leader", "spare"]
+            .iter()
+            .zip(ranks)
+            .map(|(role, rank)| Holder {
+                role: (*role).into(),
+                rank: *rank,
+            })
+            .collect()
     }
 
     #[test]
     fn a_fault_hits_or_spares_the_leader_as_it_did_before() {
-        for (ranks, then, now) in (0..4).flat_map(|then| (0..4).map(move |now| ([0, 1], then, now))) {
+        for (ranks, then, now) in (0..4).flat_map(|then| (0..4).map(move |now| ([0, 1], then, now)))
+        {
             let hit = recast(&ranks, 4, &holders(&[then]), &holders(&[now]));
-            assert_eq!((hit.contains(&now), hit[0] != hit[1]), (ranks.contains(&then), true), "{then} {now}");
+            assert_eq!(
+                (hit.contains(&now), hit[0] != hit[1]),
+                (ranks.contains(&then), true),
+                "{then} {now}"
+            );
         }
     }
 
     #[test]
     fn each_role_is_followed_unless_it_is_vacant_or_disagrees() {
-        assert_eq!(recast(&[0, 1, 2], 3, &holders(&[0, 1]), &holders(&[1, 2])), [1, 2, 0]);
-        assert_eq!(recast(&[0, 1, 2], 3, &holders(&[0, 1]), &holders(&[])), [0, 1, 2]);
+        assert_eq!(
+            recast(&[0, 1, 2], 3, &holders(&[0, 1]), &holders(&[1, 2])),
+            [1, 2, 0]
+        );
+        assert_eq!(
+            recast(&[0, 1, 2], 3, &holders(&[0, 1]), &holders(&[])),
+            [0, 1, 2]
+        );
         assert_eq!(recast(&[0], 3, &holders(&[0, 0]), &holders(&[1, 2])), [1]);
-        assert_eq!(recast(&[0, 1], 3, &holders(&[0, 1]), &holders(&[2, 2])), [2, 1]);
+        assert_eq!(
+            recast(&[0, 1], 3, &holders(&[0, 1]), &holders(&[2, 2])),
+            [2, 1]
+        );
     }
 }

@@ -46,14 +46,19 @@ pub(crate) struct Armed<'a> {
 
 impl<'a> Armed<'a> {
     pub(crate) fn new(steps: &'a [Step]) -> Self {
-        Self { steps, waiting: Vec::new(), wanted: Arc::default() }
+        Self {
+            steps,
+            waiting: Vec::new(),
+            wanted: Arc::default(),
+        }
     }
 
     /// Arms a step in place of the earlier steps with its event. So the faults of a rare event do not pile up.
     pub(crate) fn arm(&mut self, index: usize) {
         let step = &self.steps[index];
-        self.waiting
-            .retain(|(other, _)| self.steps[*other].event() != step.event() || self.steps[*other].at == step.at);
+        self.waiting.retain(|(other, _)| {
+            self.steps[*other].event() != step.event() || self.steps[*other].at == step.at
+        });
         self.waiting.push((index, sync_of(step)));
         self.update_wanted();
     }
@@ -64,7 +69,10 @@ impl<'a> Armed<'a> {
     }
 
     fn update_wanted(&self) {
-        let holding = self.waiting.iter().filter(|(index, _)| self.steps[*index].holds_sync());
+        let holding = self
+            .waiting
+            .iter()
+            .filter(|(index, _)| self.steps[*index].holds_sync());
         *self.wanted.lock() = holding.filter_map(|(_, sync)| sync.clone()).collect();
     }
 
@@ -99,11 +107,17 @@ impl<'a> Armed<'a> {
 
 /// Parses the pattern of a sync.
 pub(crate) fn pattern(text: &str) -> Result<Pattern, BadFault> {
-    if text == "." { Pattern::new(text).map_err(|error| BadFault::Pattern(error.msg)) } else { damage::pattern(text) }
+    if text == "." {
+        Pattern::new(text).map_err(|error| BadFault::Pattern(error.msg))
+    } else {
+        damage::pattern(text)
+    }
 }
 
 fn sync_of(step: &Step) -> Option<(Moment, Pattern)> {
-    let Event::Sync(moment, text) = step.event()? else { return None };
+    let Event::Sync(moment, text) = step.event()? else {
+        return None;
+    };
     // The pattern was checked with its step.
     Some((*moment, pattern(text).ok()?))
 }
@@ -113,7 +127,11 @@ fn is_match((wanted, pattern): &(Moment, Pattern), moment: Moment, path: &Path) 
 }
 
 /// Calls `heard` with each line of the nodes, and with each sync if `wanted` is set.
-pub(crate) async fn listen(nodes: &[Peer], wanted: Option<Wanted>, heard: impl Fn(Sign<'_>, Source)) -> Infallible {
+pub(crate) async fn listen(
+    nodes: &[Peer],
+    wanted: Option<Wanted>,
+    heard: impl Fn(Sign<'_>, Source),
+) -> Infallible {
     let (sender, mut syncs) = mpsc::unbounded_channel::<(PathBuf, Moment, Source)>();
     let mut listeners: Vec<Pin<Box<_>>> = Vec::new();
     for (rank, node) in nodes.iter().enumerate() {
@@ -122,15 +140,45 @@ pub(crate) async fn listen(nodes: &[Peer], wanted: Option<Wanted>, heard: impl F
         {
             let sender = sender.clone();
             device.follow_syncs(Box::new(move |path, moment, hold| {
-                let hold = wanted.lock().iter().any(|sync| is_match(sync, moment, path)).then(|| Arc::clone(hold));
-                sender.send((path.to_owned(), moment, Source { rank, at: Instant::now(), hold })).is_ok()
+                let hold = wanted
+                    .lock()
+                    .iter()
+                    .any(|sync| is_match(sync, moment, path))
+                    .then(|| Arc::clone(hold));
+                sender
+                    .send((
+                        path.to_owned(),
+                        moment,
+                        Source {
+                            rank,
+                            at: Instant::now(),
+                            hold,
+                        },
+                    ))
+                    .is_ok()
             }));
         }
         let heard = &heard;
-        listeners.push(Box::pin(node.handle.follow_lines(move |line, at| match line.text() {
-            text if text.contains('\x1b') => heard(Sign::Line(&line.plain_text()), Source { rank, at, hold: None }),
-            text => heard(Sign::Line(text), Source { rank, at, hold: None }),
-        })));
+        listeners.push(Box::pin(node.handle.follow_lines(
+            move |line, at| match line.text() {
+                text if text.contains('\x1b') => heard(
+                    Sign::Line(&line.plain_text()),
+                    Source {
+                        rank,
+                        at,
+                        hold: None,
+                    },
+                ),
+                text => heard(
+                    Sign::Line(text),
+                    Source {
+                        rank,
+                        at,
+                        hold: None,
+                    },
+                ),
+            },
+        )));
     }
     loop {
         tokio::select! {
@@ -148,7 +196,9 @@ mod tests {
     use crate::nemesis::nodes::board::Board;
 
     fn steps(lines: &str) -> Vec<Step> {
-        parse(&format!("peer schedule 4\n{lines}\nend"), |_| Ok(())).unwrap().steps
+        parse(&format!("peer schedule 4\n{lines}\nend"), |_| Ok(()))
+            .unwrap()
+            .steps
     }
 
     fn armed(steps: &[Step]) -> Armed<'_> {
@@ -159,33 +209,53 @@ mod tests {
 
     #[test]
     fn each_step_fires_once_and_only_for_its_event() {
-        let steps = steps("kill it for 1s when Won\npause it for 1s when Won\nkill it for 1s when synced wal/*");
+        let steps = steps(
+            "kill it for 1s when Won\npause it for 1s when Won\nkill it for 1s when synced wal/*",
+        );
         let (mut armed, won) = (armed(&steps), Sign::Line("n1: Won election"));
         let synced = |path: &'static str| Sign::Sync(Moment::After, path.as_ref());
         let syncing = Sign::Sync(Moment::Before, "wal/1".as_ref());
         assert_eq!(armed.wanted.lock().len(), 1);
-        let others = [Sign::Line("won wal/1"), synced("Won"), synced("wal/1/2"), syncing];
+        let others = [
+            Sign::Line("won wal/1"),
+            synced("Won"),
+            synced("wal/1/2"),
+            syncing,
+        ];
         let signs = others.into_iter().chain([won, synced("wal/1"), won, won]);
-        let fired: Vec<_> = signs.map(|sign| armed.fire(sign, 0, &Faults::default(), |_| true)).collect();
-        assert_eq!(fired, [None, None, None, None, Some(0), Some(2), Some(1), None]);
+        let fired: Vec<_> = signs
+            .map(|sign| armed.fire(sign, 0, &Faults::default(), |_| true))
+            .collect();
+        assert_eq!(
+            fired,
+            [None, None, None, None, Some(0), Some(2), Some(1), None]
+        );
         assert!(armed.wanted.lock().is_empty());
     }
 
     #[test]
     fn a_later_step_replaces_only_those_with_its_event() {
-        let steps = steps("kill it for 1s when a\nkill it for 1s when b\nwait 1s\nkill it for 1s when a");
+        let steps =
+            steps("kill it for 1s when a\nkill it for 1s when b\nwait 1s\nkill it for 1s when a");
         let mut armed = armed(&steps);
-        let fired = ["a", "a", "b"].map(|line| armed.fire(Sign::Line(line), 0, &Faults::default(), |_| true));
+        let fired = ["a", "a", "b"]
+            .map(|line| armed.fire(Sign::Line(line), 0, &Faults::default(), |_| true));
         assert_eq!(fired, [Some(2), None, Some(1)]);
     }
 
     #[test]
     fn a_step_waits_for_the_same_node_and_for_another_custom_fault() {
-        let steps = steps("custom x it for 1s when a\npause it for 1s when a\ncustom x it for 1s when b");
+        let steps =
+            steps("custom x it for 1s when a\npause it for 1s when a\ncustom x it for 1s when b");
         let (mut armed, board) = (armed(&steps), Board::default());
-        let mut fire = |line, source| board.read(|faults| armed.fire(Sign::Line(line), source, faults, |_| true));
+        let mut fire = |line, source| {
+            board.read(|faults| armed.fire(Sign::Line(line), source, faults, |_| true))
+        };
         board.add(fire("a", 0).unwrap(), true, Some(0));
-        assert_eq!([fire("a", 0), fire("b", 1), fire("a", 1)], [None, None, Some(1)]);
+        assert_eq!(
+            [fire("a", 0), fire("b", 1), fire("a", 1)],
+            [None, None, Some(1)]
+        );
         board.remove(0);
         assert_eq!(fire("b", 1), Some(2));
     }

@@ -36,7 +36,11 @@ pub(crate) struct Human {
 
 impl Human {
     pub(crate) fn new(terse: bool, times: bool) -> Self {
-        Self { terse, times, ..Self::default() }
+        Self {
+            terse,
+            times,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
@@ -46,17 +50,32 @@ impl Human {
                 let plural = if *tests == 1 { "" } else { "s" };
                 terminal.print(&format!("\nrunning {tests} test{plural}\n"));
                 if let Some(seed) = seed {
-                    terminal.print(&format!("shuffle seed {seed}: PEER_SEED={seed} repeats this order\n"));
+                    terminal.print(&format!(
+                        "shuffle seed {seed}: PEER_SEED={seed} repeats this order\n"
+                    ));
                 }
             }
-            Message::Event(Event::UnitWaiting { name, kind: of, wait }) => {
+            Message::Event(Event::UnitWaiting {
+                name,
+                kind: of,
+                wait,
+            }) => {
                 terminal.print(&format!("{} {name} {wait}\n", kind(*of)));
             }
             Message::Event(Event::Interrupted) => terminal.print(INTERRUPTED),
             Message::Event(Event::RunFinished(summary)) => self.finished(summary, terminal),
             Message::Event(_) => {}
-            Message::Running { running, time, activity } => {
-                let head = format!("{} {} has been running for {}s", kind(running.kind), running.name, time.as_secs());
+            Message::Running {
+                running,
+                time,
+                activity,
+            } => {
+                let head = format!(
+                    "{} {} has been running for {}s",
+                    kind(running.kind),
+                    running.name,
+                    time.as_secs()
+                );
                 terminal.print(&format!("{head}\n{}", activity.text()));
             }
             Message::Result { result, done } => self.result(result, *done, terminal),
@@ -71,13 +90,23 @@ impl Human {
             terminal.print(&self.character(verdict, done, palette));
         } else {
             let word = palette.verdict(verdict, word(verdict));
-            let round = round(report).map(|round| format!(" [{round}]")).unwrap_or_default();
-            let time = if self.times { format!(" <{}>", seconds(result.last.took)) } else { String::new() };
+            let round = round(report)
+                .map(|round| format!(" [{round}]"))
+                .unwrap_or_default();
+            let time = if self.times {
+                format!(" <{}>", seconds(result.last.took))
+            } else {
+                String::new()
+            };
             terminal.print(&format!("test {name} ... {word}{round}{time}\n"));
         }
         if verdict.fails() {
-            self.failures
-                .push((name.clone(), palette.sanitize(&length::for_terminal(report).failure(palette)).into_owned()));
+            self.failures.push((
+                name.clone(),
+                palette
+                    .sanitize(&length::for_terminal(report).failure(palette))
+                    .into_owned(),
+            ));
         }
         if let TestVerdict::Flaky { attempt } = verdict {
             self.flaky.push(format!(
@@ -136,9 +165,19 @@ impl Human {
             }
             text.push('\n');
         }
-        let Summary { passed, failed, ignored, filtered, .. } = summary;
+        let Summary {
+            passed,
+            failed,
+            ignored,
+            filtered,
+            ..
+        } = summary;
         let is_ok = *failed == 0 && !summary.interrupted;
-        let word = if is_ok { palette.good("ok") } else { palette.bad("FAILED") };
+        let word = if is_ok {
+            palette.good("ok")
+        } else {
+            palette.bad("FAILED")
+        };
         let took = summary.took.as_secs_f64();
         let _ = writeln!(
             text,
@@ -155,9 +194,15 @@ mod tests {
 
     #[test]
     fn the_terse_format_breaks_lines_as_libtest_and_counts_tests() {
-        let mut human = Human { tests: 91, ..Human::new(true, false) };
-        let verdicts = std::iter::repeat_n(TestVerdict::Passed, 87).chain([TestVerdict::Failed, TestVerdict::Passed]);
-        let text: String = verdicts.map(|verdict| human.character(&verdict, 3, Palette::Plain)).collect();
+        let mut human = Human {
+            tests: 91,
+            ..Human::new(true, false)
+        };
+        let verdicts = std::iter::repeat_n(TestVerdict::Passed, 87)
+            .chain([TestVerdict::Failed, TestVerdict::Passed]);
+        let text: String = verdicts
+            .map(|verdict| human.character(&verdict, 3, Palette::Plain))
+            .collect();
         assert_eq!(text, format!("{}F 3/91\n.", ".".repeat(87)));
     }
 }

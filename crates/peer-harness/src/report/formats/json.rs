@@ -13,14 +13,22 @@ use crate::report::terminal::Terminal;
 /// Prints `message` as one line of JSON. Prints nothing if the JSON format has no event for this kind of message.
 pub(crate) fn print(message: &Message<'_>, terminal: &mut Terminal) {
     let object = match message {
-        Message::Event(Event::RunStarted { tests, seed, slots }) => Object::event("suite", "started")
-            .with("test_count", *tests)
-            .with_some("shuffle_seed", *seed)
-            .with("slots", *slots),
-        Message::Event(Event::UnitStarted { running, attempt }) => {
-            Object::event(kind(running.kind), "started").with("name", &*running.name).with("attempt", *attempt)
+        Message::Event(Event::RunStarted { tests, seed, slots }) => {
+            Object::event("suite", "started")
+                .with("test_count", *tests)
+                .with_some("shuffle_seed", *seed)
+                .with("slots", *slots)
         }
-        Message::Event(Event::UnitWaiting { name, kind: of, wait }) => Object::event(kind(*of), "waiting")
+        Message::Event(Event::UnitStarted { running, attempt }) => {
+            Object::event(kind(running.kind), "started")
+                .with("name", &*running.name)
+                .with("attempt", *attempt)
+        }
+        Message::Event(Event::UnitWaiting {
+            name,
+            kind: of,
+            wait,
+        }) => Object::event(kind(*of), "waiting")
             .with("name", name.as_str())
             .with("wait_time", wait.time.as_secs_f64())
             .with("slots", wait.slots)
@@ -33,10 +41,17 @@ pub(crate) fn print(message: &Message<'_>, terminal: &mut Terminal) {
         Message::Event(Event::Campaign(campaign)) => campaign.json(),
         Message::Event(Event::RunFinished(summary)) => run_finished(summary),
         Message::Event(_) | Message::Exit(_) => return,
-        Message::Running { running, time, activity } => Object::event(kind(running.kind), "running")
+        Message::Running {
+            running,
+            time,
+            activity,
+        } => Object::event(kind(running.kind), "running")
             .with("name", running.name.as_str())
             .with("exec_time", time.as_secs_f64())
-            .with("nodes", activity.nodes.iter().map(node_now).collect::<Vec<_>>())
+            .with(
+                "nodes",
+                activity.nodes.iter().map(node_now).collect::<Vec<_>>(),
+            )
             .with_some("barriers", some(&activity.barriers)),
         Message::Result { result, .. } => result_json::result(result),
     };
@@ -44,7 +59,14 @@ pub(crate) fn print(message: &Message<'_>, terminal: &mut Terminal) {
 }
 
 /// The JSON object for a node of a running test.
-fn node_now(NodeActivity { name, label, state, doing }: &NodeActivity) -> Object<'_> {
+fn node_now(
+    NodeActivity {
+        name,
+        label,
+        state,
+        doing,
+    }: &NodeActivity,
+) -> Object<'_> {
     Object::default()
         .with("name", name.as_str())
         .with_some("label", label.as_deref())
@@ -70,7 +92,10 @@ pub(super) fn run_finished(summary: &Summary) -> Object<'static> {
 /// formats.
 pub(crate) fn list(tests: &[&Test], format: Format) -> String {
     if !matches!(format, Format::Json | Format::LibtestJson) {
-        return tests.iter().map(|test| format!("{}: test\n", test.path())).collect();
+        return tests
+            .iter()
+            .map(|test| format!("{}: test\n", test.path()))
+            .collect();
     }
     let ignored = tests.iter().filter(|test| test.ignore.is_some()).count();
     let discovered = tests.iter().map(|test| {
@@ -87,6 +112,8 @@ pub(crate) fn list(tests: &[&Test], format: Format) -> String {
         .with("benchmarks", 0_u32)
         .with("total", tests.len())
         .with("ignored", ignored);
-    let all = std::iter::once(Object::event("suite", "discovery")).chain(discovered).chain([completed]);
+    let all = std::iter::once(Object::event("suite", "discovery"))
+        .chain(discovered)
+        .chain([completed]);
     all.map(|object| object.line()).collect()
 }

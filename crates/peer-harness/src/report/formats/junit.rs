@@ -11,7 +11,9 @@ use peer_base::util::name;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, skip_reason};
 use peer_report::verdict::TestVerdict;
-use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString};
+use quick_junit::{
+    NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString,
+};
 
 use crate::event::Event;
 use crate::report::message::Message;
@@ -33,27 +35,50 @@ impl JUnit {
     /// Creates the report file, with a placeholder which says that the run has not finished. The final report replaces
     /// the placeholder.
     pub(crate) fn create(path: &Path) -> Result<Self, OpenError> {
-        let cannot = |error| OpenError::File { flag: "--junit", path: path.to_owned(), error };
+        let cannot = |error| OpenError::File {
+            flag: "--junit",
+            path: path.to_owned(),
+            error,
+        };
         // The path is made absolute, because a test may change the current directory.
-        let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).map_err(cannot)?;
-        target.parent().map_or(Ok(()), fs::create_dir_all).map_err(cannot)?;
+        let target = fs::canonicalize(path)
+            .or_else(|_| std::path::absolute(path))
+            .map_err(cannot)?;
+        target
+            .parent()
+            .map_or(Ok(()), fs::create_dir_all)
+            .map_err(cannot)?;
         let mut suite = TestSuite::new(text(&name::of_program(&name::own_path())));
         suite.disabled = None;
         suite.set_time(Duration::ZERO);
-        let is_descriptor =
-            ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|start| path.starts_with(start));
+        let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
+            .iter()
+            .any(|start| path.starts_with(start));
         let is_stream = is_descriptor || fs::metadata(path).is_ok_and(|found| !found.is_file());
-        let stream = is_stream.then(|| fs::File::options().append(true).open(path)).transpose().map_err(cannot)?;
-        let junit = Self { path: path.to_owned(), target, stream, suite, names: HashSet::new() };
+        let stream = is_stream
+            .then(|| fs::File::options().append(true).open(path))
+            .transpose()
+            .map_err(cannot)?;
+        let junit = Self {
+            path: path.to_owned(),
+            target,
+            stream,
+            suite,
+            names: HashSet::new(),
+        };
         if !is_stream {
-            junit.write_unfinished("the test executable crashed, was killed, or is still running").map_err(cannot)?;
+            junit
+                .write_unfinished("the test executable crashed, was killed, or is still running")
+                .map_err(cannot)?;
         }
         Ok(junit)
     }
 
     pub(crate) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
         let written = match message {
-            Message::Event(Event::RunStarted { seed: Some(seed), .. }) => {
+            Message::Event(Event::RunStarted {
+                seed: Some(seed), ..
+            }) => {
                 self.suite.add_property(("seed", seed.to_string().as_str()));
                 return;
             }
@@ -62,7 +87,8 @@ impl JUnit {
                 self.suite.set_time(summary.took);
                 if summary.interrupted {
                     self.suite.add_property(("interrupted", "true"));
-                    self.suite.add_property(("not begun", summary.not_started.to_string().as_str()));
+                    self.suite
+                        .add_property(("not begun", summary.not_started.to_string().as_str()));
                 }
                 self.write(self.suite.clone())
             }
@@ -80,7 +106,8 @@ impl JUnit {
         // Jenkins' schema allows properties only on suites. So each property is added to the suite, with the test's
         // name as a prefix.
         let mut add = |what: &str, value: &str| {
-            self.suite.add_property(Property::new(text(&format!("{name}: {what}")), text(value)));
+            self.suite
+                .add_property(Property::new(text(&format!("{name}: {what}")), text(value)));
         };
         if result.report.attempt > 1 {
             add("attempt", &result.report.attempt.to_string());
@@ -89,7 +116,12 @@ impl JUnit {
             add("round", &format!("{} of {}", report.round, report.rounds));
         }
         // Omit the node properties for tests that pass, because viewers show a row for each property.
-        for (node, _) in result.last.nodes.all().filter(|_| report.verdict != TestVerdict::Passed) {
+        for (node, _) in result
+            .last
+            .nodes
+            .all()
+            .filter(|_| report.verdict != TestVerdict::Passed)
+        {
             add(&format!("node {}", node.node), &node.options);
         }
         for comment in &result.details.comments {
@@ -101,9 +133,15 @@ impl JUnit {
         // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path is relative to the
         // project directory.
         let project = std::env::var_os("CI_PROJECT_DIR").unwrap_or_default();
-        let attachment = result.last.bundle.page.iter().map(|page| page.strip_prefix(&project).unwrap_or(page));
+        let attachment = result
+            .last
+            .bundle
+            .page
+            .iter()
+            .map(|page| page.strip_prefix(&project).unwrap_or(page));
         let attachment = attachment.map(|page| format!("[[ATTACHMENT|{}]]\n", page.display()));
-        let output = attachment.collect::<String>() + result.details.timeline(Palette::Plain).trim_start();
+        let output =
+            attachment.collect::<String>() + result.details.timeline(Palette::Plain).trim_start();
         if !output.is_empty() {
             case.set_system_out(text(&output));
         }
@@ -114,10 +152,17 @@ impl JUnit {
     /// becomes `NAME (2)`.
     fn case_name(&mut self, result: &Rendered<'_>) -> String {
         let report = result.report;
-        let round = if report.rounds > 1 { format!(" (round {})", report.round) } else { String::new() };
+        let round = if report.rounds > 1 {
+            format!(" (round {})", report.round)
+        } else {
+            String::new()
+        };
         let name = report.name.clone() + &round;
-        let mut names = std::iter::once(name.clone()).chain((2..).map(|number| format!("{name} ({number})")));
-        names.find(|name| self.names.insert(name.clone())).unwrap_or(name)
+        let mut names =
+            std::iter::once(name.clone()).chain((2..).map(|number| format!("{name} ({number})")));
+        names
+            .find(|name| self.names.insert(name.clone()))
+            .unwrap_or(name)
     }
 
     /// Writes the results so far, and an error that says that the run has not finished.
@@ -125,7 +170,8 @@ impl JUnit {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
         status.set_type("not ended").set_message(text(why));
         let mut case = TestCase::new("the run has not finished", status);
-        case.set_classname(self.suite.name.clone()).set_time(Duration::ZERO);
+        case.set_classname(self.suite.name.clone())
+            .set_time(Duration::ZERO);
         let mut suite = self.suite.clone();
         suite.add_test_case(case);
         self.write(suite)
@@ -158,7 +204,13 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
         let mut status = TestCaseStatus::skipped();
         let by_failure = matches!(verdict, TestVerdict::Skipped(_));
         let why = skip_reason(verdict).unwrap_or_else(|| "ignored".to_owned());
-        status.set_type(if by_failure { "failure elsewhere" } else { "skipped" }).set_message(text(&why));
+        status
+            .set_type(if by_failure {
+                "failure elsewhere"
+            } else {
+                "skipped"
+            })
+            .set_message(text(&why));
         return status;
     }
     let mut status = match failure(verdict) {
@@ -166,14 +218,21 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
         Some((kind, ty)) => {
             let description = result.cause_text() + &result.details.facts(Palette::Plain);
             let mut status = TestCaseStatus::non_success(kind);
-            status.set_type(ty).set_message(text(&result.headline)).set_description(text(&description));
+            status
+                .set_type(ty)
+                .set_message(text(&result.headline))
+                .set_description(text(&description));
             status
         }
     };
     for earlier in &result.earlier {
-        let (kind, ty) = failure(&earlier.attempt.verdict()).unwrap_or((NonSuccessKind::Failure, "failed"));
+        let (kind, ty) =
+            failure(&earlier.attempt.verdict()).unwrap_or((NonSuccessKind::Failure, "failed"));
         let mut rerun = TestRerun::new(kind);
-        rerun.set_type(ty).set_message(text(&earlier.headline)).set_description(text(&earlier.text()));
+        rerun
+            .set_type(ty)
+            .set_message(text(&earlier.headline))
+            .set_description(text(&earlier.text()));
         status.add_rerun(rerun);
     }
     status
@@ -188,7 +247,10 @@ fn failure(verdict: &TestVerdict) -> Option<(NonSuccessKind, &'static str)> {
         TestVerdict::Crashed => (NonSuccessKind::Failure, "crashed"),
         TestVerdict::Infrastructure => (NonSuccessKind::Error, "infrastructure"),
         TestVerdict::Interrupted => (NonSuccessKind::Error, "interrupted"),
-        TestVerdict::Passed | TestVerdict::Flaky { .. } | TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => {
+        TestVerdict::Passed
+        | TestVerdict::Flaky { .. }
+        | TestVerdict::Ignored(_)
+        | TestVerdict::Skipped(_) => {
             return None;
         }
     })

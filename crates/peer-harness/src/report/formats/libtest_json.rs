@@ -24,27 +24,46 @@ impl LibtestJson {
         let mut print = |object: Object<'_>| terminal.print_raw(&object.line());
         match message {
             Message::Event(Event::RunStarted { tests, seed, .. }) => {
-                print(Object::event("suite", "started").with("test_count", *tests).with_some("shuffle_seed", *seed));
+                print(
+                    Object::event("suite", "started")
+                        .with("test_count", *tests)
+                        .with_some("shuffle_seed", *seed),
+                );
             }
-            Message::Event(Event::UnitStarted { running, attempt: 1 }) if running.kind == UnitKind::Test => {
+            Message::Event(Event::UnitStarted {
+                running,
+                attempt: 1,
+            }) if running.kind == UnitKind::Test => {
                 self.started.insert(running.name.clone());
                 print(test("started", &running.name));
             }
             // A failed hook counts as a test.
-            Message::Result { result, .. } if result.report.test().is_some() || result.report.verdict.fails() => {
+            Message::Result { result, .. }
+                if result.report.test().is_some() || result.report.verdict.fails() =>
+            {
                 let (name, verdict) = (&result.report.name, &result.report.verdict);
                 self.summary.count(UnitKind::Test, verdict);
                 if !self.started.remove(name) {
                     print(test("started", name));
                 }
-                let report =
-                    verdict.fails().then(|| Palette::Plain.sanitize(&result.failure(Palette::Plain)).into_owned());
-                let event = test(result_json::words(verdict).0, name).with("exec_time", result.last.took.as_secs_f64());
-                print(event.with_some("stdout", report).with_some("message", skip_reason(verdict)));
+                let report = verdict.fails().then(|| {
+                    Palette::Plain
+                        .sanitize(&result.failure(Palette::Plain))
+                        .into_owned()
+                });
+                let event = test(result_json::words(verdict).0, name)
+                    .with("exec_time", result.last.took.as_secs_f64());
+                print(
+                    event
+                        .with_some("stdout", report)
+                        .with_some("message", skip_reason(verdict)),
+                );
             }
             Message::Event(Event::RunFinished(summary)) => print(json::run_finished(summary)),
             Message::Exit(why) => {
-                self.started.iter().for_each(|name| print(test("failed", name).with("stdout", *why)));
+                self.started
+                    .iter()
+                    .for_each(|name| print(test("failed", name).with("stdout", *why)));
                 self.summary.failed += self.started.len().max(1);
                 print(json::run_finished(&self.summary));
             }

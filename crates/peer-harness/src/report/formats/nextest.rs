@@ -34,6 +34,8 @@ impl Nextest {
     }
 
     fn print(&mut self, terminal: &mut Terminal) {
-        self.headlines.drain(..).for_each(|headline| terminal.print_error(&error_line(&headline)));
+        self.headlines
+            .drain(..)
+            .for_each(|headline| terminal.print_error(&error_line(&headline)));
     }
 }

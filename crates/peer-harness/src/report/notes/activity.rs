@@ -27,12 +27,33 @@ pub(crate) struct NodeActivity {
 impl Activity {
     pub(crate) fn of(running: &Running) -> Self {
         let of_node = |peer: &Snapshot| {
-            let Description { id, node, state, .. } = peer.description();
-            NodeActivity { name: node, label: id.label, state, doing: peer.doing() }
+            let Description {
+                id, node, state, ..
+            } = peer.description();
+            NodeActivity {
+                name: node,
+                label: id.label,
+                state,
+                doing: peer.doing(),
+            }
         };
-        let nodes = running.scope.and_outer().flat_map(Scope::peers).map(|peer| of_node(&peer)).collect();
-        let (labels, barriers) = (running.scope.labels(), running.scope.barriers().waits_of_own_threads());
-        Self { nodes, barriers: barriers.iter().map(|barrier| labels.apply(barrier)).collect() }
+        let nodes = running
+            .scope
+            .and_outer()
+            .flat_map(Scope::peers)
+            .map(|peer| of_node(&peer))
+            .collect();
+        let (labels, barriers) = (
+            running.scope.labels(),
+            running.scope.barriers().waits_of_own_threads(),
+        );
+        Self {
+            nodes,
+            barriers: barriers
+                .iter()
+                .map(|barrier| labels.apply(barrier))
+                .collect(),
+        }
     }
 
     /// Renders one line for each barrier and for each node.
@@ -42,7 +63,11 @@ impl Activity {
             let _ = writeln!(text, "  at barrier {barrier}");
         }
         for node in &self.nodes {
-            let label = node.label.as_ref().map(|label| format!("{label} ")).unwrap_or_default();
+            let label = node
+                .label
+                .as_ref()
+                .map(|label| format!("{label} "))
+                .unwrap_or_default();
             let _ = writeln!(text, "  {label}{}: {}", node.name, node.doing);
         }
         text

@@ -51,20 +51,37 @@ impl Client {
         cancel: &Cancel,
     ) -> Result<(Self, Opened), Problem> {
         loop {
-            let not_run = |error| Problem::NotRun(format!("the process for `{}` did not start: {error}", address.name));
+            let not_run = |error| {
+                Problem::NotRun(format!(
+                    "the process for `{}` did not start: {error}",
+                    address.name
+                ))
+            };
             client::end_with_runner().map_err(not_run)?;
             let unconnected = Self::unconnected(address.clone());
-            let (stream, child) = connect(&address, subject).map_err(|error| match error.kind() {
-                io::ErrorKind::ConnectionRefused => unconnected.lost(),
-                _ => not_run(error),
-            })?;
+            let (stream, child) =
+                connect(&address, subject).map_err(|error| match error.kind() {
+                    io::ErrorKind::ConnectionRefused => unconnected.lost(),
+                    _ => not_run(error),
+                })?;
             let (copy, is_new) = (stream.try_clone().map_err(not_run)?, child.is_some());
             // The shutdown fails if the host has exited.
             let _interrupts = cancel.subscribe(move || drop(copy.shutdown(Shutdown::Both)));
-            let client = Self { stream: Some(Mutex::new(stream)), child: Mutex::new(child), ..unconnected };
+            let client = Self {
+                stream: Some(Mutex::new(stream)),
+                child: Mutex::new(child),
+                ..unconnected
+            };
             match client.ask(request, None) {
                 Ok((opened, reach)) => {
-                    return Ok((Self { reach, stream: client.stream.filter(|_| address.is_hook), ..client }, opened));
+                    return Ok((
+                        Self {
+                            reach,
+                            stream: client.stream.filter(|_| address.is_hook),
+                            ..client
+                        },
+                        opened,
+                    ));
                 }
                 Err(_) if cancel.is_interrupted() => return Err(Problem::Interrupted),
                 Err(_) if is_new || !address.is_hook => return Err(client.lost()),
@@ -75,18 +92,28 @@ impl Client {
     }
 
     pub(super) fn unconnected(address: Address) -> Self {
-        Self { address, reach: Reach::default(), stream: None, child: Mutex::new(None) }
+        Self {
+            address,
+            reach: Reach::default(),
+            stream: None,
+            child: Mutex::new(None),
+        }
     }
 
     /// Waits until the host has read what its peers have printed so far.
     pub(super) fn drain(&self) {
         // The check of the test reports the loss of the host.
-        let _ = UnixStream::connect(&self.address.socket).and_then(|it| ask::<()>(&it, &Request::Drain, Some(DRAIN)));
+        let _ = UnixStream::connect(&self.address.socket)
+            .and_then(|it| ask::<()>(&it, &Request::Drain, Some(DRAIN)));
     }
 
     /// Adds what the host's peers did to a test that has failed at `failed_at`.
     pub(super) fn add_evidence(&self, attempt: &mut Attempt, test: &Scope, failed_at: Instant) {
-        let problem = match attempt.problem.as_ref().filter(|problem| problem.may_have_cause()).map(Problem::innermost)
+        let problem = match attempt
+            .problem
+            .as_ref()
+            .filter(|problem| problem.may_have_cause())
+            .map(Problem::innermost)
         {
             None => return,
             Some(Problem::Rank(failure)) => Problem::error(&failure.message),
@@ -106,11 +133,21 @@ impl Client {
 
     pub(crate) fn close(&self, closing: Closing) -> Result<Closed, Problem> {
         let is_last = closing.is_last;
-        let closed: Closed = self.ask(&Request::Close(closing), None).map_err(|_| self.lost())?;
+        let closed: Closed = self
+            .ask(&Request::Close(closing), None)
+            .map_err(|_| self.lost())?;
         // The wait fails if a test has reaped the host.
-        match self.child.lock().as_mut().filter(|_| is_last).map(Child::wait) {
+        match self
+            .child
+            .lock()
+            .as_mut()
+            .filter(|_| is_last)
+            .map(Child::wait)
+        {
             Some(Ok(status)) if !status.success() && closed.failures.is_empty() => {
-                Err(Problem::error(format!("the process of the shared fixture has failed ({status})")))
+                Err(Problem::error(format!(
+                    "the process of the shared fixture has failed ({status})"
+                )))
             }
             _ => Ok(closed),
         }
@@ -119,9 +156,13 @@ impl Client {
     /// Sends a request to check the host's peers.
     pub(super) fn check(&self, request: &Request) -> Checked {
         // The loss of a hook's host is reported when the client closes. The servers of a killed run end before its tests.
-        let has_run = || self.address.socket.exists() || processes::Seen::read(Run::whole().pid).is_some();
+        let has_run =
+            || self.address.socket.exists() || processes::Seen::read(Run::whole().pid).is_some();
         let lost = || (!self.address.is_hook && has_run()).then(|| self.lost().into());
-        self.query(request).unwrap_or_else(|| Checked { failures: Vec::from_iter(lost()), ..Checked::default() })
+        self.query(request).unwrap_or_else(|| Checked {
+            failures: Vec::from_iter(lost()),
+            ..Checked::default()
+        })
     }
 
     /// Returns `None` if the host is lost.
@@ -129,7 +170,11 @@ impl Client {
         self.ask(request, Some(DIAGNOSIS)).ok()
     }
 
-    fn ask<T: DeserializeOwned>(&self, request: &Request, limit: Option<Duration>) -> io::Result<T> {
+    fn ask<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        limit: Option<Duration>,
+    ) -> io::Result<T> {
         match &self.stream {
             Some(stream) => ask(&stream.lock(), request, limit),
             None => ask(&UnixStream::connect(&self.address.socket)?, request, limit),
@@ -137,22 +182,43 @@ impl Client {
     }
 
     fn lost(&self) -> Problem {
-        let status = self.child.lock().as_mut().and_then(|child| child.try_wait().ok()?);
-        let (name, status) = (&self.address.name, status.map(|status| format!(" ({status})")).unwrap_or_default());
+        let status = self
+            .child
+            .lock()
+            .as_mut()
+            .and_then(|child| child.try_wait().ok()?);
+        let (name, status) = (
+            &self.address.name,
+            status
+                .map(|status| format!(" ({status})"))
+                .unwrap_or_default(),
+        );
         Problem::error(format!(
             "the process that runs the shared servers of `{name}` has ended or does not answer{status}"
         ))
     }
 }
 
-fn ask<T: DeserializeOwned>(stream: &UnixStream, request: &Request, limit: Option<Duration>) -> io::Result<T> {
-    let sent = stream.set_read_timeout(limit).and_then(|()| wire::send(stream, request));
+fn ask<T: DeserializeOwned>(
+    stream: &UnixStream,
+    request: &Request,
+    limit: Option<Duration>,
+) -> io::Result<T> {
+    let sent = stream
+        .set_read_timeout(limit)
+        .and_then(|()| wire::send(stream, request));
     // A late reply must not pass for that of the next request.
-    sent.and_then(|()| wire::receive(stream)).inspect_err(|_| drop(stream.shutdown(Shutdown::Both)))
+    sent.and_then(|()| wire::receive(stream))
+        .inspect_err(|_| drop(stream.shutdown(Shutdown::Both)))
 }
 
 /// Connects to the host, and starts it if there is none. The socket of a host that has died refuses the connection.
-fn connect(Address { socket, is_hook, .. }: &Address, subject: &str) -> io::Result<(UnixStream, Option<Child>)> {
+fn connect(
+    Address {
+        socket, is_hook, ..
+    }: &Address,
+    subject: &str,
+) -> io::Result<(UnixStream, Option<Child>)> {
     let directory = user_dir::for_sockets();
     user_dir::open(&directory)?;
     if let Ok(stream) = UnixStream::connect(socket) {
@@ -162,14 +228,19 @@ fn connect(Address { socket, is_hook, .. }: &Address, subject: &str) -> io::Resu
     let run = if *is_hook { Run::own() } else { Run::whole() };
     let lock = File::create(directory.join("fixtures"))?;
     rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
-    let connected = UnixStream::connect(socket).map(|stream| (stream, None)).or_else(|error| {
-        if error.kind() != io::ErrorKind::NotFound {
-            return Err(error);
-        }
-        files::remove_stale(&directory);
-        let listener = UnixListener::bind(socket)?;
-        Ok((UnixStream::connect(socket)?, Some(start(subject, run, listener)?)))
-    });
+    let connected = UnixStream::connect(socket)
+        .map(|stream| (stream, None))
+        .or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                return Err(error);
+            }
+            files::remove_stale(&directory);
+            let listener = UnixListener::bind(socket)?;
+            Ok((
+                UnixStream::connect(socket)?,
+                Some(start(subject, run, listener)?),
+            ))
+        });
     // Closing the file would not release the lock while a forked child has a copy of the descriptor.
     flock(&lock, FlockOperation::Unlock)?;
     connected
@@ -183,8 +254,16 @@ fn start(subject: &str, run: &Run, listener: UnixListener) -> io::Result<Child> 
     };
     let mut command = Command::new(processes::own_executable());
     command.arg0(name::own_path()).args([wire::HOST, subject]);
-    command.args([run, Run::whole()].into_iter().flat_map(|run| [run.pid.to_string(), run.id.clone()]));
+    command.args(
+        [run, Run::whole()]
+            .into_iter()
+            .flat_map(|run| [run.pid.to_string(), run.id.clone()]),
+    );
     // Nextest kills the process group of a test that times out.
     command.process_group(0).envs(loader::variable());
-    command.stdin(OwnedFd::from(listener)).stdout(output()?).stderr(output()?).spawn()
+    command
+        .stdin(OwnedFd::from(listener))
+        .stdout(output()?)
+        .stderr(output()?)
+        .spawn()
 }

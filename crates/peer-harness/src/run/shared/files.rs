@@ -22,7 +22,10 @@ fn in_run(run: &Run, key: impl Hash) -> PathBuf {
 }
 
 fn path(init: &str, test: Option<&str>) -> PathBuf {
-    in_run(Run::own(), (runner::iteration(), name::own_path(), init, test))
+    in_run(
+        Run::own(),
+        (runner::iteration(), name::own_path(), init, test),
+    )
 }
 
 /// The socket of the host that runs the shared function `id` with these arguments.
@@ -59,7 +62,9 @@ pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
 /// Removes the files of runs that have ended. Until then, the socket of a killed host tells the run's tests of the loss.
 pub(super) fn remove_stale(directory: &Path) {
     for socket in Run::stale_files(directory, PREFIX) {
-        if UnixStream::connect(&socket).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+        if UnixStream::connect(&socket)
+            .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+        {
             // A socket that cannot be removed does no harm.
             let _ = fs::remove_file(socket);
         }

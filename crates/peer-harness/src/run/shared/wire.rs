@@ -31,17 +31,30 @@ pub(crate) struct Address {
 pub(crate) enum Request {
     /// The first request. `test` is `None` if the client is the host of a nested group. The reply
     /// is [`Opened`] with [`Reach`].
-    Open { test: Option<String>, arguments: Arguments },
+    Open {
+        test: Option<String>,
+        arguments: Arguments,
+    },
     /// A test is failing, so the host reads what its peers have printed. It is the only request on its connection, so that
     /// it waits for no other one. The reply is `()`.
     Drain,
     /// A test has failed `ago`. The reply is a [`Remote`]. The time at which the test `began` is absolute, so that a
     /// delay of the request does not hide its first events.
-    Diagnose { test: String, problem: Problem, began: SystemTime, ago: Duration },
+    Diagnose {
+        test: String,
+        problem: Problem,
+        began: SystemTime,
+        ago: Duration,
+    },
     /// The lines of output that contain `text` are about `test`. The reply is `()`.
     Claim { test: String, text: String },
     /// A test has ended with this policy. The reply is [`Checked`].
-    Check { test: String, began: SystemTime, ended: SystemTime, policy: Policy },
+    Check {
+        test: String,
+        began: SystemTime,
+        ended: SystemTime,
+        policy: Policy,
+    },
     /// Of a function: a process that has called it is exiting. The reply is [`Checked`], with what no test has seen.
     CheckRest { policy: Policy },
     /// Of a function: the reply has the last lines of its peers.
@@ -92,9 +105,20 @@ pub(crate) enum Opened {
 impl Opened {
     /// If this is a failure, returns what the other tests get after `test` has got it.
     pub(crate) fn after(&self, test: &str) -> Option<Self> {
-        let Self::Refused(remote) = self else { return None };
-        let headline = remote.problem().filter(|it| !it.is_skip())?.to_string().lines().take(1).collect();
-        Some(Self::FailedBefore { test: test.to_owned(), headline })
+        let Self::Refused(remote) = self else {
+            return None;
+        };
+        let headline = remote
+            .problem()
+            .filter(|it| !it.is_skip())?
+            .to_string()
+            .lines()
+            .take(1)
+            .collect();
+        Some(Self::FailedBefore {
+            test: test.to_owned(),
+            headline,
+        })
     }
 }
 
@@ -117,7 +141,9 @@ pub(crate) fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Res
 pub(crate) fn receive<T: DeserializeOwned>(mut stream: &UnixStream) -> io::Result<T> {
     let (mut length, mut bytes) = ([0; 8], Vec::new());
     stream.read_exact(&mut length)?;
-    stream.take(u64::from_le_bytes(length)).read_to_end(&mut bytes)?;
+    stream
+        .take(u64::from_le_bytes(length))
+        .read_to_end(&mut bytes)?;
     codec::from_postcard(&bytes).map_err(io::Error::other)
 }
 
@@ -128,9 +154,16 @@ mod tests {
     #[test]
     fn a_problem_keeps_its_variant() {
         let (client, host) = UnixStream::pair().unwrap();
-        for problem in [Problem::error("no"), Problem::Skipped("no".into()), Problem::NotRun("no".into())] {
+        for problem in [
+            Problem::error("no"),
+            Problem::Skipped("no".into()),
+            Problem::NotRun("no".into()),
+        ] {
             send(&client, &problem).unwrap();
-            assert_eq!(format!("{:?}", receive::<Problem>(&host).unwrap()), format!("{problem:?}"));
+            assert_eq!(
+                format!("{:?}", receive::<Problem>(&host).unwrap()),
+                format!("{problem:?}")
+            );
         }
     }
 }

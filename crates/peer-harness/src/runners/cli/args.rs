@@ -24,8 +24,11 @@ const FORMATS: &[(&str, Format)] = &[
     ("libtest-json", Format::LibtestJson),
 ];
 
-const COLORS: &[(&str, ColorSetting)] =
-    &[("auto", ColorSetting::Auto), ("always", ColorSetting::Always), ("never", ColorSetting::Never)];
+const COLORS: &[(&str, ColorSetting)] = &[
+    ("auto", ColorSetting::Auto),
+    ("always", ColorSetting::Always),
+    ("never", ColorSetting::Never),
+];
 
 /// The arguments of a run.
 #[derive(Debug, Parser)]
@@ -67,7 +70,9 @@ pub(super) struct CommandLine {
 impl CommandLine {
     /// Parses the arguments after the program name. Returns `None` for `--help`. If a flag is repeated, its last value
     /// is used.
-    pub(super) fn read(given: impl IntoIterator<Item = impl Into<OsString>>) -> Result<Option<Self>, String> {
+    pub(super) fn read(
+        given: impl IntoIterator<Item = impl Into<OsString>>,
+    ) -> Result<Option<Self>, String> {
         let given: Vec<OsString> = given.into_iter().map(Into::into).collect();
         let matches = match command().try_get_matches_from(&given) {
             Ok(matches) => matches,
@@ -76,21 +81,28 @@ impl CommandLine {
         };
         refuse_detached_seed(&given)?;
         let mut read = Self::from_arg_matches(&matches).map_err(|error| hints::explain(&error))?;
-        let with = |filter: &String| libtest_mimic::Arguments { filter: Some(filter.clone()), ..read.libtest.clone() };
-        read.filters =
-            matches.get_many("filter").map_or_else(|| vec![read.libtest.clone()], |all| all.map(with).collect());
+        let with = |filter: &String| libtest_mimic::Arguments {
+            filter: Some(filter.clone()),
+            ..read.libtest.clone()
+        };
+        read.filters = matches
+            .get_many("filter")
+            .map_or_else(|| vec![read.libtest.clone()], |all| all.map(with).collect());
         // Read these flags as raw values: the fields of `libtest_mimic` can hold neither our formats nor a path that is
         // not UTF-8.
         let raw = |flag| matches.get_raw(flag).and_then(Iterator::last);
         read.reports = ReportSettings {
             format: match raw("format") {
-                Some(format) => {
-                    setting::one_of(&format.to_string_lossy(), FORMATS).map_err(|error| error.to_string())?
-                }
+                Some(format) => setting::one_of(&format.to_string_lossy(), FORMATS)
+                    .map_err(|error| error.to_string())?,
                 None if read.libtest.quiet => Format::Terse,
                 None => Format::Pretty,
             },
-            color: read.libtest.color.filter(|color| *color != ColorSetting::Auto).map(|on| on == ColorSetting::Always),
+            color: read
+                .libtest
+                .color
+                .filter(|color| *color != ColorSetting::Auto)
+                .map(|on| on == ColorSetting::Always),
             logfile: raw("logfile").map(PathBuf::from),
             junit: read.junit.clone(),
             report_time: read.report_time.is_some(),
@@ -105,8 +117,16 @@ impl CommandLine {
     }
 
     pub(super) fn settings(&self) -> Settings {
-        let threads = self.libtest.test_threads.and_then(|threads| threads.try_into().ok());
-        Settings { jobs: self.jobs, threads, seed: self.shuffle.flatten().or(self.shuffle_seed), ..Settings::default() }
+        let threads = self
+            .libtest
+            .test_threads
+            .and_then(|threads| threads.try_into().ok());
+        Settings {
+            jobs: self.jobs,
+            threads,
+            seed: self.shuffle.flatten().or(self.shuffle_seed),
+            ..Settings::default()
+        }
     }
 
     pub(super) fn shuffles(&self) -> bool {
@@ -122,8 +142,13 @@ impl CommandLine {
     /// which would report all tests as ignored.
     pub(super) fn chooses(&self, test: &Test) -> bool {
         let trial = trial(test.path(), test.ignore.is_some());
-        let is_excluded = self.libtest.bench || (self.exclude_should_panic && test.should_panic != ShouldPanic::No);
-        !is_excluded && self.filters.iter().any(|filter| !filter.is_filtered_out(&trial))
+        let is_excluded = self.libtest.bench
+            || (self.exclude_should_panic && test.should_panic != ShouldPanic::No);
+        !is_excluded
+            && self
+                .filters
+                .iter()
+                .any(|filter| !filter.is_filtered_out(&trial))
     }
 }
 
@@ -150,13 +175,21 @@ fn command() -> Command {
 /// Adapts the help text and the parsing of a `libtest_mimic` flag to this harness.
 fn adapt(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
-        "filter" => flag.action(ArgAction::Append).help("Run the tests whose names contain any FILTER"),
+        "filter" => flag
+            .action(ArgAction::Append)
+            .help("Run the tests whose names contain any FILTER"),
         "include_ignored" => flag.help("Run ignored tests, too"),
-        "ignored" => flag.conflicts_with("include_ignored").help("Run only ignored tests"),
+        "ignored" => flag
+            .conflicts_with("include_ignored")
+            .help("Run only ignored tests"),
         "bench" => flag.help("Run nothing, since there are no benchmarks"),
         "list" => flag.help("List the tests, and run none"),
-        "nocapture" => flag.alias("no-capture").help("Print the output of nodes as it arrives, with their names"),
-        "quiet" => flag.conflicts_with(Resettable::Reset).help("Same as --format=terse"),
+        "nocapture" => flag
+            .alias("no-capture")
+            .help("Print the output of nodes as it arrives, with their names"),
+        "quiet" => flag
+            .conflicts_with(Resettable::Reset)
+            .help("Same as --format=terse"),
         "skip" => flag.help("Skip tests whose names contain FILTER; may be repeated"),
         "test_threads" => flag
             .value_name("N")
@@ -165,11 +198,19 @@ fn adapt(flag: Arg) -> Arg {
         "logfile" => flag
             .value_parser(PathBufValueParser::new().map(|path| path.display().to_string()))
             .help("Write the report to PATH, not to standard output"),
-        "color" => flag.value_parser(one_of(COLORS)).help("Colours: auto (on a terminal), always or never"),
+        "color" => flag
+            .value_parser(one_of(COLORS))
+            .help("Colours: auto (on a terminal), always or never"),
         "format" => flag
             .value_name("FORMAT")
             .value_parser(one_of(FORMATS).map(|_| FormatSetting::default()))
-            .help(FORMATS.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")),
+            .help(
+                FORMATS
+                    .iter()
+                    .map(|(name, _)| *name)
+                    .collect::<Vec<_>>()
+                    .join(", "),
+            ),
         "test" | "show_output" => flag.conflicts_with(Resettable::Reset).hide(true),
         "unstable_flags" => flag.ignore_case(true).hide(true),
         _ => flag,
@@ -184,13 +225,18 @@ fn seed(text: &str) -> Result<u64, setting::Expected> {
     setting::number(text, 0..=u64::MAX)
 }
 
-fn one_of<T: Copy + Send + Sync>(choices: &'static [(&'static str, T)]) -> impl TypedValueParser<Value = T> {
+fn one_of<T: Copy + Send + Sync>(
+    choices: &'static [(&'static str, T)],
+) -> impl TypedValueParser<Value = T> {
     move |text: &str| setting::one_of(text, choices)
 }
 
 /// Rejects `--shuffle SEED` without `=`, because the seed would be parsed as a test filter.
 fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
-    let seed = given.windows(2).filter(|pair| pair[0] == "--shuffle").find_map(|pair| seed(pair[1].to_str()?).ok());
+    let seed = given
+        .windows(2)
+        .filter(|pair| pair[0] == "--shuffle")
+        .find_map(|pair| seed(pair[1].to_str()?).ok());
     let Some(seed) = seed else { return Ok(()) };
     Err(format!(
         "to set the seed, write `--shuffle={seed}`; to use {seed} as a filter of test names, write it \
@@ -203,48 +249,96 @@ mod tests {
     use super::*;
 
     fn arguments(given: &str) -> CommandLine {
-        CommandLine::read(given.split_whitespace()).expect("they are valid").expect("they do not ask for help")
+        CommandLine::read(given.split_whitespace())
+            .expect("they are valid")
+            .expect("they do not ask for help")
     }
 
     #[test]
     fn numbers_override_the_environment() {
         let numbers = |given: &str| {
-            let Settings { jobs, threads, seed, .. } = arguments(given).settings();
+            let Settings {
+                jobs,
+                threads,
+                seed,
+                ..
+            } = arguments(given).settings();
             (jobs, threads, seed)
         };
         assert_eq!(numbers("--shuffle quick"), (None, None, None));
-        assert_eq!(numbers("--test-threads=2 -j9 --shuffle=7"), (Some(9), Some(2), Some(7)));
+        assert_eq!(
+            numbers("--test-threads=2 -j9 --shuffle=7"),
+            (Some(9), Some(2), Some(7))
+        );
         assert_eq!(numbers("--shuffle-seed 7 -qj 9"), (Some(9), None, Some(7)));
-        assert_eq!(numbers("--jobs 1 --jobs=2 --shuffle=7 --shuffle"), (Some(2), None, None));
+        assert_eq!(
+            numbers("--jobs 1 --jobs=2 --shuffle=7 --shuffle"),
+            (Some(2), None, None)
+        );
     }
 
     #[test]
     fn flags_of_libtest_are_accepted() {
-        let read = arguments("--no-capture --report-time=colored -Z unstable-options --color always --logfile=a -q -q");
-        let ReportSettings { format, color, logfile, report_time, .. } = &read.reports;
-        assert_eq!((format, color, report_time, logfile), (&Format::Terse, &Some(true), &true, &Some("a".into())));
+        let read = arguments(
+            "--no-capture --report-time=colored -Z unstable-options --color always --logfile=a -q -q",
+        );
+        let ReportSettings {
+            format,
+            color,
+            logfile,
+            report_time,
+            ..
+        } = &read.reports;
+        assert_eq!(
+            (format, color, report_time, logfile),
+            (&Format::Terse, &Some(true), &true, &Some("a".into()))
+        );
         assert!(read.libtest.nocapture && read.libtest.quiet);
-        assert_eq!(arguments("-q --format=JSON --color ALWAYS").reports.format, Format::Json);
-        assert!(arguments("--test --bench --force-run-in-process --show-output").chooses(&Test::PASSES));
-        let panics = Test { should_panic: ShouldPanic::Yes, ..Test::PASSES };
-        assert!(arguments("other passes").chooses(&panics) && !arguments("--exclude-should-panic").chooses(&panics));
+        assert_eq!(
+            arguments("-q --format=JSON --color ALWAYS").reports.format,
+            Format::Json
+        );
+        assert!(
+            arguments("--test --bench --force-run-in-process --show-output").chooses(&Test::PASSES)
+        );
+        let panics = Test {
+            should_panic: ShouldPanic::Yes,
+            ..Test::PASSES
+        };
+        assert!(
+            arguments("other passes").chooses(&panics)
+                && !arguments("--exclude-should-panic").chooses(&panics)
+        );
     }
 
     #[test]
     fn every_flag_of_the_help_is_accepted() {
         let help = help();
-        let flags = help.split(|c: char| !c.is_ascii_alphabetic() && c != '-').filter(|word| word.starts_with('-'));
+        let flags = help
+            .split(|c: char| !c.is_ascii_alphabetic() && c != '-')
+            .filter(|word| word.starts_with('-'));
         for flag in flags.clone() {
-            assert!(CommandLine::read([flag]).err().is_none_or(|error| error.contains("needs a value")), "{flag}");
+            assert!(
+                CommandLine::read([flag])
+                    .err()
+                    .is_none_or(|error| error.contains("needs a value")),
+                "{flag}"
+            );
         }
-        assert!(flags.count() > 25 && help.lines().all(|line| line.len() <= 100), "{help}");
+        assert!(
+            flags.count() > 25 && help.lines().all(|line| line.len() <= 100),
+            "{help}"
+        );
         assert!(matches!(CommandLine::read(["-qh", "--quux"]), Ok(None)));
     }
 
     #[test]
     fn an_unknown_flag_is_reported_with_a_hint() {
         for (given, part) in [
-            ("--shufle", "unknown flag `--shufle`\n  tip: a similar flag exists: `--shuffle`"),
+            (
+                "--shufle",
+                "unknown flag `--shufle`\n  tip: a similar flag exists: `--shuffle`",
+            ),
             ("--threads=2", "`--test-threads`"),
             ("-qx", "unknown flag `-x`\n  tip: `--help` lists all flags"),
             ("--no-run", "write cargo's own flags before the `--`"),
@@ -258,7 +352,10 @@ mod tests {
             ("--skip --list", "`--skip` needs a value"),
             ("--junit=", "`--junit` needs a value"),
             ("--list=3", "'3' for '--list'"),
-            ("--ignored --include-ignored", "'--ignored' cannot be used with '--include-ignored'"),
+            (
+                "--ignored --include-ignored",
+                "'--ignored' cannot be used with '--include-ignored'",
+            ),
             ("--shuffle --shuffle-seed=7", "cannot be used with"),
         ] {
             let error = CommandLine::read(given.split_whitespace()).expect_err("they are invalid");

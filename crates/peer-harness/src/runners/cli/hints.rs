@@ -29,19 +29,31 @@ Environment:
 
 Flags of libtest without effect: --show-output, --force-run-in-process, --test, -Z unstable-options.";
 
-pub(super) const NO_JUNIT: &str =
-    "--junit needs the feature `junit`: add `features = [\"junit\"]` to the dependency `peer` in Cargo.toml";
+pub(super) const NO_JUNIT: &str = "--junit needs the feature `junit`: add `features = [\"junit\"]` to the dependency `peer` in Cargo.toml";
 
 /// Formats a clap error in the same style as the errors for invalid environment variables.
 pub(super) fn explain(error: &clap::Error) -> String {
     let context = |kind| error.get(kind).map(ToString::to_string);
-    let (usage, value) = (context(ContextKind::InvalidArg).unwrap_or_default(), context(ContextKind::InvalidValue));
+    let (usage, value) = (
+        context(ContextKind::InvalidArg).unwrap_or_default(),
+        context(ContextKind::InvalidValue),
+    );
     let flag = usage.split([' ', '[']).next().unwrap_or_default();
     match (error.kind(), value.as_deref(), error.source()) {
         (ErrorKind::UnknownArgument, ..) => unknown(flag, context(ContextKind::SuggestedArg)),
-        (ErrorKind::InvalidValue, Some(""), _) => format!("`{flag}` needs a value: write `{usage}`"),
-        (ErrorKind::ValueValidation, Some(value), Some(valid)) => format!("`{flag}` is `{value}`; set it to {valid}"),
-        _ => error.to_string().split("\n\n").next().unwrap_or_default().trim_start_matches("error: ").to_owned(),
+        (ErrorKind::InvalidValue, Some(""), _) => {
+            format!("`{flag}` needs a value: write `{usage}`")
+        }
+        (ErrorKind::ValueValidation, Some(value), Some(valid)) => {
+            format!("`{flag}` is `{value}`; set it to {valid}")
+        }
+        _ => error
+            .to_string()
+            .split("\n\n")
+            .next()
+            .unwrap_or_default()
+            .trim_start_matches("error: ")
+            .to_owned(),
     }
 }
 
@@ -53,12 +65,16 @@ fn unknown(flag: &str, similar: Option<String>) -> String {
             "set the limit of a test with #[peer_test(timetrap = \"30s\")]; PEER_TIMETRAP_FACTOR=4 multiplies all \
             limits"
         }
-        "--retries" | "--retry" | "--reruns" => "set the retries of a test with #[peer_test(retries = 2)]",
+        "--retries" | "--retry" | "--reruns" => {
+            "set the retries of a test with #[peer_test(retries = 2)]"
+        }
         "--threads" => "write `--test-threads`",
         "--no-fail-fast" | "--no-run" | "--release" | "--features" | "--package" => {
             "write cargo's own flags before the `--`: `cargo test --release -- NAME`"
         }
-        "--filter" | "--name" | "-E" | "-k" => "write the filter without a flag: `cargo test -- NAME`",
+        "--filter" | "--name" | "-E" | "-k" => {
+            "write the filter without a flag: `cargo test -- NAME`"
+        }
         _ => match similar {
             Some(known) => &format!("a similar flag exists: `{known}`"),
             None => "`--help` lists all flags; write cargo's own flags before the `--`",

@@ -19,7 +19,10 @@ const INTERRUPTED_AGAIN: i32 = 130;
 /// Makes the first signal interrupt the run, and the second one end the process.
 pub(super) fn watch(cancel: &Cancel) -> io::Result<()> {
     let _entered = io_thread::handle().enter();
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let (mut interrupt, mut terminate) = (
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+    );
     let cancel = cancel.clone();
     io_thread::spawn(async move {
         let mut first: Option<Instant> = None;

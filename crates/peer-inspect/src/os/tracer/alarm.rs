@@ -23,7 +23,11 @@ static SIGNAL: LazyLock<c_int> = LazyLock::new(|| {
     unsafe {
         let (mut action, mut present) = (zeroed::<libc::sigaction>(), zeroed::<libc::sigaction>());
         libc::sigaction(libc::SIGURG, ptr::null(), &raw mut present);
-        let signal = if present.sa_sigaction == libc::SIG_DFL { libc::SIGURG } else { libc::SIGRTMAX() - 4 };
+        let signal = if present.sa_sigaction == libc::SIG_DFL {
+            libc::SIGURG
+        } else {
+            libc::SIGRTMAX() - 4
+        };
         action.sa_sigaction = ignore as *const () as usize;
         libc::sigaction(signal, &raw const action, ptr::null_mut());
         signal
@@ -38,12 +42,18 @@ impl Alarm {
         // SAFETY: all-zero bytes are a valid `sigset_t` and a valid `sigevent`. The kernel writes the timer's id to
         // `id`, which has the required type `c_int`.
         unsafe {
-            let (mut set, mut event, mut id) = (zeroed::<libc::sigset_t>(), zeroed::<libc::sigevent>(), 0);
+            let (mut set, mut event, mut id) =
+                (zeroed::<libc::sigset_t>(), zeroed::<libc::sigevent>(), 0);
             libc::sigaddset(&raw mut set, *SIGNAL);
             libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const set, ptr::null_mut());
             (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, *SIGNAL);
             event.sigev_notify_thread_id = thread_id().cast_signed();
-            match libc::syscall(libc::SYS_timer_create, libc::CLOCK_MONOTONIC, &raw const event, &raw mut id) {
+            match libc::syscall(
+                libc::SYS_timer_create,
+                libc::CLOCK_MONOTONIC,
+                &raw const event,
+                &raw mut id,
+            ) {
                 0 => Ok(Self(id)),
                 _ => Err(io::Error::last_os_error()),
             }
@@ -67,11 +77,24 @@ impl Alarm {
     }
 
     fn program(&self, first: Duration, interval: Duration) {
-        let [it_value, it_interval] = [first, interval]
-            .map(|time| libc::timespec { tv_sec: time.as_secs().cast_signed(), tv_nsec: time.subsec_nanos().into() });
-        let times = libc::itimerspec { it_interval, it_value };
+        let [it_value, it_interval] = [first, interval].map(|time| libc::timespec {
+            tv_sec: time.as_secs().cast_signed(),
+            tv_nsec: time.subsec_nanos().into(),
+        });
+        let times = libc::itimerspec {
+            it_interval,
+            it_value,
+        };
         // SAFETY: the timer exists, and the kernel only reads `times`.
-        unsafe { libc::syscall(libc::SYS_timer_settime, self.0, 0, &raw const times, 0_usize) };
+        unsafe {
+            libc::syscall(
+                libc::SYS_timer_settime,
+                self.0,
+                0,
+                &raw const times,
+                0_usize,
+            )
+        };
     }
 }
 

@@ -45,23 +45,34 @@ pub(super) enum Continuation {
 /// its data.
 pub(super) fn is_cut_short(tid: u32, call: &Call) -> bool {
     let is_partial = |done: u64| done > 0 && size(tid, call).is_some_and(|size| done < size);
-    call.number() >= 0 && (call.result() == INTERRUPTED || u64::try_from(call.result()).is_ok_and(is_partial))
+    call.number() >= 0
+        && (call.result() == INTERRUPTED || u64::try_from(call.result()).is_ok_and(is_partial))
 }
 
 /// Whether this is an epoll wait, as used by event loops. Event loops expect `EINTR` and recompute their time-out.
 pub(super) fn is_of_event_loop(call: &Call) -> bool {
-    matches!(call.number(), EPOLL_WAIT | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2)
+    matches!(
+        call.number(),
+        EPOLL_WAIT | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2
+    )
 }
 
 /// Whether the call has transferred only part of its data, and the tracer can continue the transfer.
 pub(super) fn has_rest(pid: u32, tid: u32, call: &Call) -> bool {
-    is_cut_short(tid, call) && matches!(wait_of(pid, tid, call), Continuation::Unlimited | Continuation::Limited(..))
+    is_cut_short(tid, call)
+        && matches!(
+            wait_of(pid, tid, call),
+            Continuation::Unlimited | Continuation::Limited(..)
+        )
 }
 
 /// Whether the address and length of the system call's buffer are passed in registers. The tracer can continue only
 /// such transfers, because it never writes to the traced process's memory.
 fn has_plain_buffer(call: &Call) -> bool {
-    matches!(call.number(), libc::SYS_write | libc::SYS_sendto | libc::SYS_recvfrom)
+    matches!(
+        call.number(),
+        libc::SYS_write | libc::SYS_sendto | libc::SYS_recvfrom
+    )
 }
 
 /// Determines how a call would have continued, given that [`is_cut_short`] is true for it.
@@ -69,11 +80,12 @@ pub(super) fn wait_of(pid: u32, tid: u32, call: &Call) -> Continuation {
     let arguments = call.arguments();
     let by_pointer = |at: usize, result: i64| match arguments[at] {
         0 => Continuation::Unlimited,
-        address => {
-            timespec(tid, address).map_or(Continuation::Unsupported, |limit| Continuation::Limited(limit, result))
-        }
+        address => timespec(tid, address).map_or(Continuation::Unsupported, |limit| {
+            Continuation::Limited(limit, result)
+        }),
     };
-    let of_descriptor = |direction| of_descriptor(pid, call, direction).unwrap_or(Continuation::Unreadable);
+    let of_descriptor =
+        |direction| of_descriptor(pid, call, direction).unwrap_or(Continuation::Unreadable);
     match call.number() {
         _ if !Call::CAN_REPEAT => {
             if call.result() == INTERRUPTED {
@@ -83,20 +95,28 @@ pub(super) fn wait_of(pid: u32, tid: u32, call: &Call) -> Continuation {
             }
         }
         EPOLL_WAIT | libc::SYS_epoll_pwait => u64::try_from(arguments[3] as i32)
-            .map_or(Continuation::Unlimited, |millis| Continuation::Limited(Duration::from_millis(millis), 0)),
+            .map_or(Continuation::Unlimited, |millis| {
+                Continuation::Limited(Duration::from_millis(millis), 0)
+            }),
         libc::SYS_epoll_pwait2 => by_pointer(3, 0),
         libc::SYS_io_getevents => by_pointer(4, 0),
         libc::SYS_rt_sigtimedwait => by_pointer(2, WOULD_BLOCK),
         libc::SYS_semtimedop => by_pointer(3, WOULD_BLOCK),
         libc::SYS_semop => Continuation::Unlimited,
-        libc::SYS_io_uring_enter if arguments[3] & IORING_ENTER_EXT_ARG == 0 => Continuation::Unlimited,
-        libc::SYS_read | libc::SYS_readv | libc::SYS_recvfrom | libc::SYS_recvmsg | libc::SYS_recvmmsg => {
-            of_descriptor(Timeout::Recv)
+        libc::SYS_io_uring_enter if arguments[3] & IORING_ENTER_EXT_ARG == 0 => {
+            Continuation::Unlimited
         }
+        libc::SYS_read
+        | libc::SYS_readv
+        | libc::SYS_recvfrom
+        | libc::SYS_recvmsg
+        | libc::SYS_recvmmsg => of_descriptor(Timeout::Recv),
         libc::SYS_accept | libc::SYS_accept4 => of_descriptor(Timeout::Recv),
-        libc::SYS_write | libc::SYS_writev | libc::SYS_sendto | libc::SYS_sendmsg | libc::SYS_sendmmsg => {
-            of_descriptor(Timeout::Send)
-        }
+        libc::SYS_write
+        | libc::SYS_writev
+        | libc::SYS_sendto
+        | libc::SYS_sendmsg
+        | libc::SYS_sendmmsg => of_descriptor(Timeout::Send),
         libc::SYS_connect | SENDFILE => of_descriptor(Timeout::Send),
         _ => Continuation::Unsupported,
     }
@@ -119,9 +139,16 @@ fn of_descriptor(pid: u32, call: &Call, direction: Timeout) -> io::Result<Contin
         limit => limit?,
     };
     let is_tcp_connect = call.number() == libc::SYS_connect
-        && sockopt::socket_domain(&file).is_ok_and(|domain| domain != rustix::net::AddressFamily::UNIX);
-    let result = if is_tcp_connect { IN_PROGRESS } else { WOULD_BLOCK };
-    Ok(limit.map_or(Continuation::Unlimited, |limit| Continuation::Limited(limit, result)))
+        && sockopt::socket_domain(&file)
+            .is_ok_and(|domain| domain != rustix::net::AddressFamily::UNIX);
+    let result = if is_tcp_connect {
+        IN_PROGRESS
+    } else {
+        WOULD_BLOCK
+    };
+    Ok(limit.map_or(Continuation::Unlimited, |limit| {
+        Continuation::Limited(limit, result)
+    }))
 }
 
 /// Returns the number of bytes that the system call was asked to transfer. Returns `None` unless the system call
@@ -130,7 +157,8 @@ fn size(tid: u32, call: &Call) -> Option<u64> {
     let [_, buffer, third, fourth, ..] = call.arguments();
     let has = |flags: u64, flag: i32| flags & flag as u64 != 0;
     let sends_all = |flags| !has(flags, libc::MSG_DONTWAIT);
-    let receives_all = |flags| has(flags, libc::MSG_WAITALL) && !has(flags, libc::MSG_PEEK | libc::MSG_DONTWAIT);
+    let receives_all =
+        |flags| has(flags, libc::MSG_WAITALL) && !has(flags, libc::MSG_PEEK | libc::MSG_DONTWAIT);
     let of_message = || {
         let header = read_memory(tid, buffer, 32);
         size_of_parts(tid, word(&header, 16)?, word(&header, 24)?)
@@ -149,8 +177,14 @@ fn size(tid: u32, call: &Call) -> Option<u64> {
 
 /// Adds up the lengths in an array of `iovec`.
 fn size_of_parts(tid: u32, address: u64, count: u64) -> Option<u64> {
-    let parts = read_memory(tid, address, count.min(PARTS) as usize * size_of::<libc::iovec>());
-    parts.chunks_exact(size_of::<libc::iovec>()).try_fold(0_u64, |sum, part| sum.checked_add(word(part, 8)?))
+    let parts = read_memory(
+        tid,
+        address,
+        count.min(PARTS) as usize * size_of::<libc::iovec>(),
+    );
+    parts
+        .chunks_exact(size_of::<libc::iovec>())
+        .try_fold(0_u64, |sum, part| sum.checked_add(word(part, 8)?))
 }
 
 fn timespec(tid: u32, address: u64) -> Option<Duration> {

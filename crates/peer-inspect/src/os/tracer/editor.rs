@@ -57,19 +57,36 @@ pub(super) struct Edited {
 
 /// Shows a stop to the editors of its thread, oldest first, and removes those that are done.
 pub(super) fn apply(editors: &mut Vec<Box<dyn Editor>>, stop: &Stop) -> Edited {
-    let Some(registers) = Call::read(stop.tid).filter(|_| !matches!(stop.cause, StopCause::Exit | StopCause::Exec))
+    let Some(registers) =
+        Call::read(stop.tid).filter(|_| !matches!(stop.cause, StopCause::Exit | StopCause::Exec))
     else {
-        return Edited { is_changed: false, needs_next_stop: false };
+        return Edited {
+            is_changed: false,
+            needs_next_stop: false,
+        };
     };
-    let before =
-        SystemCall { number: registers.number(), arguments: registers.arguments(), result: registers.result() };
+    let before = SystemCall {
+        number: registers.number(),
+        arguments: registers.arguments(),
+        result: registers.result(),
+    };
     let (mut call, is_at_call) = (before, stop.cause == StopCause::Call);
-    let moment = if is_at_call && call.result == -i64::from(libc::ENOSYS) { Moment::Entry } else { Moment::Return };
+    let moment = if is_at_call && call.result == -i64::from(libc::ENOSYS) {
+        Moment::Entry
+    } else {
+        Moment::Return
+    };
     editors.retain_mut(|editor| editor.edit(&mut call, moment));
     if call != before {
-        registers.replaced(call.number, call.arguments).with_result(call.result).write(stop.tid);
+        registers
+            .replaced(call.number, call.arguments)
+            .with_result(call.result)
+            .write(stop.tid);
     }
     // A call can be restarted only while its thread checks for signals, which an interruption makes it do.
     let stops_again = is_at_call && call.is_interrupted() && ptrace::interrupt(stop.tid);
-    Edited { is_changed: call != before, needs_next_stop: stops_again || !editors.is_empty() }
+    Edited {
+        is_changed: call != before,
+        needs_next_stop: stops_again || !editors.is_empty(),
+    }
 }

@@ -53,7 +53,10 @@ pub(super) fn send(pid: u32, job: impl FnOnce(&mut Family<'_>) + Send + 'static)
     }
     let inbox = Arc::<Inbox>::default();
     inbox.push(Box::new(job));
-    let entry = Entry { inbox: Arc::clone(&inbox), facts: Arc::default() };
+    let entry = Entry {
+        inbox: Arc::clone(&inbox),
+        facts: Arc::default(),
+    };
     threads::spawn(NAME, move || trace(&inbox))?;
     traced.insert(pid, entry);
     Ok(())
@@ -61,7 +64,10 @@ pub(super) fn send(pid: u32, job: impl FnOnce(&mut Family<'_>) + Send + 'static)
 
 /// Like [`send`], but drops the job if no thread traces `pid`.
 pub(super) fn send_if_traced(pid: u32, job: impl FnOnce(&mut Family<'_>) + Send + 'static) {
-    TRACED.lock().get(&pid).inspect(|entry| entry.inbox.push(Box::new(job)));
+    TRACED
+        .lock()
+        .get(&pid)
+        .inspect(|entry| entry.inbox.push(Box::new(job)));
 }
 
 pub(super) fn facts(pid: u32) -> Option<Facts> {
@@ -71,11 +77,17 @@ pub(super) fn facts(pid: u32) -> Option<Facts> {
 /// The main function of a tracing thread. Its exit detaches the remaining idle threads without waking them.
 fn trace(inbox: &Arc<Inbox>) {
     if let Ok(alarm) = Alarm::for_this_thread() {
-        let family = Family { inbox, alarm: inbox.alarm.get_or_init(|| alarm), sessions: BTreeMap::new() };
+        let family = Family {
+            inbox,
+            alarm: inbox.alarm.get_or_init(|| alarm),
+            sessions: BTreeMap::new(),
+        };
         // The entries must go even after a panic, or later jobs would wait for ever.
         let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| family.follow()));
     }
-    TRACED.lock().retain(|_, entry| !Arc::ptr_eq(&entry.inbox, inbox));
+    TRACED
+        .lock()
+        .retain(|_, entry| !Arc::ptr_eq(&entry.inbox, inbox));
 }
 
 pub(super) struct Family<'a> {
@@ -88,7 +100,13 @@ impl Family<'_> {
     pub(super) fn session(&mut self, pid: u32) -> &mut Session {
         self.sessions.entry(pid).or_insert_with(|| {
             let facts = Arc::<Mutex<Facts>>::default();
-            TRACED.lock().insert(pid, Entry { inbox: Arc::clone(self.inbox), facts: Arc::clone(&facts) });
+            TRACED.lock().insert(
+                pid,
+                Entry {
+                    inbox: Arc::clone(self.inbox),
+                    facts: Arc::clone(&facts),
+                },
+            );
             Session::new(pid, facts)
         })
     }
@@ -97,7 +115,11 @@ impl Family<'_> {
     pub(super) fn handle(&mut self, waited: Waited) {
         self.adopt_forks();
         let tid = waited.tid();
-        let pid = match self.sessions.iter().find(|(_, session)| session.traces(tid)) {
+        let pid = match self
+            .sessions
+            .iter()
+            .find(|(_, session)| session.traces(tid))
+        {
             Some((pid, _)) => *pid,
             None if matches!(waited, Waited::Gone(_)) => return,
             None => processes::of_thread(tid),
@@ -108,8 +130,14 @@ impl Family<'_> {
     }
 
     fn adopt_forks(&mut self) {
-        let forks: Vec<_> = self.sessions.values_mut().flat_map(Session::take_forks).collect();
-        forks.into_iter().for_each(|(pid, is_guarded)| self.adopt(pid, is_guarded));
+        let forks: Vec<_> = self
+            .sessions
+            .values_mut()
+            .flat_map(Session::take_forks)
+            .collect();
+        forks
+            .into_iter()
+            .for_each(|(pid, is_guarded)| self.adopt(pid, is_guarded));
     }
 
     fn adopt(&mut self, pid: u32, is_guarded: bool) {
@@ -123,13 +151,19 @@ impl Family<'_> {
         let mut alarm_at = None;
         loop {
             let now = Instant::now();
-            let due = self.sessions.values_mut().map(|session| session.keep_time(now)).min().unwrap_or(now);
+            let due = self
+                .sessions
+                .values_mut()
+                .map(|session| session.keep_time(now))
+                .min()
+                .unwrap_or(now);
             self.adopt_forks();
             if self.sessions.values().any(Session::is_refused) || !self.retire() {
                 return self.alarm.turn_off();
             }
             if alarm_at.replace(due) != Some(due) {
-                self.alarm.set(due.saturating_duration_since(Instant::now()));
+                self.alarm
+                    .set(due.saturating_duration_since(Instant::now()));
             }
             // Look for jobs only after setting the alarm. A sender sets it after adding its job, so none is missed.
             let jobs = std::mem::take(&mut *self.inbox.jobs.lock());
@@ -158,7 +192,9 @@ impl Family<'_> {
             return true;
         }
         self.sessions.retain(|_, session| !goes(session));
-        traced.retain(|pid, entry| !Arc::ptr_eq(&entry.inbox, self.inbox) || self.sessions.contains_key(pid));
+        traced.retain(|pid, entry| {
+            !Arc::ptr_eq(&entry.inbox, self.inbox) || self.sessions.contains_key(pid)
+        });
         !is_last
     }
 }

@@ -35,7 +35,9 @@ pub fn guard(tid: u32, done: impl FnOnce() + Send + 'static) {
 pub fn make_way(pid: u32, caller: u32, done: impl FnOnce(bool) + Send + 'static) {
     family::send_if_traced(pid, move |family| {
         let session = family.session(pid);
-        done(session.detach_all_but(caller) && session.traces(caller) && interrupt_suspended(caller));
+        done(
+            session.detach_all_but(caller) && session.traces(caller) && interrupt_suspended(caller),
+        );
     });
 }
 
@@ -76,12 +78,16 @@ pub fn follow_exec(tid: u32, mut execution: Box<dyn Execution>) {
 fn await_program(family: &mut Family<'_>, pid: u32, tid: u32, execution: &dyn Execution) {
     family.alarm.set(LOOK_AGAIN);
     // `execve` waits until the tracer has handled the exits of the other threads, and gives this thread the id `pid`.
-    while let Some(waited) = program::next_event(&[family.session(pid).tids(), vec![pid]].concat()) {
+    while let Some(waited) = program::next_event(&[family.session(pid).tids(), vec![pid]].concat())
+    {
         let (waited, is_over) = match waited {
-            Waited::Stopped(Stop { cause: StopCause::Exec, tid }) if tid == pid => {
-                (NewProgram::prepare(pid, execution), true)
+            Waited::Stopped(Stop {
+                cause: StopCause::Exec,
+                tid,
+            }) if tid == pid => (NewProgram::prepare(pid, execution), true),
+            Waited::Stopped(Stop { tid: other, .. }) | Waited::Gone(other) => {
+                (waited, other == tid)
             }
-            Waited::Stopped(Stop { tid: other, .. }) | Waited::Gone(other) => (waited, other == tid),
         };
         family.handle(waited);
         if is_over || family.session(pid).is_refused() {
@@ -91,7 +97,12 @@ fn await_program(family: &mut Family<'_>, pid: u32, tid: u32, execution: &dyn Ex
 }
 
 /// Attaches to a thread, and interrupts it by `how`. Waits at most `limit` for stack samples to end.
-fn interrupt(session: &mut Session, tid: u32, limit: Duration, how: fn(u32) -> bool) -> io::Result<()> {
+fn interrupt(
+    session: &mut Session,
+    tid: u32,
+    limit: Duration,
+    how: fn(u32) -> bool,
+) -> io::Result<()> {
     /// Each stack sample that is taken at the same moment can make one attempt fail.
     const ATTEMPTS: usize = 5;
     let deadline = Deadline::after(limit);

@@ -31,14 +31,22 @@ impl NewProgram {
     /// Lets `execution` prepare the process `pid`, which is at a [`StopCause::Exec`] stop. Returns the event that the
     /// tracer must handle in place of that stop.
     pub(super) fn prepare(pid: u32, execution: &dyn Execution) -> Waited {
-        let mut program = Self { pid, entry: None, was_stopped: false, end: None };
+        let mut program = Self {
+            pid,
+            entry: None,
+            was_stopped: false,
+            end: None,
+        };
         execution.prepare(&mut program);
         program.entry.inspect(|entry| entry.write(pid));
         if program.was_stopped {
             // This makes the thread report its job-control stop again, unless SIGCONT has ended that stop.
             ptrace::interrupt(pid);
         }
-        program.end.unwrap_or(Waited::Stopped(Stop { tid: pid, cause: StopCause::Exec }))
+        program.end.unwrap_or(Waited::Stopped(Stop {
+            tid: pid,
+            cause: StopCause::Exec,
+        }))
     }
 
     /// Returns the id of the process.
@@ -48,7 +56,8 @@ impl NewProgram {
 
     /// Whether the process has been killed, so that the program will never run.
     pub fn is_killed(&self) -> bool {
-        self.end.is_some() || ptrace::current_stop(self.pid).is_none_or(|stop| stop.cause == StopCause::Exit)
+        self.end.is_some()
+            || ptrace::current_stop(self.pid).is_none_or(|stop| stop.cause == StopCause::Exit)
     }
 
     /// Overwrites a word in the memory of the process, even in its code.
@@ -61,7 +70,9 @@ impl NewProgram {
         let entry = self.entry.map_or_else(|| self.step(), Ok)?;
         self.entry = Some(entry);
         loop {
-            entry.redirected(instruction, number, arguments).write(self.pid);
+            entry
+                .redirected(instruction, number, arguments)
+                .write(self.pid);
             self.step()?;
             match self.step()?.result() {
                 RESTART_BY_ACTION => {}
@@ -75,12 +86,24 @@ impl NewProgram {
     /// on the way run none of its code.
     fn step(&mut self) -> io::Result<Call> {
         let mut cause = StopCause::Trap;
-        while self.end.is_none() && (Stop { tid: self.pid, cause }).resume(Resume::ToCall) {
+        while self.end.is_none()
+            && (Stop {
+                tid: self.pid,
+                cause,
+            })
+            .resume(Resume::ToCall)
+        {
             cause = match next_event(&[self.pid]).unwrap_or(Waited::Gone(self.pid)) {
-                Waited::Stopped(Stop { cause: StopCause::Call, .. }) => {
+                Waited::Stopped(Stop {
+                    cause: StopCause::Call,
+                    ..
+                }) => {
                     return Call::read(self.pid).ok_or_else(io::Error::last_os_error);
                 }
-                Waited::Stopped(Stop { cause: StopCause::JobControl, .. }) => {
+                Waited::Stopped(Stop {
+                    cause: StopCause::JobControl,
+                    ..
+                }) => {
                     self.was_stopped = true;
                     StopCause::Trap
                 }
@@ -102,7 +125,11 @@ impl NewProgram {
 /// be ringing, and each ring causes a search for such a stop.
 pub(super) fn next_event(tids: &[u32]) -> Option<Waited> {
     loop {
-        match if let [only] = tids { ptrace::wait_for_thread(*only) } else { ptrace::wait() } {
+        match if let [only] = tids {
+            ptrace::wait_for_thread(*only)
+        } else {
+            ptrace::wait()
+        } {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             waited => return waited.ok(),
         }

@@ -14,7 +14,11 @@ pub(super) struct Observer {
 impl Observer {
     pub(super) fn new(observe: impl FnMut(&Stop) -> bool + Send + 'static) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        Self { id: NEXT.fetch_add(1, Ordering::Relaxed), observe: Box::new(observe), wants_more: true }
+        Self {
+            id: NEXT.fetch_add(1, Ordering::Relaxed),
+            observe: Box::new(observe),
+            wants_more: true,
+        }
     }
 }
 
@@ -36,7 +40,9 @@ impl Reasons {
     }
 
     pub(super) fn show(&mut self, stop: &Stop) {
-        self.observers.iter_mut().for_each(|observer| observer.wants_more &= (observer.observe)(stop));
+        self.observers
+            .iter_mut()
+            .for_each(|observer| observer.wants_more &= (observer.observe)(stop));
     }
 
     pub(super) fn guard(&mut self) {
@@ -45,7 +51,9 @@ impl Reasons {
     }
 
     pub(super) fn give_up(&mut self) {
-        self.observers.iter_mut().for_each(|observer| observer.wants_more = false);
+        self.observers
+            .iter_mut()
+            .for_each(|observer| observer.wants_more = false);
         self.is_guarded = false;
     }
 }

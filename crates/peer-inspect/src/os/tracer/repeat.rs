@@ -69,21 +69,32 @@ impl Repeat {
     pub(super) fn begin(pid: u32, tid: u32, call: Call, began: Option<Instant>) -> Repair {
         let limit = match blocking::wait_of(pid, tid, &call) {
             Continuation::Over => return Repair::Done,
-            Continuation::Unlimited if call.result() == INTERRUPTED => return restart(tid, call, Repair::Done),
-            Continuation::Unreadable if call.result() == INTERRUPTED => return restart(tid, call, Repair::Failed),
+            Continuation::Unlimited if call.result() == INTERRUPTED => {
+                return restart(tid, call, Repair::Done);
+            }
+            Continuation::Unreadable if call.result() == INTERRUPTED => {
+                return restart(tid, call, Repair::Failed);
+            }
             Continuation::Unreadable | Continuation::Unsupported => return Repair::Failed,
             Continuation::Unlimited => None,
             Continuation::Limited(limit, result) => {
                 // If more than the time-out has elapsed since `began`, then `began` refers to an earlier system call.
-                let is_of_this_call =
-                    |began: &Instant| began.elapsed().saturating_sub(limit / 8 + TIMER_SLACK) <= limit;
+                let is_of_this_call = |began: &Instant| {
+                    began.elapsed().saturating_sub(limit / 8 + TIMER_SLACK) <= limit
+                };
                 let began = began.filter(is_of_this_call).unwrap_or_else(Instant::now);
                 began.checked_add(limit).map(|deadline| (deadline, result))
             }
         };
         REPEATING.lock().insert(tid);
         Repair::Followed(Box::new(
-            Self { call, limit, phase: Phase::Interrupted, _listed: Listed(tid) }.at_needless_stop(tid),
+            Self {
+                call,
+                limit,
+                phase: Phase::Interrupted,
+                _listed: Listed(tid),
+            }
+            .at_needless_stop(tid),
         ))
     }
 
@@ -94,7 +105,9 @@ impl Repeat {
             Continuation::Over => Repair::Done,
             _ if call.result() != INTERRUPTED => Repair::Failed,
             Continuation::Unlimited => restart(tid, call, Repair::Done),
-            Continuation::Limited(..) | Continuation::Unreadable if !blocking::is_of_event_loop(&call) => {
+            Continuation::Limited(..) | Continuation::Unreadable
+                if !blocking::is_of_event_loop(&call) =>
+            {
                 restart(tid, call, Repair::Failed)
             }
             _ => Repair::Failed,
@@ -103,7 +116,9 @@ impl Repeat {
 
     /// Returns the time at which [`expire`](Self::expire) must be called.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.limit.filter(|_| self.phase == Phase::Running).map(|(deadline, _)| deadline)
+        self.limit
+            .filter(|_| self.phase == Phase::Running)
+            .map(|(deadline, _)| deadline)
     }
 
     pub(super) fn expire(&mut self, tid: u32) {
@@ -115,7 +130,10 @@ impl Repeat {
     pub(super) fn at_needless_stop(mut self, tid: u32) -> Self {
         // Repeat the call even if its deadline has passed, since the awaited event may have happened meanwhile.
         if self.phase == Phase::Interrupted {
-            self.call.after(self.done().unsigned_abs()).with_result(RESTART).write(tid);
+            self.call
+                .after(self.done().unsigned_abs())
+                .with_result(RESTART)
+                .write(tid);
             self.phase = Phase::Prepared;
         }
         self
@@ -130,28 +148,45 @@ impl Repeat {
     pub(super) fn at_call(mut self, pid: u32, tid: u32) -> Option<Self> {
         // Check that the thread is still in the same system call. Otherwise, writing the saved registers would corrupt
         // the thread.
-        let result = Call::read(tid).filter(|now| now.place() == self.call.place())?.result();
+        let result = Call::read(tid)
+            .filter(|now| now.place() == self.call.place())?
+            .result();
         if self.phase == Phase::Prepared {
-            return Some(Self { phase: Phase::Running, ..self });
+            return Some(Self {
+                phase: Phase::Running,
+                ..self
+            });
         }
         let is_interrupted = result == INTERRUPTED || result == RESTART_BY_ACTION;
         let total = match self.done() {
             0 if is_interrupted => INTERRUPTED,
             // A repeated `connect` fails with `EALREADY`, because the first attempt has already started connecting.
-            0 if result == -i64::from(libc::EALREADY) && self.call.number() == libc::SYS_connect => IN_PROGRESS,
+            0 if result == -i64::from(libc::EALREADY)
+                && self.call.number() == libc::SYS_connect =>
+            {
+                IN_PROGRESS
+            }
             0 => result,
             done => done + result.max(0),
         };
         self.call = self.call.with_result(total);
         let may_go_on = is_interrupted || result > 0 && blocking::has_rest(pid, tid, &self.call);
-        match self.limit.filter(|(deadline, _)| *deadline <= Instant::now()) {
-            Some((_, timed_out)) if total == INTERRUPTED => self.call.with_result(timed_out).finished().write(tid),
+        match self
+            .limit
+            .filter(|(deadline, _)| *deadline <= Instant::now())
+        {
+            Some((_, timed_out)) if total == INTERRUPTED => {
+                self.call.with_result(timed_out).finished().write(tid)
+            }
             None if may_go_on => {
                 // The kernel restarts a system call only while the thread checks for pending signals.
                 // `ptrace::interrupt` makes the thread stop during that check.
                 self.call.write(tid);
                 ptrace::interrupt(tid);
-                return Some(Self { phase: Phase::Interrupted, ..self });
+                return Some(Self {
+                    phase: Phase::Interrupted,
+                    ..self
+                });
             }
             _ => self.call.finished().write(tid),
         }
@@ -171,11 +206,21 @@ impl Repeat {
 pub(super) fn restart_suspended(tid: u32, call: &Call) {
     use libc::*;
     let must_restart = match (call.number(), call.arguments()) {
-        (SYS_nanosleep, [time, rest, ..]) | (SYS_clock_nanosleep, [_, _, time, rest, ..]) => rest != 0 && rest != time,
-        (SYS_futex, [_, flags, ..]) => !matches!(flags as c_int & FUTEX_CMD_MASK, FUTEX_WAIT | FUTEX_WAIT_BITSET),
+        (SYS_nanosleep, [time, rest, ..]) | (SYS_clock_nanosleep, [_, _, time, rest, ..]) => {
+            rest != 0 && rest != time
+        }
+        (SYS_futex, [_, flags, ..]) => !matches!(
+            flags as c_int & FUTEX_CMD_MASK,
+            FUTEX_WAIT | FUTEX_WAIT_BITSET
+        ),
         (SYS_execve | SYS_execveat | SYS_rt_sigaction | SYS_ptrace | SYS_io_uring_setup, _) => true,
-        (SYS_clock_gettime | SYS_gettimeofday | SYS_time | SYS_adjtimex | SYS_clock_adjtime, _) => true,
-        (SYS_timerfd_settime | SYS_timer_settime | SYS_timer_delete | SYS_setitimer | SYS_alarm, _) => true,
+        (SYS_clock_gettime | SYS_gettimeofday | SYS_time | SYS_adjtimex | SYS_clock_adjtime, _) => {
+            true
+        }
+        (
+            SYS_timerfd_settime | SYS_timer_settime | SYS_timer_delete | SYS_setitimer | SYS_alarm,
+            _,
+        ) => true,
         _ => false,
     };
     if must_restart && call.result() == RESTART_BY_ACTION {

@@ -32,12 +32,21 @@ impl Default for Rounds {
 
 impl Rounds {
     fn new(now: Instant) -> Self {
-        Self { last: now, cpu_time: None, idle_since: now, sampled: 0 }
+        Self {
+            last: now,
+            cpu_time: None,
+            idle_since: now,
+            sampled: 0,
+        }
     }
 
     /// Returns when the next round is due. With `is_urgent`, the idle time of the process does not delay it.
     pub(super) fn next(&self, is_urgent: bool) -> Instant {
-        let idle = if is_urgent { Duration::ZERO } else { self.last - self.idle_since };
+        let idle = if is_urgent {
+            Duration::ZERO
+        } else {
+            self.last - self.idle_since
+        };
         self.last + (idle / PART_OF_IDLE).clamp(SHORTEST, LONGEST)
     }
 
@@ -47,9 +56,17 @@ impl Rounds {
 
     /// Begins a round for a process with this CPU time and number of threads. Returns whether the round must sample
     /// threads, because some may have run since their last turn.
-    pub(super) fn begin(&mut self, now: Instant, cpu_time: Option<Duration>, threads: usize) -> bool {
+    pub(super) fn begin(
+        &mut self,
+        now: Instant,
+        cpu_time: Option<Duration>,
+        threads: usize,
+    ) -> bool {
         if cpu_time.is_none() || cpu_time != self.cpu_time {
-            *self = Self { cpu_time, ..Self::new(now) };
+            *self = Self {
+                cpu_time,
+                ..Self::new(now)
+            };
         }
         let is_needed = self.sampled < threads;
         (self.last, self.sampled) = (now, threads.min(self.sampled + THREADS_IN_TURN));
@@ -64,9 +81,13 @@ mod tests {
     #[test]
     fn an_idle_process_is_sampled_once_and_then_checked_seldom() {
         let mut rounds = Rounds::new(Instant::now());
-        let round = |rounds: &mut Rounds, used| rounds.begin(rounds.next(false), Some(SHORTEST * used), 9);
+        let round =
+            |rounds: &mut Rounds, used| rounds.begin(rounds.next(false), Some(SHORTEST * used), 9);
         assert_eq!((0..30).filter(|_| round(&mut rounds, 1)).count(), 3);
-        assert_eq!([false, true].map(|is_urgent| rounds.next(is_urgent) - rounds.last), [LONGEST, SHORTEST]);
+        assert_eq!(
+            [false, true].map(|is_urgent| rounds.next(is_urgent) - rounds.last),
+            [LONGEST, SHORTEST]
+        );
         assert!(round(&mut rounds, 2));
         assert_eq!(rounds.next(false) - rounds.last, SHORTEST);
     }

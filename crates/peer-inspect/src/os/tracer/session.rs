@@ -76,12 +76,20 @@ struct Tracee {
 
 impl Session {
     pub(super) fn new(pid: u32, facts: Arc<Mutex<Facts>>) -> Self {
-        Self { pid, facts, ..Self::default() }
+        Self {
+            pid,
+            facts,
+            ..Self::default()
+        }
     }
 
     /// Traces all threads of a process that is stopped by SIGSTOP, or just the thread `only` of a running process.
     /// Returns `None` if the kernel refuses to attach.
-    pub(super) fn observe(&mut self, only: Option<u32>, observer: Observer) -> Option<Arc<Mutex<Facts>>> {
+    pub(super) fn observe(
+        &mut self,
+        only: Option<u32>,
+        observer: Observer,
+    ) -> Option<Arc<Mutex<Facts>>> {
         self.reasons.observers.push(observer);
         if let Some(tid) = only {
             self.seize(tid);
@@ -126,11 +134,18 @@ impl Session {
         }
         self.editors.remove(&tid);
         for _ in 0..STOPS {
-            let mut others = self.tids().into_iter().filter(|other| *other != tid).collect();
+            let mut others = self
+                .tids()
+                .into_iter()
+                .filter(|other| *other != tid)
+                .collect();
             for waited in self.stop(&mut others, peer_base::util::timeouts::STOPPED) {
                 if matches!(&waited, Waited::Stopped(stop) if stop.cause != StopCause::Call) {
                     self.editors.remove(&waited.tid());
-                    self.repeats.remove(&waited.tid()).into_iter().for_each(|repeat| repeat.at_signal(waited.tid()));
+                    self.repeats
+                        .remove(&waited.tid())
+                        .into_iter()
+                        .for_each(|repeat| repeat.at_signal(waited.tid()));
                 }
                 self.handle(waited);
             }
@@ -182,7 +197,9 @@ impl Session {
     /// Does the work that is due, and returns when there is more.
     pub(super) fn keep_time(&mut self, now: Instant) -> Instant {
         if self.next_round() <= now {
-            let samples_threads = self.rounds.begin(now, cpu_time(self.pid), self.threads.len());
+            let samples_threads = self
+                .rounds
+                .begin(now, cpu_time(self.pid), self.threads.len());
             self.round(samples_threads);
         }
         for (tid, repeat) in &mut self.repeats {
@@ -190,7 +207,10 @@ impl Session {
                 repeat.expire(*tid);
             }
         }
-        self.repeats.values().filter_map(Repeat::deadline).fold(self.next_round(), Instant::min)
+        self.repeats
+            .values()
+            .filter_map(Repeat::deadline)
+            .fold(self.next_round(), Instant::min)
     }
 
     /// Stops threads, and returns their events. Those that have not stopped within `limit` stay in `running`.
@@ -198,7 +218,10 @@ impl Session {
         // Ask all threads to stop before waiting for any of them.
         running.retain(|tid| {
             self.seize(*tid);
-            self.threads.get(tid).is_none_or(|thread| !thread.has_exited) && ptrace::interrupt(*tid)
+            self.threads
+                .get(tid)
+                .is_none_or(|thread| !thread.has_exited)
+                && ptrace::interrupt(*tid)
         });
         let (deadline, mut stops) = (Deadline::after(limit), Vec::new());
         loop {
@@ -216,12 +239,26 @@ impl Session {
         self.handle_pending();
         let mut running = request.tids.clone();
         let stops = self.stop(&mut running, request.limit);
-        let stopped =
-            || stops.iter().filter_map(|waited| if let Waited::Stopped(stop) = waited { Some(stop) } else { None });
+        let stopped = || {
+            stops.iter().filter_map(|waited| {
+                if let Waited::Stopped(stop) = waited {
+                    Some(stop)
+                } else {
+                    None
+                }
+            })
+        };
         let was_stopped = stopped().any(|stop| stop.cause == StopCause::JobControl);
         let registers = |tid: &u32| Some((*tid, snapshot(*tid).ok()?.for_unwinding()));
-        let threads = request.tids.iter().filter(|tid| !running.contains(tid)).filter_map(registers).collect();
-        request.answer(threads, running, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
+        let threads = request
+            .tids
+            .iter()
+            .filter(|tid| !running.contains(tid))
+            .filter_map(registers)
+            .collect();
+        request.answer(threads, running, was_stopped, || {
+            stops.into_iter().for_each(|waited| self.handle(waited))
+        });
     }
 
     /// Rounds are frequent while the session has work to finish, and for a thread whose next system call will probably
@@ -239,20 +276,30 @@ impl Session {
     /// Runs the periodic checks of one round.
     fn round(&mut self, samples_threads: bool) {
         self.handle_pending();
-        (self.signals, self.ignored, self.quiet_rounds) = (0, 0, self.quiet_rounds.saturating_add(1));
+        (self.signals, self.ignored, self.quiet_rounds) =
+            (0, 0, self.quiet_rounds.saturating_add(1));
         if let Some(rest) = self.rest.take_if(|rest| rest.ends <= Instant::now())
             && !self.is_leaving()
             && started(self.pid) == rest.started
         {
             self.seize_all();
         }
-        let others = self.threads.range(self.turn + 1..).chain(self.threads.range(..=self.turn));
+        let others = self
+            .threads
+            .range(self.turn + 1..)
+            .chain(self.threads.range(..=self.turn));
         let in_turn: Vec<u32> = others.map(|(tid, _)| *tid).take(THREADS_IN_TURN).collect();
         self.turn = in_turn.last().copied().unwrap_or_default();
         for (tid, thread) in &mut self.threads {
-            thread.faults =
-                if thread.faults.0 == thread.faults.1 { (0, 0) } else { (thread.faults.0, thread.faults.0) };
-            if samples_threads && Call::CAN_REPEAT && (*tid == self.pid || thread.is_exposed || in_turn.contains(tid)) {
+            thread.faults = if thread.faults.0 == thread.faults.1 {
+                (0, 0)
+            } else {
+                (thread.faults.0, thread.faults.0)
+            };
+            if samples_threads
+                && Call::CAN_REPEAT
+                && (*tid == self.pid || thread.is_exposed || in_turn.contains(tid))
+            {
                 thread.sleep.observe(*tid);
             }
         }
@@ -260,7 +307,12 @@ impl Session {
 
     fn seize_all(&mut self) {
         // Repeat until no new thread is found, because a thread that is not yet attached can start further threads.
-        while Proc::of(self.pid).threads().filter(|tid| self.seize(*tid)).count() > 0 {}
+        while Proc::of(self.pid)
+            .threads()
+            .filter(|tid| self.seize(*tid))
+            .count()
+            > 0
+        {}
     }
 
     /// Returns false if the thread is traced already, or cannot be traced.
@@ -268,7 +320,13 @@ impl Session {
         let follows = self.reasons.follows();
         let is_new = !self.threads.contains_key(&tid) && ptrace::seize(tid, follows);
         if is_new {
-            self.threads.insert(tid, Tracee { follows, ..Tracee::default() });
+            self.threads.insert(
+                tid,
+                Tracee {
+                    follows,
+                    ..Tracee::default()
+                },
+            );
         }
         is_new
     }
@@ -303,19 +361,25 @@ impl Session {
             Waited::Gone(tid) => return self.forget(tid),
         };
         self.quiet_rounds = 0;
-        let (thread, follows) = (self.threads.entry(stop.tid).or_default(), self.reasons.follows());
+        let (thread, follows) = (
+            self.threads.entry(stop.tid).or_default(),
+            self.reasons.follows(),
+        );
         if std::mem::replace(&mut thread.follows, follows) != follows {
             stop.follow(follows);
         }
         thread.has_exited = stop.cause == StopCause::Exit;
-        thread.faults.0 +=
-            u32::from(matches!(stop.cause, StopCause::Signal(signal) if CRASH_SIGNALS.contains(&signal)));
+        thread.faults.0 += u32::from(
+            matches!(stop.cause, StopCause::Signal(signal) if CRASH_SIGNALS.contains(&signal)),
+        );
         let has_many_faults = thread.faults.0 > FAULTS;
         let was_edited = self.edit(&stop);
         self.track(&stop);
         match stop.cause {
             StopCause::Exit => motion::forget(stop.tid),
-            StopCause::Signal(signal) => motion::discount(stop.tid, self.ignored & set_of(&[signal]) != 0),
+            StopCause::Signal(signal) => {
+                motion::discount(stop.tid, self.ignored & set_of(&[signal]) != 0)
+            }
             cause => motion::discount(stop.tid, cause == StopCause::Trap),
         }
         self.repair(&stop, was_edited || !self.is_leaving());
@@ -325,14 +389,28 @@ impl Session {
             // The thread's system call is being repeated, so any signal here other than SIGSTOP is one that the process
             // ignores. Discard that signal now. Otherwise it could reach a handler that the process installs before the
             // signal is delivered.
-            let is_discarded = matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGSTOP);
-            self.resume(if is_discarded { Stop { cause: StopCause::Trap, ..stop } } else { stop }, Resume::ToCall);
+            let is_discarded =
+                matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGSTOP);
+            self.resume(
+                if is_discarded {
+                    Stop {
+                        cause: StopCause::Trap,
+                        ..stop
+                    }
+                } else {
+                    stop
+                },
+                Resume::ToCall,
+            );
         } else if self.editors.contains_key(&stop.tid) {
             self.resume(stop, Resume::ToCall);
         } else if self.is_leaving() {
             self.detach(stop);
         } else if has_many_faults {
-            self.rest.get_or_insert_with(|| Rest { ends: Instant::now() + REST, started: started(self.pid) });
+            self.rest.get_or_insert_with(|| Rest {
+                ends: Instant::now() + REST,
+                started: started(self.pid),
+            });
             self.record(|facts| facts.has_gaps = true);
             self.note(Difference::ManyFaults);
             self.detach(stop);
@@ -343,7 +421,9 @@ impl Session {
 
     /// Shows a stop to the editors of its thread. Returns whether it has any.
     fn edit(&mut self, stop: &Stop) -> bool {
-        let Some(editors) = self.editors.get_mut(&stop.tid) else { return false };
+        let Some(editors) = self.editors.get_mut(&stop.tid) else {
+            return false;
+        };
         let edited = editor::apply(editors, stop);
         if edited.is_changed {
             self.repeats.remove(&stop.tid);
@@ -359,8 +439,12 @@ impl Session {
         match stop.cause {
             // Register the new thread now, because its first stop may never be reported to the tracer.
             StopCause::Clone => match stop.message() {
-                Some(tid) if ptrace::is_thread_of(self.pid, tid) => drop(self.threads.entry(tid).or_default()),
-                pid => self.forks.extend(pid.map(|pid| (pid, self.reasons.is_guarded))),
+                Some(tid) if ptrace::is_thread_of(self.pid, tid) => {
+                    drop(self.threads.entry(tid).or_default())
+                }
+                pid => self
+                    .forks
+                    .extend(pid.map(|pid| (pid, self.reasons.is_guarded))),
             },
             // After `exec`, all other threads have exited, and this thread's id is now the pid of the process.
             StopCause::Exec => {
@@ -369,16 +453,17 @@ impl Session {
                 self.editors.clear();
                 self.reasons.is_guarded = false; // A new program has no signal handlers.
             }
-            StopCause::JobControl => {
-                self.record(|facts| facts.is_stopped = !self.is_leaving() || !self.editors.is_empty())
-            }
+            StopCause::JobControl => self
+                .record(|facts| facts.is_stopped = !self.is_leaving() || !self.editors.is_empty()),
             StopCause::Trap => {
                 self.is_held &= stop.tid != self.pid;
                 self.record(|facts| facts.is_stopped = false);
             }
             // These signals are not recorded. SIGPIPE wakes no thread, because its target is already running. SIGCONT
             // is expected, because it resumes the process after the initial stop and after every pause.
-            StopCause::Signal(libc::SIGPIPE | libc::SIGCONT) | StopCause::Exit | StopCause::Call => {}
+            StopCause::Signal(libc::SIGPIPE | libc::SIGCONT)
+            | StopCause::Exit
+            | StopCause::Call => {}
             StopCause::Signal(signal) => {
                 if self.signals & set_of(&[signal]) == 0 && is_ignored(stop.tid, signal) {
                     self.ignored |= set_of(&[signal]);
@@ -400,7 +485,9 @@ impl Session {
             _ => true,
         };
         let repeat = match (stop.cause, repeat) {
-            (StopCause::Exit | StopCause::Exec | StopCause::Clone, _) | (StopCause::Call, None) => None,
+            (StopCause::Exit | StopCause::Exec | StopCause::Clone, _) | (StopCause::Call, None) => {
+                None
+            }
             (StopCause::Call, Some(repeat)) => repeat.at_call(pid, tid),
             (_, Some(repeat)) if is_needless() => Some(repeat.at_needless_stop(tid)),
             (_, Some(repeat)) => return repeat.at_signal(tid),

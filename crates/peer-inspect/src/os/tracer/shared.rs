@@ -53,7 +53,14 @@ pub(crate) struct Halt {
 impl HaltRequest {
     pub(super) fn new(tids: &[u32], limit: Duration) -> (Self, mpsc::Receiver<Halt>) {
         let (answer, receiver) = mpsc::channel();
-        (Self { tids: tids.to_vec(), limit, answer }, receiver)
+        (
+            Self {
+                tids: tids.to_vec(),
+                limit,
+                answer,
+            },
+            receiver,
+        )
     }
 
     /// Sends the [`Halt`] to the requester, waits until the requester drops it, and then calls `resume`.
@@ -65,7 +72,12 @@ impl HaltRequest {
         resume: impl FnOnce(),
     ) {
         let (release, released) = mpsc::channel();
-        if let Err(mpsc::SendError(halt)) = self.answer.send(Halt { threads, late, was_stopped, release }) {
+        if let Err(mpsc::SendError(halt)) = self.answer.send(Halt {
+            threads,
+            late,
+            was_stopped,
+            release,
+        }) {
             // The requester has given up. Drop the receiver first, so that dropping `halt` does not block.
             drop(released);
             drop(halt);

@@ -14,7 +14,8 @@ pub(super) struct Sleep(Option<(u64, Instant)>);
 impl Sleep {
     /// Samples the thread's state. More frequent calls make [`began`](Self::began) more accurate.
     pub(super) fn observe(&mut self, tid: u32) {
-        let status = ThreadStatus::read(tid).filter(|status| status.state() == Some(RunState::Sleeping));
+        let status =
+            ThreadStatus::read(tid).filter(|status| status.state() == Some(RunState::Sleeping));
         let waits = status.and_then(|status| status.waits());
         if waits != self.0.map(|(known, _)| known) {
             self.0 = waits.map(|waits| (waits, Instant::now()));
@@ -26,7 +27,9 @@ impl Sleep {
     pub(super) fn began(&self, tid: u32) -> Option<Instant> {
         // The ptrace stop itself adds one voluntary context switch.
         self.0
-            .filter(|(waits, _)| ThreadStatus::read(tid).and_then(|status| status.waits()) == Some(waits + 1))
+            .filter(|(waits, _)| {
+                ThreadStatus::read(tid).and_then(|status| status.waits()) == Some(waits + 1)
+            })
             .map(|(_, at)| at)
     }
 }

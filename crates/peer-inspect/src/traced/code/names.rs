@@ -41,10 +41,23 @@ pub(crate) struct Names {
 
 impl Names {
     pub(crate) fn of(object: MappedElf, symbols: &'static Symbols, units: &'static Units) -> Self {
-        let main = symbols.paths(None).find(|(_, path)| path.starts_with(b"4main"));
-        let root = main.and_then(|(main, _)| units.at_address(main)).map(units::directory);
+        let main = symbols
+            .paths(None)
+            .find(|(_, path)| path.starts_with(b"4main"));
+        let root = main
+            .and_then(|(main, _)| units.at_address(main))
+            .map(units::directory);
         let (contexts, kinds, dependencies, known) = Default::default();
-        Self { object, symbols, units, root, contexts, kinds, dependencies, known }
+        Self {
+            object,
+            symbols,
+            units,
+            root,
+            contexts,
+            kinds,
+            dependencies,
+            known,
+        }
     }
 
     /// Returns the frames for an address in the file: first the inlined functions, then the function that contains
@@ -54,9 +67,13 @@ impl Names {
             return known.clone();
         }
         let unit = self.units.at_address(address);
-        let mut found = unit.and_then(|unit| self.inlined(unit, address, lines)).unwrap_or_default();
+        let mut found = unit
+            .and_then(|unit| self.inlined(unit, address, lines))
+            .unwrap_or_default();
         // Debug information with only line tables has no function paths, so fall back to the symbol table.
-        if found.last().is_none_or(|(function, _)| !function.contains("::"))
+        if found
+            .last()
+            .is_none_or(|(function, _)| !function.contains("::"))
             && let Some((_, symbol)) = self.symbols.containing(address)
         {
             let location = found.pop().and_then(|(_, location)| location);
@@ -73,32 +90,62 @@ impl Names {
     }
 
     /// The functions at an address, innermost first, and their source locations.
-    fn inlined(&mut self, unit: Unit, address: u64, lines: Lines) -> Option<Vec<(String, Option<Location>)>> {
+    fn inlined(
+        &mut self,
+        unit: Unit,
+        address: u64,
+        lines: Lines,
+    ) -> Option<Vec<(String, Option<Location>)>> {
         let offset = unit.header.offset().0;
         let (is_users, is_linked) = *self.kinds.entry(offset).or_insert_with(|| {
             // A unit name looks like `src/lib.rs/@/kv.1f-cgu.0`. With split debug information, a unit has no name.
-            let name = unit.name.and_then(|name| units::text(name).split("/@/").next()).unwrap_or("src/lib.rs");
+            let name = unit
+                .name
+                .and_then(|name| units::text(name).split("/@/").next())
+                .unwrap_or("src/lib.rs");
             let file = Path::new(units::directory(unit)).join(name);
-            (is_users_file(&file.to_string_lossy(), self.root.unwrap_or_default()), units::refers_to_others(unit))
+            (
+                is_users_file(&file.to_string_lossy(), self.root.unwrap_or_default()),
+                units::refers_to_others(unit),
+            )
         });
         if lines == Lines::OfUser && !is_users && !is_linked {
             return None;
         }
-        let context = self.contexts.entry((!is_linked).then_some(offset)).or_insert_with(|| context(unit, is_linked));
+        let context = self
+            .contexts
+            .entry((!is_linked).then_some(offset))
+            .or_insert_with(|| context(unit, is_linked));
         let context = context.as_ref()?;
         // Some instructions have no line number. They usually belong to the next source line, so use the line of the
         // next instruction that has one. If the function ends first, search backwards instead.
-        let lacks_line = |at: &u64| context.find_location(*at).ok().flatten().is_some_and(|it| it.line.is_none());
+        let lacks_line = |at: &u64| {
+            context
+                .find_location(*at)
+                .ok()
+                .flatten()
+                .is_some_and(|it| it.line.is_none())
+        };
         let next = (address..address.saturating_add(UNNUMBERED)).find(|at| !lacks_line(at));
-        let next =
-            next.filter(|next| *next == address || self.symbols.containing(*next) == self.symbols.containing(address));
-        let address = next.or_else(|| (address.saturating_sub(UNNUMBERED)..address).rfind(|at| !lacks_line(at)))?;
+        let next = next.filter(|next| {
+            *next == address || self.symbols.containing(*next) == self.symbols.containing(address)
+        });
+        let address = next.or_else(|| {
+            (address.saturating_sub(UNNUMBERED)..address).rfind(|at| !lacks_line(at))
+        })?;
         let mut inlined = context.find_frames(address).skip_all_loads().ok()?;
         let mut frames = Vec::new();
         while let Ok(Some(frame)) = inlined.next() {
-            let function = frame.function.as_ref().and_then(|function| Some(demangled(&function.raw_name().ok()?)));
+            let function = frame
+                .function
+                .as_ref()
+                .and_then(|function| Some(demangled(&function.raw_name().ok()?)));
             let location = frame.location.and_then(|at| {
-                Some(Location { file: at.file?.to_owned(), line: at.line?, column: at.column.or(Some(1)) })
+                Some(Location {
+                    file: at.file?.to_owned(),
+                    line: at.line?,
+                    column: at.column.or(Some(1)),
+                })
             });
             frames.push((function.unwrap_or_default(), location));
         }
@@ -109,10 +156,19 @@ impl Names {
     /// locations, which an executable contains even without debug information.
     fn dependencies(&self) -> &HashSet<String> {
         self.dependencies.get_or_init(|| {
-            let text = String::from_utf8_lossy(section(self.object, ".rodata").unwrap_or_default().1);
+            let text =
+                String::from_utf8_lossy(section(self.object, ".rodata").unwrap_or_default().1);
             let package = |before: &str| {
-                let vendored = || before.rsplit_once('/').filter(|(folder, _)| folder.ends_with("vendor"));
-                Some(released_package(before).or_else(|| Some(vendored()?.1))?.replace('-', "_"))
+                let vendored = || {
+                    before
+                        .rsplit_once('/')
+                        .filter(|(folder, _)| folder.ends_with("vendor"))
+                };
+                Some(
+                    released_package(before)
+                        .or_else(|| Some(vendored()?.1))?
+                        .replace('-', "_"),
+                )
             };
             text.split("/src/").filter_map(package).collect()
         })
@@ -123,10 +179,18 @@ impl Names {
 /// header of every unit that it covers.
 fn context(unit: Unit, with_others: bool) -> Option<Context<Data>> {
     let all = unit.dwarf;
-    let mut dwarf = Dwarf { sup: None, abbreviations_cache: Default::default(), ..*all };
+    let mut dwarf = Dwarf {
+        sup: None,
+        abbreviations_cache: Default::default(),
+        ..*all
+    };
     if !with_others {
         let start = unit.header.offset().0;
-        dwarf.debug_info = all.debug_info.reader().range(start..start + unit.header.length_including_self()).into();
+        dwarf.debug_info = all
+            .debug_info
+            .reader()
+            .range(start..start + unit.header.length_including_self())
+            .into();
         dwarf.debug_aranges = DebugAranges::default();
     }
     Context::from_dwarf(dwarf).ok()

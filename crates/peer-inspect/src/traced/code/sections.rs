@@ -18,5 +18,8 @@ pub(crate) fn section(object: MappedElf, name: &str) -> Option<(Range<u64>, &'st
         Cow::Borrowed(data) => data,
         Cow::Owned(data) => data.leak(),
     };
-    Some((section.address()..section.address().checked_add(section.size())?, data))
+    Some((
+        section.address()..section.address().checked_add(section.size())?,
+        data,
+    ))
 }

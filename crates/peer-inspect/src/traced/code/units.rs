@@ -30,51 +30,93 @@ pub(crate) struct Units {
 impl Units {
     pub(crate) fn of(object: MappedElf) -> Self {
         let dwarf = load(object);
-        let units: Vec<_> = dwarf.units().map_while(Result::ok).map(|header| (header, OnceLock::new())).collect();
+        let units: Vec<_> = dwarf
+            .units()
+            .map_while(Result::ok)
+            .map(|header| (header, OnceLock::new()))
+            .collect();
         let (mut ranges, mut headers) = (Vec::new(), dwarf.debug_aranges.headers());
         while let Ok(Some(header)) = headers.next() {
             let (unit, mut entries) = (header.debug_info_offset().0, header.entries());
             while let Ok(Some(entry)) = entries.next_raw() {
-                add(&mut ranges, entry.address()..entry.address().wrapping_add(entry.length()), unit);
+                add(
+                    &mut ranges,
+                    entry.address()..entry.address().wrapping_add(entry.length()),
+                    unit,
+                );
             }
         }
         if ranges.is_empty() {
-            for unit in units.iter().filter_map(|(header, _)| dwarf.unit(*header).ok()) {
-                let Ok(mut all) = dwarf.unit_ranges(&unit) else { continue };
+            for unit in units
+                .iter()
+                .filter_map(|(header, _)| dwarf.unit(*header).ok())
+            {
+                let Ok(mut all) = dwarf.unit_ranges(&unit) else {
+                    continue;
+                };
                 while let Ok(Some(range)) = all.next() {
                     add(&mut ranges, range.begin..range.end, unit.header.offset().0);
                 }
             }
         }
         ranges.sort_by_key(|(range, _)| range.start);
-        Self { dwarf, units, ranges }
+        Self {
+            dwarf,
+            units,
+            ranges,
+        }
     }
 
     /// The unit that defines the function or the variable at an address of the file.
     pub(crate) fn at_address(&'static self, address: u64) -> Option<Unit> {
-        let (range, unit) = self.ranges[..self.ranges.partition_point(|(range, _)| range.start <= address)].last()?;
+        let (range, unit) = self.ranges[..self
+            .ranges
+            .partition_point(|(range, _)| range.start <= address)]
+            .last()?;
         range.contains(&address).then(|| self.at_offset(*unit))?
     }
 
     /// The unit that contains an offset of `.debug_info`.
     pub(crate) fn at_offset(&'static self, offset: usize) -> Option<Unit> {
-        let before = self.units.partition_point(|(header, _)| header.offset().0 <= offset);
+        let before = self
+            .units
+            .partition_point(|(header, _)| header.offset().0 <= offset);
         let (header, unit) = self.units[..before].last()?;
-        Some(unit.get_or_init(|| self.dwarf.unit(*header).ok()).as_ref()?.unit_ref(&self.dwarf))
+        Some(
+            unit.get_or_init(|| self.dwarf.unit(*header).ok())
+                .as_ref()?
+                .unit_ref(&self.dwarf),
+        )
     }
 }
 
 fn load(object: MappedElf) -> Dwarf<Data> {
-    let read = |id: SectionId| section(object, id.name()).map(|(_, data)| data).unwrap_or_default();
+    let read = |id: SectionId| {
+        section(object, id.name())
+            .map(|(_, data)| data)
+            .unwrap_or_default()
+    };
     thread::scope(|scope| {
         // Load the string section on a second thread, because it makes up half of the data that may need decompressing.
         let strings = thread::Builder::new().spawn_scoped(scope, || read(SectionId::DebugStr));
         let Ok(dwarf) = Dwarf::load(|id| {
-            let is_skipped = matches!(id, SectionId::DebugStr | SectionId::DebugLoc | SectionId::DebugLocLists);
-            Ok::<_, std::convert::Infallible>(Data::new(if is_skipped { &[] } else { read(id) }, NativeEndian))
+            let is_skipped = matches!(
+                id,
+                SectionId::DebugStr | SectionId::DebugLoc | SectionId::DebugLocLists
+            );
+            Ok::<_, std::convert::Infallible>(Data::new(
+                if is_skipped { &[] } else { read(id) },
+                NativeEndian,
+            ))
         });
-        let strings = strings.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(|| read(SectionId::DebugStr));
-        Dwarf { debug_str: Data::new(strings, NativeEndian).into(), ..dwarf }
+        let strings = strings
+            .ok()
+            .and_then(|thread| thread.join().ok())
+            .unwrap_or_else(|| read(SectionId::DebugStr));
+        Dwarf {
+            debug_str: Data::new(strings, NativeEndian).into(),
+            ..dwarf
+        }
     })
 }
 
@@ -84,7 +126,9 @@ fn add(ranges: &mut Vec<(Range<u64>, usize)>, range: Range<u64>, unit: usize) {
         return;
     }
     match ranges.last_mut() {
-        Some((last, of)) if *of == unit && range.start.wrapping_sub(last.end) < PADDING => last.end = range.end,
+        Some((last, of)) if *of == unit && range.start.wrapping_sub(last.end) < PADDING => {
+            last.end = range.end
+        }
         _ => ranges.push((range, unit)),
     }
 }
@@ -100,6 +144,8 @@ pub(crate) fn text(data: Data) -> &'static str {
 
 /// Whether a unit refers to other units, as it does after link-time optimization.
 pub(super) fn refers_to_others(unit: Unit) -> bool {
-    let mut attributes = (1..).map_while(|code| unit.abbreviations.get(code)).flat_map(|entry| entry.attributes());
+    let mut attributes = (1..)
+        .map_while(|code| unit.abbreviations.get(code))
+        .flat_map(|entry| entry.attributes());
     attributes.any(|attribute| attribute.form() == gimli::DW_FORM_ref_addr)
 }

@@ -44,13 +44,33 @@ pub(crate) struct Chains<'a> {
 
 impl<'a> Chains<'a> {
     pub(crate) fn of(graph: &'a Graph<'a>) -> Self {
-        let mut chains = Self { graph, cycles: Vec::new(), members: HashMap::new() };
+        let mut chains = Self {
+            graph,
+            cycles: Vec::new(),
+            members: HashMap::new(),
+        };
         for (cycle, way_out) in graph.cycles() {
-            chains.members.extend(cycle.iter().map(|(id, _)| (*id, chains.cycles.len())));
-            let members: Vec<Party> = cycle.iter().filter_map(|(id, _)| chains.party(*id, None)).collect();
-            let locks = cycle.iter().filter(|(_, edge)| edge.link == Link::Holds(WaitKind::Lock));
-            let waiters = chains.distinct(locks.flat_map(|(_, edge)| graph.waiters(edge.key)), &members);
-            chains.cycles.push(Cycle { members, waiters, way_out, holds_up_request: false, age: None });
+            chains
+                .members
+                .extend(cycle.iter().map(|(id, _)| (*id, chains.cycles.len())));
+            let members: Vec<Party> = cycle
+                .iter()
+                .filter_map(|(id, _)| chains.party(*id, None))
+                .collect();
+            let locks = cycle
+                .iter()
+                .filter(|(_, edge)| edge.link == Link::Holds(WaitKind::Lock));
+            let waiters = chains.distinct(
+                locks.flat_map(|(_, edge)| graph.waiters(edge.key)),
+                &members,
+            );
+            chains.cycles.push(Cycle {
+                members,
+                waiters,
+                way_out,
+                holds_up_request: false,
+                age: None,
+            });
         }
         chains
     }
@@ -63,7 +83,8 @@ impl<'a> Chains<'a> {
     /// `UNORDERED` values.
     fn distinct(&self, actors: impl Iterator<Item = ActorId>, known: &[Party]) -> Vec<Party> {
         let mut seen = HashSet::new();
-        let parties = actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
+        let parties =
+            actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
         let mut all: Vec<Party> = parties.filter_map(|id| self.party(id, None)).collect();
         all.retain(|party| !known.iter().any(|it| it.is_alike(party)));
         sort::by_key(&mut all, Party::clone);
@@ -103,11 +124,17 @@ impl<'a> Chains<'a> {
                 return;
             }
             let edge = match edge.link {
-                Link::Holds(kind) if holder.is_guess => Edge { link: Link::MayHold(kind), ..edge },
+                Link::Holds(kind) if holder.is_guess => Edge {
+                    link: Link::MayHold(kind),
+                    ..edge
+                },
                 _ => edge,
             };
             next = self.visit(holder.id, Some(edge), followed);
-            if self.graph.actor(holder.id).frames.is_empty() && next.is_none() && edge.from.is_some() {
+            if self.graph.actor(holder.id).frames.is_empty()
+                && next.is_none()
+                && edge.from.is_some()
+            {
                 followed.chain.end = self.dead_end(edge, &[]);
             }
         }
@@ -117,15 +144,26 @@ impl<'a> Chains<'a> {
     /// through which the actor was reached.
     fn visit(&self, id: ActorId, by: Option<Edge>, followed: &mut Followed) -> Option<Edge> {
         followed.actors.push(id);
-        followed.chain.parties.extend(self.party(id, by.map(|edge| edge.link)));
+        followed
+            .chain
+            .parties
+            .extend(self.party(id, by.map(|edge| edge.link)));
         if let Some(cycle) = self.members.get(&id) {
             (followed.cycle, followed.chain.end) = (Some(*cycle), End::Cycle);
             return None;
         }
         let back = by.and_then(|edge| edge.from).map(|from| from.other());
         let waits = self.graph.actor(id).progress != Progress::Spins;
-        let next = self.graph.edges(id).into_iter().find(|edge| waits && (back.is_none() || edge.from != back));
-        if let Some(own) = self.graph.way_outside(id).filter(|own| waits && next.is_none() && Some(*own) != back) {
+        let next = self
+            .graph
+            .edges(id)
+            .into_iter()
+            .find(|edge| waits && (back.is_none() || edge.from != back));
+        if let Some(own) = self
+            .graph
+            .way_outside(id)
+            .filter(|own| waits && next.is_none() && Some(*own) != back)
+        {
             followed.chain.end = End::Socket([own.local, own.remote]);
         }
         next
@@ -136,7 +174,10 @@ impl<'a> Chains<'a> {
     fn holder(&self, edge: Edge) -> Option<Holder> {
         let holders = self.graph.holders(edge.key);
         let is_wrong = |holder: &Holder| {
-            let is_stalled = matches!(self.graph.actor(holder.id).progress, Progress::Spins | Progress::BlocksRuntime);
+            let is_stalled = matches!(
+                self.graph.actor(holder.id).progress,
+                Progress::Spins | Progress::BlocksRuntime
+            );
             is_stalled || self.members.contains_key(&holder.id)
         };
         let is_only = holders.len() == 1 && edge.link != Link::Holds(WaitKind::Lock);
@@ -145,9 +186,17 @@ impl<'a> Chains<'a> {
         // for a shutdown signal.
         let task = |holder: &Holder| self.graph.actor(holder.id).resources().last();
         let is_idle = |holder: &&Holder| self.graph.actor(holder.id).waits_for(WaitKind::Message);
-        let reader =
-            first.filter(is_idle).and_then(|idle| holders.iter().find(|it| it.is_reader && task(it) == task(idle)));
-        holders.iter().find(|holder| is_wrong(holder)).or(reader).or(first).copied()
+        let reader = first.filter(is_idle).and_then(|idle| {
+            holders
+                .iter()
+                .find(|it| it.is_reader && task(it) == task(idle))
+        });
+        holders
+            .iter()
+            .find(|holder| is_wrong(holder))
+            .or(reader)
+            .or(first)
+            .copied()
     }
 
     /// Determines how a chain ends when no holder of the last awaited resource can be chosen.
@@ -157,16 +206,34 @@ impl<'a> Chains<'a> {
         let other_end = edge.from.and_then(|from| self.graph.socket(from.other()));
         match edge.link {
             Link::Listener => End::Unaccepted(node),
-            Link::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => End::Unread(node),
+            Link::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => {
+                End::Unread(node)
+            }
             Link::Connection => End::Unseen(node),
             Link::Holds(WaitKind::Lock) => {
                 // Also list the threads that seem to wait for the lock as possible holders. Such a thread may already
                 // hold the lock through a guard that is a temporary value, which no variable reveals.
-                let waiters = self.graph.waiters(edge.key).filter(|id| self.graph.actor(*id).is_thread);
-                let all = self.distinct(self.graph.holders(edge.key).iter().map(|it| it.id).chain(waiters), known);
-                if all.is_empty() { End::Unknown } else { End::AnyOf(all) }
+                let waiters = self
+                    .graph
+                    .waiters(edge.key)
+                    .filter(|id| self.graph.actor(*id).is_thread);
+                let all = self.distinct(
+                    self.graph
+                        .holders(edge.key)
+                        .iter()
+                        .map(|it| it.id)
+                        .chain(waiters),
+                    known,
+                );
+                if all.is_empty() {
+                    End::Unknown
+                } else {
+                    End::AnyOf(all)
+                }
             }
-            Link::Holds(WaitKind::Permit) if known.last().is_some_and(|it| it.state != Activity::Moves) => {
+            Link::Holds(WaitKind::Permit)
+                if known.last().is_some_and(|it| it.state != Activity::Moves) =>
+            {
                 End::NoPermit
             }
             _ => End::Unknown,

@@ -30,9 +30,15 @@ impl Findings {
         let chains = Chains::of(&graph);
         let mut findings = Self::default();
         findings.hang.cycles.clone_from(&chains.cycles);
-        chains.members.keys().for_each(|id| findings.mark(*id, "is in a cycle of waits"));
+        chains
+            .members
+            .keys()
+            .for_each(|id| findings.mark(*id, "is in a cycle of waits"));
         for unanswered in clients.unanswered(&chains) {
-            let (node, chain) = (nodes[unanswered.node].id.clone(), findings.of_request(unanswered.followed));
+            let (node, chain) = (
+                nodes[unanswered.node].id.clone(),
+                findings.of_request(unanswered.followed),
+            );
             findings.hang.requests.push(Request {
                 node,
                 port: unanswered.port,
@@ -46,13 +52,21 @@ impl Findings {
         }
         for (node, function) in &functions.in_flight {
             let runs_it = |(id, actor): &(ActorId, &Actor)| {
-                *nodes[id.0].id.name == **node && actor.frames.iter().any(|frame| frame.is_part_of(function))
+                *nodes[id.0].id.name == **node
+                    && actor.frames.iter().any(|frame| frame.is_part_of(function))
             };
             // `runs_it` also matches tasks and threads that the remote function spawned. Prefer the actor that runs the
             // remote call itself, which has the function as its outermost frame.
-            let is_spawned = |actor: &Actor| actor.frames.last().is_some_and(|frame| frame.function != *function);
+            let is_spawned = |actor: &Actor| {
+                actor
+                    .frames
+                    .last()
+                    .is_some_and(|frame| frame.function != *function)
+            };
             let actors = graph.actors().filter(runs_it);
-            if let Some((id, _)) = actors.min_by_key(|(_, actor)| (is_spawned(actor), actor.is_in_block_on())) {
+            if let Some((id, _)) =
+                actors.min_by_key(|(_, actor)| (is_spawned(actor), actor.is_in_block_on()))
+            {
                 let chain = findings.of_request(chains.behind_actor(id));
                 findings.hang.calls.push((function.clone(), chain));
             }
@@ -68,11 +82,27 @@ impl Findings {
         }
     }
 
-    fn of_request(&mut self, Followed { chain, actors, cycle }: Followed) -> Chain {
+    fn of_request(
+        &mut self,
+        Followed {
+            chain,
+            actors,
+            cycle,
+        }: Followed,
+    ) -> Chain {
         for (at, id) in actors.into_iter().enumerate() {
-            self.mark(id, if at == 0 { "has not answered a request" } else { "is awaited by a request" });
+            self.mark(
+                id,
+                if at == 0 {
+                    "has not answered a request"
+                } else {
+                    "is awaited by a request"
+                },
+            );
         }
-        cycle.into_iter().for_each(|cycle| self.hang.cycles[cycle].holds_up_request = true);
+        cycle
+            .into_iter()
+            .for_each(|cycle| self.hang.cycles[cycle].holds_up_request = true);
         chain
     }
 
@@ -80,29 +110,46 @@ impl Findings {
         // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without
         // comparing strings.
         let mut seen = HashMap::new();
-        for (id, actor) in chains.graph.actors().filter(|(_, actor)| !actor.frames.is_empty()) {
+        for (id, actor) in chains
+            .graph
+            .actors()
+            .filter(|(_, actor)| !actor.frames.is_empty())
+        {
             let is_stalled = matches!(actor.progress, Progress::Spins | Progress::BlocksRuntime);
-            if !is_stalled && (actor.progress != Progress::None || !actor.is_contended() && !actor.leaves_messages()) {
+            if !is_stalled
+                && (actor.progress != Progress::None
+                    || !actor.is_contended() && !actor.leaves_messages())
+            {
                 continue;
             }
-            let state = *seen.entry((id.0, actor.frames.as_ptr(), actor.progress)).or_insert_with(|| {
-                let Followed { mut chain, actors, cycle } = chains.behind_actor(id);
-                let holder = actors.get(1).map(|id| chains.graph.actor(*id));
-                if is_stalled {
-                    self.hang.stalls.push(chain);
-                    return Some(actor.state());
-                }
-                let is_usual = holder.is_some_and(|it| it.progress == Progress::Moves)
-                    || is_in_idle_pool(actor, holder, chains.graph.nodes[id.0].actors);
-                let state = match actor.is_contended() && !is_usual {
-                    true => actor.state(),
-                    false => actor.leaves_messages().then_some(Activity::LeavesMessages)?,
-                };
-                chain.parties.first_mut()?.state = state;
-                self.hang.suspects.extend(cycle.is_none().then_some(chain));
-                Some(state)
-            });
-            state.into_iter().for_each(|state| self.mark(id, state.words()));
+            let state = *seen
+                .entry((id.0, actor.frames.as_ptr(), actor.progress))
+                .or_insert_with(|| {
+                    let Followed {
+                        mut chain,
+                        actors,
+                        cycle,
+                    } = chains.behind_actor(id);
+                    let holder = actors.get(1).map(|id| chains.graph.actor(*id));
+                    if is_stalled {
+                        self.hang.stalls.push(chain);
+                        return Some(actor.state());
+                    }
+                    let is_usual = holder.is_some_and(|it| it.progress == Progress::Moves)
+                        || is_in_idle_pool(actor, holder, chains.graph.nodes[id.0].actors);
+                    let state = match actor.is_contended() && !is_usual {
+                        true => actor.state(),
+                        false => actor
+                            .leaves_messages()
+                            .then_some(Activity::LeavesMessages)?,
+                    };
+                    chain.parties.first_mut()?.state = state;
+                    self.hang.suspects.extend(cycle.is_none().then_some(chain));
+                    Some(state)
+                });
+            state
+                .into_iter()
+                .for_each(|state| self.mark(id, state.words()));
         }
     }
 }
@@ -111,12 +158,18 @@ impl Findings {
 /// case if the lock's holder runs the same function and is waiting for work.
 fn is_in_idle_pool(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> bool {
     let is_idle_colleague = |other: &Actor| {
-        let accepts = other.frames.first().is_some_and(|callee| callee.function.contains("accept"));
+        let accepts = other
+            .frames
+            .first()
+            .is_some_and(|callee| callee.function.contains("accept"));
         let [own, others] = [actor, other].map(|it| it.innermost().map(|frame| &frame.function));
         (other.waits_for(WaitKind::Message) || accepts) && own == others
     };
     // Also check all other threads, because `holder` is unknown if the lock's guard is a temporary value. `take_while`
     // finds all threads, because `all` lists threads before tasks.
-    let mut threads = all.iter().take_while(|other| actor.is_thread && other.is_thread);
-    actor.waits_for(WaitKind::Lock) && (holder.is_some_and(is_idle_colleague) || threads.any(is_idle_colleague))
+    let mut threads = all
+        .iter()
+        .take_while(|other| actor.is_thread && other.is_thread);
+    actor.waits_for(WaitKind::Lock)
+        && (holder.is_some_and(is_idle_colleague) || threads.any(is_idle_colleague))
 }

@@ -75,33 +75,63 @@ pub(crate) struct Graph<'a> {
 impl<'a> Graph<'a> {
     pub(crate) fn of(nodes: &'a [NodeState<'a>]) -> Self {
         let (endpoints, multiplexers, holders, waiters) = Default::default();
-        let mut graph = Self { nodes, endpoints, multiplexers, holders, waiters };
+        let mut graph = Self {
+            nodes,
+            endpoints,
+            multiplexers,
+            holders,
+            waiters,
+        };
         for (at, node) in nodes.iter().enumerate() {
-            let open = node.sockets.open.values().filter(|it| !it.is_listener).map(|socket| (socket, true));
+            let open = node
+                .sockets
+                .open
+                .values()
+                .filter(|it| !it.is_listener)
+                .map(|socket| (socket, true));
             let all = open.chain(node.sockets.unaccepted.iter().map(|socket| (socket, false)));
-            graph.endpoints.extend(all.map(|(socket, is_accepted)| (socket.endpoint, (at, *socket, is_accepted))));
+            graph.endpoints.extend(
+                all.map(|(socket, is_accepted)| (socket.endpoint, (at, *socket, is_accepted))),
+            );
         }
         for (id, actor) in graph.actors() {
             for held in &actor.holds {
                 if let Holding::Multiplexer(address) = held
-                    && let Some((endpoint, _)) = actor.resources().find_map(|it| graph.endpoint(id.0, it))
+                    && let Some((endpoint, _)) =
+                        actor.resources().find_map(|it| graph.endpoint(id.0, it))
                 {
                     graph.multiplexers.insert((id.0, *address), endpoint);
                 }
             }
         }
-        let edges: Vec<_> = graph.actors().map(|(id, _)| (id, graph.edges(id))).collect();
-        graph.holders = edges.iter().flat_map(|(_, edges)| edges).map(|edge| (edge.key, Vec::new())).collect();
-        graph.waiters = edges.into_iter().filter_map(|(id, edges)| Some((id, *edges.first()?))).collect();
+        let edges: Vec<_> = graph
+            .actors()
+            .map(|(id, _)| (id, graph.edges(id)))
+            .collect();
+        graph.holders = edges
+            .iter()
+            .flat_map(|(_, edges)| edges)
+            .map(|edge| (edge.key, Vec::new()))
+            .collect();
+        graph.waiters = edges
+            .into_iter()
+            .filter_map(|(id, edges)| Some((id, *edges.first()?)))
+            .collect();
         graph.actors().for_each(|(id, _)| graph.add_holder(id));
         let mut holders = std::mem::take(&mut graph.holders);
-        holders.iter_mut().for_each(|(key, all)| sort::by_key(all, |holder| graph.order(*key, holder)));
+        holders
+            .iter_mut()
+            .for_each(|(key, all)| sort::by_key(all, |holder| graph.order(*key, holder)));
         Self { holders, ..graph }
     }
 
     pub(crate) fn actors(&self) -> impl Iterator<Item = (ActorId, &'a Actor)> + use<'a> {
         let of_node = |(node, state): (usize, &'a NodeState<'a>)| {
-            state.actors.iter().enumerate().map(move |(at, actor)| ((node, at), actor))
+            state
+                .actors
+                .iter()
+                .enumerate()
+                .map(move |(at, actor)| ((node, at), actor))
         };
         self.nodes.iter().enumerate().flat_map(of_node)
     }
@@ -114,7 +144,10 @@ impl<'a> Graph<'a> {
         let actor = self.actor(id);
         // A task that awaits a reply on a `oneshot` channel does not count as holding that channel's sender. The task
         // has sent the sender away with its request, but its memory may still contain a stale copy.
-        let own = actor.wait().filter(|wait| wait.kind == WaitKind::Reply).and_then(|wait| wait.resource);
+        let own = actor
+            .wait()
+            .filter(|wait| wait.kind == WaitKind::Reply)
+            .and_then(|wait| wait.resource);
         for held in &actor.holds {
             let (resource, is_guess) = match *held {
                 Holding::Sure(resource) if Some(resource) != own => (resource, false),
@@ -124,13 +157,22 @@ impl<'a> Graph<'a> {
             };
             let add = |all: &mut Vec<Holder>, is_reader| {
                 if all.last().is_none_or(|last| last.id != id) {
-                    all.push(Holder { id, is_guess, is_reader });
+                    all.push(Holder {
+                        id,
+                        is_guess,
+                        is_reader,
+                    });
                 }
             };
             if let Some((endpoint, stream)) = self.endpoint(id.0, resource) {
                 let is_reader = self.is_reader(id, endpoint);
                 for stream in [stream, None] {
-                    add(self.holders.entry(Key::Endpoint(id.0, endpoint, stream)).or_default(), is_reader);
+                    add(
+                        self.holders
+                            .entry(Key::Endpoint(id.0, endpoint, stream))
+                            .or_default(),
+                        is_reader,
+                    );
                 }
             } else if let Some(all) = self.holders.get_mut(&Key::Local(id.0, resource)) {
                 add(all, false);
@@ -140,32 +182,64 @@ impl<'a> Graph<'a> {
 
     fn is_reader(&self, id: ActorId, endpoint: Endpoint) -> bool {
         let actor = self.actor(id);
-        let mut resources = actor.waits.iter().filter_map(|wait| wait.resource).peekable();
+        let mut resources = actor
+            .waits
+            .iter()
+            .filter_map(|wait| wait.resource)
+            .peekable();
         // An actor that waits on a socket with unread data must be waiting to write, not to read.
         resources.peek().is_some()
-            && resources.all(|it| self.endpoint(id.0, it).is_some_and(|(own, _)| own == endpoint))
-            && self.socket(endpoint).is_none_or(|socket| !socket.has_unread_data)
+            && resources.all(|it| {
+                self.endpoint(id.0, it)
+                    .is_some_and(|(own, _)| own == endpoint)
+            })
+            && self
+                .socket(endpoint)
+                .is_none_or(|socket| !socket.has_unread_data)
     }
 
     /// Returns the sort key that puts the most likely holder of a resource first.
     fn order(&self, key: Key, holder: &Holder) -> impl Ord + use<> {
         let (actor, edge) = (self.actor(holder.id), edge_of(&self.waiters, holder.id));
-        let stream = actor.resources().find_map(|it| if let Resource::Stream(_, id) = it { Some(id) } else { None });
+        let stream = actor.resources().find_map(|it| {
+            if let Resource::Stream(_, id) = it {
+                Some(id)
+            } else {
+                None
+            }
+        });
         let is_connection = matches!(key, Key::Endpoint(..));
         (
-            (holder.is_reader, actor.frames.is_empty(), edge.is_some_and(|edge| edge.key == key)),
+            (
+                holder.is_reader,
+                actor.frames.is_empty(),
+                edge.is_some_and(|edge| edge.key == key),
+            ),
             // For a lock, prefer a holder that is active (its progress is not `Progress::None`), since its activity
             // explains the wait. For a connection, prefer the newest request, which is the one that failed.
-            (is_connection || actor.progress == Progress::None, std::cmp::Reverse(stream.filter(|_| is_connection))),
-            (holder.is_guess, !actor.is_contended(), edge.is_none(), actor.waits_for(WaitKind::Message)),
+            (
+                is_connection || actor.progress == Progress::None,
+                std::cmp::Reverse(stream.filter(|_| is_connection)),
+            ),
+            (
+                holder.is_guess,
+                !actor.is_contended(),
+                edge.is_none(),
+                actor.waits_for(WaitKind::Message),
+            ),
         )
     }
 
     /// Returns the connection end that a node's resource refers to, and the HTTP/2 stream id if there is one.
     fn endpoint(&self, node: usize, resource: Resource) -> Option<(Endpoint, Option<u64>)> {
         match resource {
-            Resource::Socket(descriptor) => Some((self.nodes[node].sockets.open.get(&descriptor)?.endpoint, None)),
-            Resource::Stream(multiplexer, id) => Some((*self.multiplexers.get(&(node, multiplexer))?, Some(id))),
+            Resource::Socket(descriptor) => Some((
+                self.nodes[node].sockets.open.get(&descriptor)?.endpoint,
+                None,
+            )),
+            Resource::Stream(multiplexer, id) => {
+                Some((*self.multiplexers.get(&(node, multiplexer))?, Some(id)))
+            }
             Resource::Memory(_) | Resource::Thread(_) => None,
         }
     }
@@ -179,27 +253,52 @@ impl<'a> Graph<'a> {
     pub(super) fn across(&self, from: Endpoint, stream: Option<u64>) -> Option<Edge> {
         let (node, socket, is_accepted) = *self.endpoints.get(&from.other())?;
         let (key, link) = match is_accepted {
-            true => (Key::Endpoint(node, socket.endpoint, stream), Link::Connection),
-            false => (Key::Endpoint(node, self.nodes[node].sockets.listener(from.remote)?, None), Link::Listener),
+            true => (
+                Key::Endpoint(node, socket.endpoint, stream),
+                Link::Connection,
+            ),
+            false => (
+                Key::Endpoint(node, self.nodes[node].sockets.listener(from.remote)?, None),
+                Link::Listener,
+            ),
         };
-        Some(Edge { key, link, from: Some(from) })
+        Some(Edge {
+            key,
+            link,
+            from: Some(from),
+        })
     }
 
     /// Returns an edge for each of the actor's waits that has a known target. Waits for a contended resource, such as a
     /// lock, come first. Waits for I/O come last.
     pub(super) fn edges(&self, id: ActorId) -> Vec<Edge> {
-        let mut waits: Vec<_> = self.actor(id).waits.iter().filter_map(|it| Some((it.kind, it.resource?))).collect();
+        let mut waits: Vec<_> = self
+            .actor(id)
+            .waits
+            .iter()
+            .filter_map(|it| Some((it.kind, it.resource?)))
+            .collect();
         sort::by_key(&mut waits, |wait| *wait);
         let edge = |(kind, resource)| match kind {
-            WaitKind::Io => self.endpoint(id.0, resource).and_then(|(from, stream)| self.across(from, stream)),
-            _ => Some(Edge { key: Key::Local(id.0, resource), link: Link::Holds(kind), from: None }),
+            WaitKind::Io => self
+                .endpoint(id.0, resource)
+                .and_then(|(from, stream)| self.across(from, stream)),
+            _ => Some(Edge {
+                key: Key::Local(id.0, resource),
+                link: Link::Holds(kind),
+                from: None,
+            }),
         };
         waits.into_iter().filter_map(edge).collect()
     }
 
     /// Returns a connection on which the actor waits, and which it has opened to a process that is not in the graph.
     pub(super) fn way_outside(&self, id: ActorId) -> Option<Endpoint> {
-        let waits = self.actor(id).waits.iter().filter(|wait| wait.kind == WaitKind::Io);
+        let waits = self
+            .actor(id)
+            .waits
+            .iter()
+            .filter(|wait| wait.kind == WaitKind::Io);
         let mut endpoints = waits.filter_map(|wait| Some(self.endpoint(id.0, wait.resource?)?.0));
         endpoints.find(|own| self.nodes[id.0].sockets.listener(own.local).is_none())
     }
@@ -210,7 +309,10 @@ impl<'a> Graph<'a> {
 
     /// Returns the actors that wait for the resource `key`. Only each actor's first edge counts.
     pub(super) fn waiters(&self, key: Key) -> impl Iterator<Item = ActorId> {
-        self.waiters.iter().filter(move |(_, edge)| edge.key == key).map(|(id, _)| *id)
+        self.waiters
+            .iter()
+            .filter(move |(_, edge)| edge.key == key)
+            .map(|(id, _)| *id)
     }
 
     /// Returns all cycles, each with the event that could break it. Cycles that nothing can break come first.
@@ -226,9 +328,13 @@ impl<'a> Graph<'a> {
                 let walk = std::iter::successors(Some(*start), next);
                 let path: Vec<_> = walk.take_while(|(id, _)| seen.insert(*id)).collect();
                 let repeated = path.last().and_then(next);
-                if let Some(at) = path.iter().position(|(id, _)| repeated.is_some_and(|(it, _)| it == *id)) {
+                if let Some(at) = path
+                    .iter()
+                    .position(|(id, _)| repeated.is_some_and(|(it, _)| it == *id))
+                {
                     let cycle = path[at..].to_vec();
-                    cycles.extend((!self.has_idle_connection(&cycle)).then_some((cycle, tolerated)));
+                    cycles
+                        .extend((!self.has_idle_connection(&cycle)).then_some((cycle, tolerated)));
                 }
             }
         }
@@ -238,8 +344,15 @@ impl<'a> Graph<'a> {
     /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a duplex link. Such a
     /// cycle is not a deadlock, because a pending request would show up as unread data.
     fn has_idle_connection(&self, cycle: &[(ActorId, Edge)]) -> bool {
-        let reads = |end: &Endpoint| self.socket(*end).is_some_and(|socket| !socket.has_unread_data);
-        let readers: HashSet<Endpoint> = cycle.iter().filter_map(|(_, edge)| edge.from).filter(reads).collect();
+        let reads = |end: &Endpoint| {
+            self.socket(*end)
+                .is_some_and(|socket| !socket.has_unread_data)
+        };
+        let readers: HashSet<Endpoint> = cycle
+            .iter()
+            .filter_map(|(_, edge)| edge.from)
+            .filter(reads)
+            .collect();
         readers.iter().any(|end| readers.contains(&end.other()))
     }
 
@@ -251,19 +364,33 @@ impl<'a> Graph<'a> {
         // A resource may become free if one of its holders can continue. The actors that wait for that resource can
         // then continue too.
         let (mut next, mut behind) = (Vec::new(), HashMap::<Key, Vec<Key>>::new());
-        for key in stuck.iter().map(|(_, edge)| edge.key).collect::<HashSet<_>>() {
-            let mut holders = self.holders(key).iter().filter(|holder| !holder.is_reader).peekable();
+        for key in stuck
+            .iter()
+            .map(|(_, edge)| edge.key)
+            .collect::<HashSet<_>>()
+        {
+            let mut holders = self
+                .holders(key)
+                .iter()
+                .filter(|holder| !holder.is_reader)
+                .peekable();
             next.extend(holders.peek().is_none().then_some(key));
             for holder in holders {
-                edge_of(&stuck, holder.id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
+                edge_of(&stuck, holder.id)
+                    .map_or(&mut next, |edge| behind.entry(edge.key).or_default())
+                    .push(key);
             }
         }
         // That includes the holders that only their source code rules out, because a guess must not make a proof.
         for (id, actor) in self.actors() {
             for held in &actor.holds {
-                let Holding::Doubtful(address) = held else { continue };
+                let Holding::Doubtful(address) = held else {
+                    continue;
+                };
                 let key = Key::Local(id.0, Resource::Memory(*address));
-                edge_of(&stuck, id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
+                edge_of(&stuck, id)
+                    .map_or(&mut next, |edge| behind.entry(edge.key).or_default())
+                    .push(key);
             }
         }
         let mut free = HashSet::new();
@@ -278,7 +405,10 @@ impl<'a> Graph<'a> {
 
 /// Finds the edge of an actor in a list that is ordered by actor.
 fn edge_of(waiters: &[(ActorId, Edge)], id: ActorId) -> Option<Edge> {
-    waiters.binary_search_by_key(&id, |(id, _)| *id).ok().map(|at| waiters[at].1)
+    waiters
+        .binary_search_by_key(&id, |(id, _)| *id)
+        .ok()
+        .map(|at| waiters[at].1)
 }
 
 /// Returns what else could end an actor's wait if the resource that it mainly waits for never becomes available.
@@ -286,7 +416,10 @@ fn way_out(actor: &Actor) -> Option<WayOut> {
     let is_one = |wait: &Wait| *wait == actor.waits[0];
     // These waits can end without the known holder. Another task in a `JoinSet` may finish, and a semaphore permit may
     // be stored in a place that the inspection does not see.
-    if !actor.waits.iter().all(is_one) || actor.waits_for(WaitKind::JoinAny) || actor.waits_for(WaitKind::Permit) {
+    if !actor.waits.iter().all(is_one)
+        || actor.waits_for(WaitKind::JoinAny)
+        || actor.waits_for(WaitKind::Permit)
+    {
         return Some(WayOut::Other);
     }
     actor.has_timeout.then_some(WayOut::Timer)

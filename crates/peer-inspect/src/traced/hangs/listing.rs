@@ -18,16 +18,41 @@ pub(crate) fn stacks<'a>(
     // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without comparing
     // strings.
     let mut alike = HashMap::new();
-    for (at, actor) in actors.iter().enumerate().filter(|(_, actor)| !actor.frames.is_empty()) {
-        alike.entry((actor.frames.as_ptr(), marks(at))).or_insert((actor, 0)).1 += 1;
+    for (at, actor) in actors
+        .iter()
+        .enumerate()
+        .filter(|(_, actor)| !actor.frames.is_empty())
+    {
+        alike
+            .entry((actor.frames.as_ptr(), marks(at)))
+            .or_insert((actor, 0))
+            .1 += 1;
     }
     let mut groups = BTreeMap::new();
     for ((_, marks), (actor, count)) in alike {
-        let stack = || Stack { kind: actor.kind(), count: 0, evidence: marks.to_vec(), frames: actor.frames.to_vec() };
-        let key = (std::cmp::Reverse(marks.len()), !actor.is_thread, &actor.frames, marks);
+        let stack = || Stack {
+            kind: actor.kind(),
+            count: 0,
+            evidence: marks.to_vec(),
+            frames: actor.frames.to_vec(),
+        };
+        let key = (
+            std::cmp::Reverse(marks.len()),
+            !actor.is_thread,
+            &actor.frames,
+            marks,
+        );
         groups.entry(key).or_insert_with(stack).count += count;
     }
-    let others = ["thread", "task"].into_iter().zip(node.others).filter(|(_, count)| *count > 0);
-    let others = others.map(|(kind, count)| Stack { kind, count, evidence: Vec::new(), frames: Vec::new() });
+    let others = ["thread", "task"]
+        .into_iter()
+        .zip(node.others)
+        .filter(|(_, count)| *count > 0);
+    let others = others.map(|(kind, count)| Stack {
+        kind,
+        count,
+        evidence: Vec::new(),
+        frames: Vec::new(),
+    });
     groups.into_values().chain(others).collect()
 }

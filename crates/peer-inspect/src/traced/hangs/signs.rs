@@ -20,17 +20,25 @@ pub fn may_hang(pids: &[u32]) -> bool {
         return false;
     }
     let (all, now) = unanswered::read_connections();
-    let is_unanswered =
-        |seen: connections::Seen| seen.may_explain(&connections::period(None, now)) && seen.age() >= YOUNGEST;
+    let is_unanswered = |seen: connections::Seen| {
+        seen.may_explain(&connections::period(None, now)) && seen.age() >= YOUNGEST
+    };
     all.iter().filter_map(|it| it.framed).any(is_unanswered)
         || unanswered::has_abandoned(pids, &all, now)
         || pids.iter().any(|pid| neglects_socket(*pid))
 }
 
 /// A healthy server soon reads what has arrived, accepts a new connection, and closes one that its client has closed.
-#[expect(clippy::disallowed_methods, reason = "no event says that a process has read its socket")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "no event says that a process has read its socket"
+)]
 fn neglects_socket(pid: u32) -> bool {
-    let (mut readable, busy, mut idle) = (os::readable_sockets(pid), Deadline::after(ATTENDS), Deadline::after(WAKES));
+    let (mut readable, busy, mut idle) = (
+        os::readable_sockets(pid),
+        Deadline::after(ATTENDS),
+        Deadline::after(WAKES),
+    );
     while !readable.is_empty() && !busy.left().is_zero() && !idle.left().is_zero() {
         std::thread::sleep(BETWEEN_LOOKS);
         if processes::busy(pid).is_some() {

@@ -16,20 +16,35 @@ pub(super) const FIRST_AWAIT: usize = 3;
 /// Returns the path of the async function that creates this future, or the type's path for any other future.
 pub(super) fn function(types: &mut Types, future: &Type) -> String {
     // The debug information names a method's type only as `{impl#3}`, so get the type from the `self` argument.
-    let arguments = future.members.first().filter(|_| future.is_async()).map(|start| types.get(start.of));
-    let owner = arguments.and_then(|it| it.member("self")).map(|it| types.get(it.of).name);
+    let arguments = future
+        .members
+        .first()
+        .filter(|_| future.is_async())
+        .map(|start| types.get(start.of));
+    let owner = arguments
+        .and_then(|it| it.member("self"))
+        .map(|it| types.get(it.of).name);
     let owner = owner.and_then(type_of_method);
     let part = |part| match part {
         part if str::starts_with(part, "{impl#") => owner,
         part => Some(part).filter(|part| !part.starts_with('{')),
     };
-    future.path.split("::").filter_map(part).collect::<Vec<_>>().join("::")
+    future
+        .path
+        .split("::")
+        .filter_map(part)
+        .collect::<Vec<_>>()
+        .join("::")
 }
 
 /// Returns the name of the type that a method belongs to, without its path, given the type of its `self` argument.
 fn type_of_method(receiver: &str) -> Option<&str> {
-    let mut names =
-        receiver.split('<').filter_map(|part| part.split([',', '>']).next()?.rsplit([':', '&', ' ']).next());
+    let mut names = receiver.split('<').filter_map(|part| {
+        part.split([',', '>'])
+            .next()?
+            .rsplit([':', '&', ' '])
+            .next()
+    });
     names.find(|name| !["Arc", "Rc", "Box", "Pin"].contains(name))
 }
 
@@ -42,21 +57,49 @@ pub(super) fn frame(
     root: &str,
 ) -> Option<(StackFrame, Option<String>)> {
     let declared = |state: usize| future.members[state].declared.as_ref();
-    let ((file, line), (own, start), function) = (declared(state)?, declared(0)?, function(types, future));
-    let at =
-        |file: &str, line: u64| Some(Location { file: file.to_owned(), line: line.try_into().ok()?, column: None });
+    let ((file, line), (own, start), function) =
+        (declared(state)?, declared(0)?, function(types, future));
+    let at = |file: &str, line: u64| {
+        Some(Location {
+            file: file.to_owned(),
+            line: line.try_into().ok()?,
+            column: None,
+        })
+    };
     if is_users_file(file, root) || !is_users_file(own, root) {
         return Some((StackFrame::at(function, at(file, *line)?, root), None));
     }
     // Tokio defines `select!` and `join!` in files with those names, so the file name gives the macro's name. Search
     // the function's source for the line that uses the macro.
-    let name = format!("{}!", Path::new(file).file_stem()?.to_str()?.trim_end_matches("_mod"));
-    let earlier = (FIRST_AWAIT..state).filter_map(declared).filter(|(other, _)| other == file).count();
-    let (source, body) = (fs::read_to_string(own).unwrap_or_default(), *start..=declared(1)?.1);
-    let is_use = |text: &str| text.split("//").next().is_some_and(|code| code.contains(&name));
-    let found = (1..).zip(source.lines()).filter(|(line, text)| body.contains(line) && is_use(text)).nth(earlier);
+    let name = format!(
+        "{}!",
+        Path::new(file)
+            .file_stem()?
+            .to_str()?
+            .trim_end_matches("_mod")
+    );
+    let earlier = (FIRST_AWAIT..state)
+        .filter_map(declared)
+        .filter(|(other, _)| other == file)
+        .count();
+    let (source, body) = (
+        fs::read_to_string(own).unwrap_or_default(),
+        *start..=declared(1)?.1,
+    );
+    let is_use = |text: &str| {
+        text.split("//")
+            .next()
+            .is_some_and(|code| code.contains(&name))
+    };
+    let found = (1..)
+        .zip(source.lines())
+        .filter(|(line, text)| body.contains(line) && is_use(text))
+        .nth(earlier);
     let line = found.map_or(*start, |(line, _)| line);
-    Some((StackFrame::at(function, at(own, line)?, root), found.map(|_| name)))
+    Some((
+        StackFrame::at(function, at(own, line)?, root),
+        found.map(|_| name),
+    ))
 }
 
 /// The source code of a user function, up to its current `await`. The source shows which variables were dropped or
@@ -68,9 +111,17 @@ pub(super) struct Code {
 
 impl Code {
     pub(super) fn of(future: &Type, frame: &StackFrame) -> Option<Self> {
-        let ((file, start), end) = (future.members[0].declared.as_ref()?, frame.location.as_ref()?);
-        let source = fs::read_to_string(file).ok().filter(|_| file.ends_with(&end.file))?;
-        Some(Self { source, lines: *start..=end.line.into() })
+        let ((file, start), end) = (
+            future.members[0].declared.as_ref()?,
+            frame.location.as_ref()?,
+        );
+        let source = fs::read_to_string(file)
+            .ok()
+            .filter(|_| file.ends_with(&end.file))?;
+        Some(Self {
+            source,
+            lines: *start..=end.line.into(),
+        })
     }
 
     pub(super) fn drops(&self, variable: &str) -> bool {

@@ -8,8 +8,12 @@ use super::entries::Id;
 use super::types::{Type, Types};
 use crate::traced::actor::WaitKind;
 
-const SOCKETS: [&str; 4] =
-    [tokio::TCP_STREAM, tokio::TCP_LISTENER, "std::net::tcp::TcpStream", "std::net::tcp::TcpListener"];
+const SOCKETS: [&str; 4] = [
+    tokio::TCP_STREAM,
+    tokio::TCP_LISTENER,
+    "std::net::tcp::TcpStream",
+    "std::net::tcp::TcpListener",
+];
 
 /// `ASYNC_CALL` is the type that stores the future of a remote function. `START_CALL` is the function that spawns the
 /// task for that future.
@@ -17,7 +21,8 @@ const ASYNC_CALL: &str = "node::async_call::AsyncCall";
 pub(super) const START_CALL: &str = "node::call::start::";
 
 /// The lock types whose waiting threads sleep on a per-thread futex instead of a futex in the lock.
-pub(in crate::traced) const PARKING_LOCKS: [&str; 2] = ["parking_lot::raw_", "dashmap::lock::RawRwLock"];
+pub(in crate::traced) const PARKING_LOCKS: [&str; 2] =
+    ["parking_lot::raw_", "dashmap::lock::RawRwLock"];
 /// The synchronous channel types on which a sender can block.
 pub(in crate::traced) const BOUNDED_CHANNELS: [&str; 4] = [
     "std::sync::mpmc::array::Channel",
@@ -52,18 +57,39 @@ impl TaskLayout {
     /// Returns the layout of the tasks whose `poll` function is at the address `poll`.
     pub(super) fn of(types: &mut Types, poll: u64) -> Result<Self, Unreadable> {
         let function = types.entries.at_address(poll).ok_or(Unreadable::NoTypes)?;
-        let locals = types.entries.origin(function).below(3, &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter]);
-        let missing = if locals.is_empty() { Unreadable::NoTypes } else { Unreadable::UnknownLayout };
+        let locals = types
+            .entries
+            .origin(function)
+            .below(3, &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter]);
+        let missing = if locals.is_empty() {
+            Unreadable::NoTypes
+        } else {
+            Unreadable::UnknownLayout
+        };
         let of_local = |local| {
             let of = types.get(types.entries.origin(local).reference(gimli::DW_AT_type)?);
             let (_, cell) = types.behind(of, tokio::CELL)?;
-            let [state, vtable, owner, stage] =
-                [tokio::CELL_STATE, tokio::CELL_VTABLE, tokio::CELL_OWNER, tokio::CELL_STAGE]
-                    .map(|it| types.field(cell, it));
+            let [state, vtable, owner, stage] = [
+                tokio::CELL_STATE,
+                tokio::CELL_VTABLE,
+                tokio::CELL_OWNER,
+                tokio::CELL_STAGE,
+            ]
+            .map(|it| types.field(cell, it));
             let functions = types.get(vtable?.1.target?);
             let (at, stage) = types.find(stage?, &|it| it.member(tokio::STAGE_FUTURE).is_some())?;
-            let (alignment, poll) = (cell.1.alignment.max(8), functions.member(tokio::VTABLE_POLL)?.offset);
-            Some(Self { alignment, state: state?.0, vtable: vtable?.0, owner: owner?.0, poll, stage: (at, stage.id) })
+            let (alignment, poll) = (
+                cell.1.alignment.max(8),
+                functions.member(tokio::VTABLE_POLL)?.offset,
+            );
+            Some(Self {
+                alignment,
+                state: state?.0,
+                vtable: vtable?.0,
+                owner: owner?.0,
+                poll,
+                stage: (at, stage.id),
+            })
         };
         locals.into_iter().find_map(of_local).ok_or(missing)
     }
@@ -84,7 +110,12 @@ pub(super) enum Meaning {
     Hold(Route),
     /// The task holds a channel receiver. `capacity` locates the semaphore of a bounded channel. The other fields
     /// locate the counts of sent messages, received messages and senders.
-    Receiver { capacity: Option<Route>, sent: Route, received: Route, senders: Route },
+    Receiver {
+        capacity: Option<Route>,
+        sent: Route,
+        received: Route,
+        senders: Route,
+    },
     /// A TCP connection or a listener: the offset of its descriptor, and whether the task waits for it.
     Socket { descriptor: u64, is_awaited: bool },
     /// The task holds an HTTP/2 request. `multiplexer` locates the connection's shared state, and `id` is the offset of
@@ -118,15 +149,24 @@ impl Queue {
         let receiver = Some(receiver).filter(|it| it.path == tokio::RECEIVER)?;
         let (head, position, block) = known(types, (tokio::CHANNEL, Loss::Waits), |types| {
             let (pointer, channel) = types.behind(receiver, tokio::CHANNEL)?;
-            let [head, position] = [tokio::CHANNEL_HEAD, tokio::CHANNEL_RECEIVED].map(|it| types.field(channel, it));
-            Some((Route(pointer, head?.0), Route(pointer, position?.0), head?.1))
+            let [head, position] =
+                [tokio::CHANNEL_HEAD, tokio::CHANNEL_RECEIVED].map(|it| types.field(channel, it));
+            Some((
+                Route(pointer, head?.0),
+                Route(pointer, position?.0),
+                head?.1,
+            ))
         })?;
         let [start, next, filled, slots] = known(types, (tokio::BLOCK, Loss::Waits), |types| {
             let (_, block) = types.behind(block, tokio::BLOCK)?;
-            let [start, next, filled, slots] = tokio::BLOCK_FIELDS.map(|it| types.field(block, &[it]));
+            let [start, next, filled, slots] =
+                tokio::BLOCK_FIELDS.map(|it| types.field(block, &[it]));
             Some([start?, next?, filled?, slots?])
         })?;
-        let parameters = types.entries.get(receiver.id)?.below(1, &[gimli::DW_TAG_template_type_parameter]);
+        let parameters = types
+            .entries
+            .get(receiver.id)?
+            .below(1, &[gimli::DW_TAG_template_type_parameter]);
         let message = types.get(parameters.first()?.reference(gimli::DW_AT_type)?);
         Some(Self {
             head,
@@ -135,7 +175,11 @@ impl Queue {
             next: next.0,
             filled: filled.0,
             slots: slots.0,
-            slots_in_block: slots.1.size.checked_div(message.size).filter(|count| *count <= 64)?,
+            slots_in_block: slots
+                .1
+                .size
+                .checked_div(message.size)
+                .filter(|count| *count <= 64)?,
             message,
         })
     }
@@ -155,13 +199,22 @@ fn known<T>(
 }
 
 /// Returns the route from `of` to the value of tokio's type `path` that it always points to.
-fn known_route(types: &mut Types, of: &'static Type, path: &'static str, fields: &[&str]) -> Option<Route> {
-    known(types, (path, Loss::Waits), |types| route(types, of, path, fields))
+fn known_route(
+    types: &mut Types,
+    of: &'static Type,
+    path: &'static str,
+    fields: &[&str],
+) -> Option<Route> {
+    known(types, (path, Loss::Waits), |types| {
+        route(types, of, path, fields)
+    })
 }
 
 /// Returns the route from either end of a `oneshot` channel to the state that both share.
 fn oneshot(types: &mut Types, of: &'static Type) -> Option<Route> {
-    known(types, (of.path.as_str(), Loss::Waits), |types| route(types, of, tokio::ONESHOT_SHARED, &[]))
+    known(types, (of.path.as_str(), Loss::Waits), |types| {
+        route(types, of, tokio::ONESHOT_SHARED, &[])
+    })
 }
 
 pub(super) fn is_any(patterns: &[&str], path: &str) -> bool {
@@ -180,7 +233,9 @@ fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> O
 pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     let (kind, resource) = match of.path.as_str() {
         tokio::ACQUIRE => {
-            let semaphore = known(types, (tokio::ACQUIRE, Loss::Waits), |_| of.member(tokio::ACQUIRE_SEMAPHORE));
+            let semaphore = known(types, (tokio::ACQUIRE, Loss::Waits), |_| {
+                of.member(tokio::ACQUIRE_SEMAPHORE)
+            });
             (WaitKind::Permit, semaphore.map(|it| Route(it.offset, 0)))
         }
         tokio::ONESHOT_RECEIVER => (WaitKind::Reply, oneshot(types, of)),
@@ -190,12 +245,17 @@ pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
             (WaitKind::Message, None)
         }
         path if !path.starts_with(tokio::ROOT) => return None,
-        path if matches(tokio::JOIN_HANDLE, path) => (WaitKind::Join, known_route(types, of, tokio::HEADER, &[])),
+        path if matches(tokio::JOIN_HANDLE, path) => {
+            (WaitKind::Join, known_route(types, of, tokio::HEADER, &[]))
+        }
         path if matches(tokio::JOIN_SET, path) => return children(types, of),
         path if matches(tokio::NOTIFIED_FUTURE, path) => (WaitKind::Event, None),
         path if matches(tokio::SLEEP, path) => (WaitKind::Timer, None),
         path if matches(tokio::TCP_STREAM, path) => {
-            return Some(Meaning::Socket { descriptor: descriptor(types, of)?, is_awaited: true });
+            return Some(Meaning::Socket {
+                descriptor: descriptor(types, of)?,
+                is_awaited: true,
+            });
         }
         path if of.is_async() => (of_function(path).filter(|kind| kind.is_idle())?, None),
         _ => return None,
@@ -206,18 +266,26 @@ pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
 fn children(types: &mut Types, set: &'static Type) -> Option<Meaning> {
     let (first, head) = known(types, (tokio::SET_LISTS, Loss::Waits), |types| {
         let (pointer, lists) = types.behind(set, tokio::SET_LISTS)?;
-        types.field(lists, tokio::SET_LISTS_HEAD).map(|(at, head)| (Route(pointer, at), head))
+        types
+            .field(lists, tokio::SET_LISTS_HEAD)
+            .map(|(at, head)| (Route(pointer, at), head))
     })?;
     let (value, handle) = known(types, (tokio::SET_ENTRY, Loss::Waits), |types| {
         let (_, entry) = types.behind(head, tokio::SET_ENTRY)?;
         types.field(entry, tokio::SET_ENTRY_HANDLE)
     })?;
-    Some(Meaning::Children([first, Route(0, value), known_route(types, handle, tokio::HEADER, &[])?]))
+    Some(Meaning::Children([
+        first,
+        Route(0, value),
+        known_route(types, handle, tokio::HEADER, &[])?,
+    ]))
 }
 
 /// Returns the kind of wait that the tokio async function at `path` performs.
 pub(super) fn of_function(path: &str) -> Option<WaitKind> {
-    let is_sending = || path.starts_with(tokio::MPSC) && tokio::MPSC_SENDING.iter().any(|name| path.contains(name));
+    let is_sending = || {
+        path.starts_with(tokio::MPSC) && tokio::MPSC_SENDING.iter().any(|name| path.contains(name))
+    };
     match path {
         _ if !path.starts_with(tokio::ROOT) => None,
         _ if is_any(&tokio::LOCKING, path) => Some(WaitKind::Lock),
@@ -235,33 +303,54 @@ pub(super) fn of_function(path: &str) -> Option<WaitKind> {
 pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     let is_guard = of.path.ends_with("Guard") || of.path.ends_with("SemaphorePermit");
     let held = match of.path.as_str() {
-        path if is_guard && is_any(&tokio::GUARDS, path) => known_route(types, of, tokio::SEMAPHORE, &[]),
+        path if is_guard && is_any(&tokio::GUARDS, path) => {
+            known_route(types, of, tokio::SEMAPHORE, &[])
+        }
         path if is_guard && path.starts_with("std::sync::") => {
             // Prefer the `inner_lock` field: a read guard's first pointer leads to the protected data, which may
             // contain another lock.
             let lock = of.member("inner_lock").map(|lock| Route(lock.offset, 0));
             lock.or_else(|| route(types, of, "std::sys::", &[]))
         }
-        path if is_guard && path.starts_with("lock_api::") => {
-            PARKING_LOCKS.iter().find_map(|lock| route(types, of, lock, &[]))
-        }
+        path if is_guard && path.starts_with("lock_api::") => PARKING_LOCKS
+            .iter()
+            .find_map(|lock| route(types, of, lock, &[])),
         "std::sync::mpmc::counter::Receiver" | "crossbeam_channel::counter::Receiver" => {
-            BOUNDED_CHANNELS.iter().find_map(|channel| route(types, of, channel, &[]))
+            BOUNDED_CHANNELS
+                .iter()
+                .find_map(|channel| route(types, of, channel, &[]))
         }
         h2::STREAM => {
-            let (id, _) = known(types, (h2::STREAM, Loss::Requests), |types| types.field((0, of), h2::STREAM_ID))?;
-            return Some(Meaning::Stream { multiplexer: multiplexer(types, of)?, id });
+            let (id, _) = known(types, (h2::STREAM, Loss::Requests), |types| {
+                types.field((0, of), h2::STREAM_ID)
+            })?;
+            return Some(Meaning::Stream {
+                multiplexer: multiplexer(types, of)?,
+                id,
+            });
         }
         h2::STREAMS => return multiplexer(types, of).map(Meaning::Multiplexer),
         tokio::ONESHOT_SENDER => oneshot(types, of),
         tokio::RECEIVER => {
-            let [sent, received, senders] = [tokio::CHANNEL_SENT, tokio::CHANNEL_RECEIVED, tokio::CHANNEL_SENDERS]
-                .map(|fields| known_route(types, of, tokio::CHANNEL, fields));
+            let [sent, received, senders] = [
+                tokio::CHANNEL_SENT,
+                tokio::CHANNEL_RECEIVED,
+                tokio::CHANNEL_SENDERS,
+            ]
+            .map(|fields| known_route(types, of, tokio::CHANNEL, fields));
             let capacity = route(types, of, tokio::SEMAPHORE, &[]);
-            return Some(Meaning::Receiver { capacity, sent: sent?, received: received?, senders: senders? });
+            return Some(Meaning::Receiver {
+                capacity,
+                sent: sent?,
+                received: received?,
+                senders: senders?,
+            });
         }
         path if is_socket(path) => {
-            return Some(Meaning::Socket { descriptor: descriptor(types, of)?, is_awaited: false });
+            return Some(Meaning::Socket {
+                descriptor: descriptor(types, of)?,
+                is_awaited: false,
+            });
         }
         _ => None,
     };
@@ -269,7 +358,9 @@ pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
 }
 
 fn multiplexer(types: &mut Types, of: &'static Type) -> Option<Route> {
-    known(types, (h2::MULTIPLEXER, Loss::Requests), |types| route(types, of, h2::MULTIPLEXER, &[]))
+    known(types, (h2::MULTIPLEXER, Loss::Requests), |types| {
+        route(types, of, h2::MULTIPLEXER, &[])
+    })
 }
 
 fn is_socket(path: &str) -> bool {
@@ -278,13 +369,21 @@ fn is_socket(path: &str) -> bool {
 }
 
 fn descriptor(types: &mut Types, socket: &'static Type) -> Option<u64> {
-    types.find((0, socket), &|it| it.name == "OwnedFd").map(|(offset, _)| offset)
+    types
+        .find((0, socket), &|it| it.name == "OwnedFd")
+        .map(|(offset, _)| offset)
 }
 
 /// Returns whether the methods of this type normally only borrow the value. For other types, a method may take `self`
 /// and release the resources that the value holds.
 pub(super) fn survives_calls(of: &Type) -> bool {
-    let libraries = ["std::sync::", tokio::SYNC, "lock_api::", "crossbeam_channel::", "dashmap::"];
+    let libraries = [
+        "std::sync::",
+        tokio::SYNC,
+        "lock_api::",
+        "crossbeam_channel::",
+        "dashmap::",
+    ];
     of.target.is_some() || libraries.iter().any(|library| of.path.starts_with(library))
 }
 
@@ -296,9 +395,17 @@ pub(super) fn is_carrier(of: &Type) -> bool {
 
 /// Returns whether a trait object with this trait name may contain a future or a socket.
 pub(super) fn is_polled(name: &str) -> bool {
-    ["::Future", "::Stream", "::Body", "::Io", "::AsyncConnWithInfo", "::AsyncRead", "::AsyncWrite"]
-        .iter()
-        .any(|end| name.ends_with(end))
+    [
+        "::Future",
+        "::Stream",
+        "::Body",
+        "::Io",
+        "::AsyncConnWithInfo",
+        "::AsyncRead",
+        "::AsyncWrite",
+    ]
+    .iter()
+    .any(|end| name.ends_with(end))
 }
 
 /// Returns whether the futures inside a value of this type are request handlers.
@@ -309,13 +416,23 @@ pub(super) fn has_handlers(of: &Type) -> bool {
 /// Returns whether the target of this pointer belongs to the task that holds the pointer. Only such pointers are
 /// followed.
 pub(super) fn is_followed(pointer: &Type) -> bool {
-    let unique = ["alloc::boxed::Box<", "&mut ", "*mut futures_util::stream::futures_unordered::task::Task<"];
+    let unique = [
+        "alloc::boxed::Box<",
+        "&mut ",
+        "*mut futures_util::stream::futures_unordered::task::Task<",
+    ];
     // Follow shared pointers to sockets too, because the read and write halves of a connection share the socket.
-    let shared = pointer.name.trim_start_matches('&').trim_start_matches("*const alloc::sync::ArcInner<");
+    let shared = pointer
+        .name
+        .trim_start_matches('&')
+        .trim_start_matches("*const alloc::sync::ArcInner<");
     let path = shared.split(['<', '>']).next().unwrap_or_default();
     unique.iter().any(|start| pointer.name.starts_with(start))
         || is_socket(path)
-        || peer_base::diag::own_code::starts_with(shared.trim_start_matches("alloc::sync::Arc<"), ASYNC_CALL)
+        || peer_base::diag::own_code::starts_with(
+            shared.trim_start_matches("alloc::sync::Arc<"),
+            ASYNC_CALL,
+        )
         || path == tokio::SPLIT_SHARED
 }
 
@@ -324,6 +441,9 @@ pub(super) fn is_skipped(of: &Type, field: &str) -> bool {
     matches!(
         (of.path.as_str(), field),
         (tokio::STAGE, tokio::STAGE_OUTPUT)
-            | ("futures_util::stream::futures_unordered::task::Task", "next_ready_to_run")
+            | (
+                "futures_util::stream::futures_unordered::task::Task",
+                "next_ready_to_run"
+            )
     )
 }

@@ -81,11 +81,22 @@ pub(super) struct Plans {
 
 impl Plans {
     pub(super) fn new(types: Types, root: &'static str) -> Self {
-        Self { types, root, known: HashMap::new(), objects: HashMap::new() }
+        Self {
+            types,
+            root,
+            known: HashMap::new(),
+            objects: HashMap::new(),
+        }
     }
 
     pub(super) fn of(&mut self, of: Id, role: Role) -> &'static Plan {
-        self.known.entry((of, role)).or_insert_with(|| Box::leak(Box::new(Plan { of, role, steps: OnceLock::new() })))
+        self.known.entry((of, role)).or_insert_with(|| {
+            Box::leak(Box::new(Plan {
+                of,
+                role,
+                steps: OnceLock::new(),
+            }))
+        })
     }
 
     /// Returns whether the task type that this plan reads is the type that runs remote functions.
@@ -100,8 +111,12 @@ impl Plans {
             return *known;
         }
         let entries = &mut self.types.entries;
-        let table = entries.at_address(vtable).and_then(|it| entries.get(it.reference(gimli::DW_AT_type)?));
-        let plan = table.and_then(|it| it.reference(gimli::DW_AT_containing_type)).map(|of| self.of(of, Role::Awaited));
+        let table = entries
+            .at_address(vtable)
+            .and_then(|it| entries.get(it.reference(gimli::DW_AT_type)?));
+        let plan = table
+            .and_then(|it| it.reference(gimli::DW_AT_containing_type))
+            .map(|of| self.of(of, Role::Awaited));
         self.objects.insert(vtable, plan);
         plan
     }
@@ -121,30 +136,55 @@ impl Plans {
     fn add_state(&mut self, future: &Type, state: usize, steps: &mut Vec<(u64, Step)>) {
         let locals = self.types.get(future.members[state].of);
         // `a(b().await).await` has two `__awaitee` variables. The last one is the outer future.
-        let awaited = locals.members.iter().rfind(|local| local.name == "__awaitee");
+        let awaited = locals
+            .members
+            .iter()
+            .rfind(|local| local.name == "__awaitee");
         let awaited = awaited.map(|local| (local.offset, self.types.get(local.of)));
         if let Some(kind) = library::of_function(&future.path) {
             steps.push((0, Step::Purpose(kind, self.name(future))));
         } else {
-            let (frame, mut code) = (awaits::frame(&mut self.types, future, state, self.root), None);
+            let (frame, mut code) = (
+                awaits::frame(&mut self.types, future, state, self.root),
+                None,
+            );
             if let Some((frame, by_macro)) = frame.filter(|(frame, _)| frame.is_of_user()) {
                 code = Code::of(future, &frame);
-                let callee = by_macro.map(|name| &*name.leak()).or_else(|| Some(self.name(awaited?.1)));
+                let callee = by_macro
+                    .map(|name| &*name.leak())
+                    .or_else(|| Some(self.name(awaited?.1)));
                 steps.push((0, Step::Function(frame, callee.unwrap_or_default())));
             }
             let captured = &self.types.get(future.members[0].of).members;
-            for local in locals.members.iter().filter(|local| local.name != "__awaitee") {
-                let is_shadowed = locals.members.iter().filter(|it| it.name == local.name).count() > 1;
-                let is_dropped = !is_shadowed && code.as_ref().is_some_and(|code| code.drops(local.name));
+            for local in locals
+                .members
+                .iter()
+                .filter(|local| local.name != "__awaitee")
+            {
+                let is_shadowed = locals
+                    .members
+                    .iter()
+                    .filter(|it| it.name == local.name)
+                    .count()
+                    > 1;
+                let is_dropped =
+                    !is_shadowed && code.as_ref().is_some_and(|code| code.drops(local.name));
                 // An async function starts by moving its arguments into other variables, so the original argument slots
                 // are stale.
-                let is_argument =
-                    future.name.starts_with("{async_fn") && captured.iter().any(|it| it.offset == local.offset);
-                let is_moved = code.as_ref().filter(|_| !is_argument).map(|code| code.moves(local.name));
+                let is_argument = future.name.starts_with("{async_fn")
+                    && captured.iter().any(|it| it.offset == local.offset);
+                let is_moved = code
+                    .as_ref()
+                    .filter(|_| !is_argument)
+                    .map(|code| code.moves(local.name));
                 if is_dropped || is_moved == Some(true) {
                     steps.push((local.offset, Step::Doubtful(self.of(local.of, Role::Owned))));
                 }
-                let role = if is_moved == Some(false) { Role::Owned } else { Role::Moved };
+                let role = if is_moved == Some(false) {
+                    Role::Owned
+                } else {
+                    Role::Moved
+                };
                 if !is_dropped {
                     let of = self.types.get(local.of);
                     self.add((local.offset, of), role, DEPTH, steps);
@@ -156,17 +196,30 @@ impl Plans {
         }
     }
 
-    fn add(&mut self, (at, of): (u64, &'static Type), role: Role, depth: u32, steps: &mut Vec<(u64, Step)>) {
+    fn add(
+        &mut self,
+        (at, of): (u64, &'static Type),
+        role: Role,
+        depth: u32,
+        steps: &mut Vec<(u64, Step)>,
+    ) {
         let is_awaited = role == Role::Awaited;
         if depth == 0 || of.size == 0 || of.is_async() && !is_awaited {
             return;
         }
         recognition::check_type(&mut self.types, of);
-        let awaited = is_awaited.then(|| library::awaited(&mut self.types, of)).flatten();
+        let awaited = is_awaited
+            .then(|| library::awaited(&mut self.types, of))
+            .flatten();
         if let Some(meaning) = awaited.or_else(|| library::owned(&mut self.types, of)) {
             steps.push((at, Step::Known(meaning, self.name(of))));
             let queue = Queue::of(&mut self.types, of).filter(|_| role == Role::Owned);
-            steps.extend(queue.map(|queue| (at, Step::Messages(queue, self.of(queue.message.id, Role::Owned)))));
+            steps.extend(queue.map(|queue| {
+                (
+                    at,
+                    Step::Messages(queue, self.of(queue.message.id, Role::Owned)),
+                )
+            }));
         } else if library::is_followed(of) {
             steps.extend(self.pointer(of, role).map(|step| (at, step)));
         } else if let Some(tag) = of.tag {
@@ -186,11 +239,21 @@ impl Plans {
         }
     }
 
-    fn add_fields(&mut self, (at, of): (u64, &'static Type), role: Role, depth: u32, steps: &mut Vec<(u64, Step)>) {
+    fn add_fields(
+        &mut self,
+        (at, of): (u64, &'static Type),
+        role: Role,
+        depth: u32,
+        steps: &mut Vec<(u64, Step)>,
+    ) {
         if role == Role::Awaited && library::has_handlers(of) {
             steps.push((at, Step::Handler));
         }
-        for field in of.members.iter().filter(|field| !library::is_skipped(of, field.name)) {
+        for field in of
+            .members
+            .iter()
+            .filter(|field| !library::is_skipped(of, field.name))
+        {
             let part = (at + field.offset, self.types.get(field.of));
             self.add(part, role, depth - 1, steps);
         }
@@ -200,16 +263,26 @@ impl Plans {
         if let Some(target) = of.target {
             return Some(Step::Pointer(self.of(target, role)));
         }
-        let ([first, second], Role::Awaited) = (&of.members[..], role) else { return None };
+        let ([first, second], Role::Awaited) = (&of.members[..], role) else {
+            return None;
+        };
         let target = self.types.get(first.of).target?;
         let target = self.types.get(target);
         if second.name == "vtable" {
             let name = target.name.split(['<', '+']).next()?.trim_end();
-            return library::is_polled(name).then_some(Step::Object { pointer: first.offset, vtable: second.offset });
+            return library::is_polled(name).then_some(Step::Object {
+                pointer: first.offset,
+                vtable: second.offset,
+            });
         }
         // `join_all` stores its futures in a slice of enums.
         let element = target.tag.map(|_| self.of(target.id, role))?;
-        Some(Step::Slice { pointer: first.offset, length: second.offset, stride: target.size, element })
+        Some(Step::Slice {
+            pointer: first.offset,
+            length: second.offset,
+            stride: target.size,
+            element,
+        })
     }
 
     fn name(&mut self, of: &Type) -> &'static str {

@@ -11,32 +11,54 @@ use super::types::{Type, Types};
 /// Returns the functions that are missing from an executable with these symbols of tokio. A program that only calls
 /// `block_on` has no tasks, and needs none of them.
 pub(super) fn missing_functions(symbols: &[(u64, &[u8])]) -> Vec<Unrecognised> {
-    let has = |path: &str| symbols.iter().any(|(_, symbol)| symbol.starts_with(path.as_bytes()));
+    let has = |path: &str| {
+        symbols
+            .iter()
+            .any(|(_, symbol)| symbol.starts_with(path.as_bytes()))
+    };
     if !has(tokio::POLL) && !tokio::SPAWNS.into_iter().any(has) {
         return Vec::new();
     }
-    tokio::WITH_TASKS.into_iter().filter(|(path, _)| !has(path)).map(|(_, missing)| missing).collect()
+    tokio::WITH_TASKS
+        .into_iter()
+        .filter(|(path, _)| !has(path))
+        .map(|(_, missing)| missing)
+        .collect()
 }
 
 /// Records in `types` the private names that the type `of` implies, but that the executable lacks.
 pub(super) fn check_type(types: &mut Types, of: &'static Type) {
     // Most types belong to none of these libraries, and this test is much faster than the patterns.
-    let Some((library @ (tokio::CRATE | hyper::CRATE | h2::CRATE), _)) = of.path.split_once("::") else { return };
-    let all = [tokio::CONTAINMENTS, hyper::CONTAINMENTS, h2::CONTAINMENTS].into_iter().flatten();
+    let Some((library @ (tokio::CRATE | hyper::CRATE | h2::CRATE), _)) = of.path.split_once("::")
+    else {
+        return;
+    };
+    let all = [tokio::CONTAINMENTS, hyper::CONTAINMENTS, h2::CONTAINMENTS]
+        .into_iter()
+        .flatten();
     for Containment { outer, inner } in all.filter(|it| it.inner.path.starts_with(library)) {
         let is_outer = match *outer {
             Outer::Named(patterns) => is_any(patterns, &of.path),
-            Outer::WithField(path) => of.members.iter().any(|field| types.get(field.of).path == path),
+            Outer::WithField(path) => of
+                .members
+                .iter()
+                .any(|field| types.get(field.of).path == path),
         };
         if is_outer && types.find((0, of), &|it| it.path == inner.path).is_none() {
             types.unrecognised.insert(*inner);
         }
     }
     if of.is_async() && is_any(tokio::ACQUIRERS, &of.path) && of_function(&of.path).is_none() {
-        types.unrecognised.insert(Unrecognised { loss: Loss::Waits, path: tokio::SYNC.trim_end_matches(':') });
+        types.unrecognised.insert(Unrecognised {
+            loss: Loss::Waits,
+            path: tokio::SYNC.trim_end_matches(':'),
+        });
     }
     if is_any(&tokio::SPLIT_HALVES, &of.path) && types.behind(of, tokio::SPLIT_SHARED).is_none() {
-        types.unrecognised.insert(Unrecognised { loss: Loss::Waits, path: tokio::SPLIT_SHARED });
+        types.unrecognised.insert(Unrecognised {
+            loss: Loss::Waits,
+            path: tokio::SPLIT_SHARED,
+        });
     }
 }
 
@@ -45,8 +67,14 @@ mod tests {
     use super::*;
 
     fn missing(symbols: &[&str]) -> Vec<&'static str> {
-        let symbols: Vec<_> = symbols.iter().map(|symbol| (0, symbol.as_bytes())).collect();
-        missing_functions(&symbols).iter().map(|missing| missing.path).collect()
+        let symbols: Vec<_> = symbols
+            .iter()
+            .map(|symbol| (0, symbol.as_bytes()))
+            .collect();
+        missing_functions(&symbols)
+            .iter()
+            .map(|missing| missing.path)
+            .collect()
     }
 
     #[test]
@@ -55,7 +83,10 @@ mod tests {
         assert!(missing(&[]).is_empty());
         assert!(missing(&[scheduler, "7process7Command5spawn"]).is_empty());
         assert!(missing(&[scheduler, "4task5spawn5spawn", tokio::POLL]).is_empty());
-        assert_eq!(missing(&[scheduler, "4task5spawn5spawn"]), ["tokio::runtime::task::raw::poll"]);
+        assert_eq!(
+            missing(&[scheduler, "4task5spawn5spawn"]),
+            ["tokio::runtime::task::raw::poll"]
+        );
         assert_eq!(missing(&[tokio::POLL]), ["tokio::runtime::scheduler"]);
     }
 }

@@ -19,20 +19,32 @@ pub(crate) enum Use {
 /// How the given `lines` of `source` use the variable `name`. Line numbers start at 1.
 pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Use {
     let code = code(source, &lines).collect::<Vec<_>>().join("\n");
-    let closure = ["move |", "move {"].iter().filter_map(|start| code.find(start)).min();
+    let closure = ["move |", "move {"]
+        .iter()
+        .filter_map(|start| code.find(start))
+        .min();
     let uses = code.match_indices(name).map(|(at, _)| {
         let (before, after) = (&code[..at], &code[at + name.len()..]);
-        let is_other = before.ends_with(is_word) || after.starts_with(is_word) || before.ends_with('.');
+        let is_other =
+            before.ends_with(is_word) || after.starts_with(is_word) || before.ends_with('.');
         let is_formatted = before.ends_with('{') && after.starts_with(['}', ':']);
         let is_referenced = before.trim_end_matches("mut ").ends_with(['&', '*']);
-        let is_borrowed = is_formatted || is_referenced || after.trim_start().starts_with(['.', '[']);
-        let member = after.trim_start().strip_prefix('.').map(|rest| rest.trim_start_matches(is_word));
+        let is_borrowed =
+            is_formatted || is_referenced || after.trim_start().starts_with(['.', '[']);
+        let member = after
+            .trim_start()
+            .strip_prefix('.')
+            .map(|rest| rest.trim_start_matches(is_word));
         match () {
             () if is_other => Use::Kept,
             () if !is_borrowed || closure.is_some_and(|start| start < at) => Use::Moved,
             () if member.is_some_and(|rest| rest.starts_with(['(', ':'])) => Use::Called,
             // A field that is passed on by value may be the guard.
-            () if member.is_some_and(|rest| rest.starts_with([')', ',', ';'])) && !is_referenced => Use::Moved,
+            () if member.is_some_and(|rest| rest.starts_with([')', ',', ';']))
+                && !is_referenced =>
+            {
+                Use::Moved
+            }
             () => Use::Kept,
         }
     });
@@ -56,8 +68,12 @@ pub(crate) fn is_moved(source: &str, name: &str, lines: RangeInclusive<u64>) -> 
 /// an enclosing block calls `drop` on the variable, and no later statement mentions the variable. Blocks are inferred
 /// from the indentation.
 pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
-    let code: Vec<&str> = code(source, &lines).map(str::trim_end).filter(|line| !line.is_empty()).collect();
-    let (statement, mut outermost, mut is_last_statement) = (format!("drop({name});"), usize::MAX, true);
+    let code: Vec<&str> = code(source, &lines)
+        .map(str::trim_end)
+        .filter(|line| !line.is_empty())
+        .collect();
+    let (statement, mut outermost, mut is_last_statement) =
+        (format!("drop({name});"), usize::MAX, true);
     for (at, line) in code.iter().rev().enumerate() {
         let text = line.trim_start();
         outermost = outermost.min(line.len() - text.len());
@@ -75,7 +91,9 @@ pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -
 
 /// The given `lines` of `source`, with comments removed.
 fn code<'a>(source: &'a str, lines: &RangeInclusive<u64>) -> impl Iterator<Item = &'a str> {
-    let wanted = (1..).zip(source.lines()).filter(|(number, _)| lines.contains(number));
+    let wanted = (1..)
+        .zip(source.lines())
+        .filter(|(number, _)| lines.contains(number));
     wanted.filter_map(|(_, line)| line.split("//").next())
 }
 
@@ -89,28 +107,57 @@ mod tests {
 
     #[test]
     fn a_drop_counts_only_on_the_way_to_the_line() {
-        let dropped = |code: &str| is_dropped(&format!("let rows = take();\n{code}"), "rows", 1..=9);
+        let dropped =
+            |code: &str| is_dropped(&format!("let rows = take();\n{code}"), "rows", 1..=9);
         assert!(dropped("drop(rows); // done\n\nsend().await;"));
-        assert!(dropped("std::mem::drop(rows);\nif late {\n    send().await;"));
-        assert!(dropped("drop(rows);\nlet rows = table\n    .lock()\n    .await;"));
-        assert!(!dropped("drop(rows);\nmatch late {\n    _ => rows = take(),\n}\nsend().await;"));
-        assert!(!dropped("if late {\n    drop(rows);\n    return;\n}\nsend().await;"));
-        assert!(!dropped("if late {\n    drop(rows);\n} else {\n    send().await;"));
+        assert!(dropped(
+            "std::mem::drop(rows);\nif late {\n    send().await;"
+        ));
+        assert!(dropped(
+            "drop(rows);\nlet rows = table\n    .lock()\n    .await;"
+        ));
+        assert!(!dropped(
+            "drop(rows);\nmatch late {\n    _ => rows = take(),\n}\nsend().await;"
+        ));
+        assert!(!dropped(
+            "if late {\n    drop(rows);\n    return;\n}\nsend().await;"
+        ));
+        assert!(!dropped(
+            "if late {\n    drop(rows);\n} else {\n    send().await;"
+        ));
         assert!(!dropped("drop(rows);\nrows = take();\nsend().await;"));
         assert!(!dropped("drop(all_rows);\nsend().await;"));
     }
 
     #[test]
     fn a_declaration_is_no_move() {
-        let moved = |body: &str| is_moved(&format!("async fn run(\n    mut jobs: Jobs,\n) {{\n{body}"), "jobs", 1..=9);
-        assert!(!moved("while let Some(job) = jobs.recv().await {") && !moved("let (_, jobs) = channel(1);"));
+        let moved = |body: &str| {
+            is_moved(
+                &format!("async fn run(\n    mut jobs: Jobs,\n) {{\n{body}"),
+                "jobs",
+                1..=9,
+            )
+        };
+        assert!(
+            !moved("while let Some(job) = jobs.recv().await {")
+                && !moved("let (_, jobs) = channel(1);")
+        );
         assert!(moved("let jobs = Arc::new(jobs);") && moved("spawn(work(jobs));"));
     }
 
     #[test]
     fn a_variable_is_kept_unless_it_is_passed_on() {
-        let of = |line: &str| use_of(&format!("let rows = take();\n{line}\ndrop(rows);"), "rows", 2..=2);
-        assert_eq!([of("rows.commit();"), of("rows.size += 1;")], [Use::Called, Use::Kept]);
+        let of = |line: &str| {
+            use_of(
+                &format!("let rows = take();\n{line}\ndrop(rows);"),
+                "rows",
+                2..=2,
+            )
+        };
+        assert_eq!(
+            [of("rows.commit();"), of("rows.size += 1;")],
+            [Use::Called, Use::Kept]
+        );
         let moves = |line: &str| of(line) == Use::Moved;
         for line in [
             "drop(rows);",

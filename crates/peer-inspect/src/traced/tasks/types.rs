@@ -62,7 +62,11 @@ pub(super) struct Types {
 
 impl Types {
     pub(super) fn of(entries: Entries) -> Self {
-        Self { entries, known: HashMap::new(), unrecognised: BTreeSet::new() }
+        Self {
+            entries,
+            known: HashMap::new(),
+            unrecognised: BTreeSet::new(),
+        }
     }
 
     /// Returns the type with this id, or an empty type if it cannot be read.
@@ -77,11 +81,23 @@ impl Types {
 
     fn read(&mut self, id: Id) -> Option<Type> {
         let entry = self.entries.get(id)?;
-        let [size, alignment] =
-            [gimli::DW_AT_byte_size, gimli::DW_AT_alignment].map(|it| entry.number(it).unwrap_or(0));
-        let mut found = Type { id, name: entry.name(), size, alignment, ..Type::default() };
+        let [size, alignment] = [gimli::DW_AT_byte_size, gimli::DW_AT_alignment]
+            .map(|it| entry.number(it).unwrap_or(0));
+        let mut found = Type {
+            id,
+            name: entry.name(),
+            size,
+            alignment,
+            ..Type::default()
+        };
         match entry.tag() {
-            gimli::DW_TAG_pointer_type => return Some(Type { target: entry.reference(DW_AT_type), size: 8, ..found }),
+            gimli::DW_TAG_pointer_type => {
+                return Some(Type {
+                    target: entry.reference(DW_AT_type),
+                    size: 8,
+                    ..found
+                });
+            }
             gimli::DW_TAG_structure_type => {}
             _ => return Some(found),
         }
@@ -94,10 +110,15 @@ impl Types {
             for part in child.below(1, &[DW_TAG_member, gimli::DW_TAG_variant]) {
                 if part.tag() == DW_TAG_member {
                     let tag = member(&part, None)?;
-                    found.tag = Some((tag.offset, self.entries.get(tag.of)?.number(gimli::DW_AT_byte_size)?));
+                    found.tag = Some((
+                        tag.offset,
+                        self.entries.get(tag.of)?.number(gimli::DW_AT_byte_size)?,
+                    ));
                 } else {
                     let value = part.number(gimli::DW_AT_discr_value);
-                    found.members.extend(member(part.below(1, &[DW_TAG_member]).first()?, value));
+                    found
+                        .members
+                        .extend(member(part.below(1, &[DW_TAG_member]).first()?, value));
                 }
             }
         }
@@ -123,11 +144,19 @@ impl Types {
     pub(super) fn behind(&mut self, of: &'static Type, path: &str) -> Option<(u64, Part)> {
         self.search((0, of), DEPTH, &mut |types, (offset, pointer)| {
             let target = types.get(pointer.target?);
-            Some((offset, types.find((0, target), &|it| it.path.starts_with(path))?))
+            Some((
+                offset,
+                types.find((0, target), &|it| it.path.starts_with(path))?,
+            ))
         })
     }
 
-    fn search<T>(&mut self, from: Part, depth: u32, found: &mut dyn FnMut(&mut Self, Part) -> Option<T>) -> Option<T> {
+    fn search<T>(
+        &mut self,
+        from: Part,
+        depth: u32,
+        found: &mut dyn FnMut(&mut Self, Part) -> Option<T>,
+    ) -> Option<T> {
         found(self, from).or_else(|| {
             from.1.members.iter().find_map(|member| {
                 let part = (from.0 + member.offset, self.get(member.of));
@@ -138,6 +167,14 @@ impl Types {
 }
 
 fn member(entry: &DwarfEntry, value: Option<u64>) -> Option<Member> {
-    let offset = entry.number(gimli::DW_AT_data_member_location).filter(|offset| *offset <= u32::MAX.into())?;
-    Some(Member { name: entry.name(), offset, of: entry.reference(DW_AT_type)?, value, declared: entry.declared() })
+    let offset = entry
+        .number(gimli::DW_AT_data_member_location)
+        .filter(|offset| *offset <= u32::MAX.into())?;
+    Some(Member {
+        name: entry.name(),
+        offset,
+        of: entry.reference(DW_AT_type)?,
+        value,
+        declared: entry.declared(),
+    })
 }

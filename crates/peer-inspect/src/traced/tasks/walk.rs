@@ -47,9 +47,25 @@ pub(super) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    pub(super) fn new(plans: &'a mut Plans, interned: &'a mut Interned, memory: Reader<'a>, base: u64) -> Self {
+    pub(super) fn new(
+        plans: &'a mut Plans,
+        interned: &'a mut Interned,
+        memory: Reader<'a>,
+        base: u64,
+    ) -> Self {
         let (followed, frames, holds, waits, found) = Default::default();
-        Self { plans, interned, memory, base, left: VALUES, followed, frames, holds, waits, found }
+        Self {
+            plans,
+            interned,
+            memory,
+            base,
+            left: VALUES,
+            followed,
+            frames,
+            holds,
+            waits,
+            found,
+        }
     }
 
     /// Returns an actor for each innermost user function in a future. With `select!` or `join!`, there may be several.
@@ -82,11 +98,15 @@ impl<'a> Walk<'a> {
             if !waits.iter().all(is_timer) {
                 waits.retain(|wait| !is_timer(wait));
             }
-            let has_inner = self.found[found..].iter().any(|branch| !branch.frames.is_empty());
+            let has_inner = self.found[found..]
+                .iter()
+                .any(|branch| !branch.frames.is_empty());
             if !has_inner || waits.iter().any(|(wait, _)| wait.kind.is_contention()) {
                 self.add_branch(callee, &waits, is_handler);
             }
-            self.found[found..].iter_mut().for_each(|branch| branch.has_timeout |= has_timeout);
+            self.found[found..]
+                .iter_mut()
+                .for_each(|branch| branch.has_timeout |= has_timeout);
             self.frames.pop();
             self.holds.truncate(holds);
         }
@@ -107,34 +127,57 @@ impl<'a> Walk<'a> {
                 let budget = self.left;
                 self.messages(queue, plan, at, *around);
                 self.left += left - budget;
-                let queued = self.holds.split_off(holds).into_iter().filter_map(|held| match held {
-                    Holding::Sure(Resource::Memory(address)) => Some(Holding::Queued(address)),
-                    _ => None,
-                });
+                let queued =
+                    self.holds
+                        .split_off(holds)
+                        .into_iter()
+                        .filter_map(|held| match held {
+                            Holding::Sure(Resource::Memory(address)) => {
+                                Some(Holding::Queued(address))
+                            }
+                            _ => None,
+                        });
                 self.holds.extend(queued);
             }
             Step::Doubtful(plan) => {
                 let holds = self.holds.len();
                 self.value(plan, at, *around);
                 let held = self.holds.split_off(holds);
-                self.holds.extend(held.into_iter().filter_map(Holding::doubted));
+                self.holds
+                    .extend(held.into_iter().filter_map(Holding::doubted));
             }
             Step::Known(meaning, name) => self.known(*meaning, name, at, around)?,
             Step::Enum((offset, size), variants) => {
                 let tag = self.memory.number(at.wrapping_add(*offset), *size)?;
                 let variant = |value| variants.iter().find(|(other, _)| *other == value);
-                self.value(variant(Some(tag)).or_else(|| variant(None))?.1?, at, *around);
+                self.value(
+                    variant(Some(tag)).or_else(|| variant(None))?.1?,
+                    at,
+                    *around,
+                );
             }
             Step::Pointer(plan) => self.follow(plan, at, *around)?,
             Step::Object { pointer, vtable } => {
-                let vtable = self.memory.word(at.wrapping_add(*vtable))?.checked_sub(self.base)?;
+                let vtable = self
+                    .memory
+                    .word(at.wrapping_add(*vtable))?
+                    .checked_sub(self.base)?;
                 let plan = self.plans.of_object(vtable)?;
                 self.follow(plan, at.wrapping_add(*pointer), *around)?;
             }
-            Step::Slice { pointer, length, stride, element } => {
+            Step::Slice {
+                pointer,
+                length,
+                stride,
+                element,
+            } => {
                 let start = self.address(at, Route(*pointer, 0))?;
                 for index in 0..self.memory.word(at.wrapping_add(*length))?.min(ELEMENTS) {
-                    self.value(element, start.wrapping_add(stride.wrapping_mul(index)), *around);
+                    self.value(
+                        element,
+                        start.wrapping_add(stride.wrapping_mul(index)),
+                        *around,
+                    );
                 }
             }
         }
@@ -151,28 +194,65 @@ impl<'a> Walk<'a> {
         self.value(plan, address, around);
         let holds = self.holds.split_off(holds);
         self.waits.truncate(waits);
-        self.waits.push((Wait { kind: WaitKind::Io, resource: None }, ""));
-        let is_connection = |held: &&Holding| matches!(held, Holding::Sure(Resource::Socket(_) | Resource::Stream(..)));
+        self.waits.push((
+            Wait {
+                kind: WaitKind::Io,
+                resource: None,
+            },
+            "",
+        ));
+        let is_connection = |held: &&Holding| {
+            matches!(
+                held,
+                Holding::Sure(Resource::Socket(_) | Resource::Stream(..))
+            )
+        };
         let connection = holds.iter().find(is_connection).copied();
         if self.found.len() > found {
-            return self.found[found..].iter_mut().for_each(|handler| handler.holds.extend(connection));
+            return self.found[found..]
+                .iter_mut()
+                .for_each(|handler| handler.holds.extend(connection));
         }
-        let has_multiplexer = holds.iter().any(|held| matches!(held, Holding::Multiplexer(_)));
+        let has_multiplexer = holds
+            .iter()
+            .any(|held| matches!(held, Holding::Multiplexer(_)));
         let waits = match connection {
-            Some(Holding::Sure(it)) if !has_multiplexer => vec![Wait { kind: WaitKind::Io, resource: Some(it) }],
+            Some(Holding::Sure(it)) if !has_multiplexer => vec![Wait {
+                kind: WaitKind::Io,
+                resource: Some(it),
+            }],
             _ => Vec::new(),
         };
-        self.found.push(Actor { waits, holds, ..Actor::default() });
+        self.found.push(Actor {
+            waits,
+            holds,
+            ..Actor::default()
+        });
     }
 
-    fn messages(&mut self, queue: &Queue, plan: &'static Plan, receiver: u64, around: Around) -> Option<()> {
-        let (mut block, position) = (self.word(receiver, queue.head)?, self.word(receiver, queue.position)?);
+    fn messages(
+        &mut self,
+        queue: &Queue,
+        plan: &'static Plan,
+        receiver: u64,
+        around: Around,
+    ) -> Option<()> {
+        let (mut block, position) = (
+            self.word(receiver, queue.head)?,
+            self.word(receiver, queue.position)?,
+        );
         for _ in 0..BLOCKS {
-            let [start, filled, next] =
-                [queue.start, queue.filled, queue.next].map(|offset| self.memory.word(block.wrapping_add(offset)));
+            let [start, filled, next] = [queue.start, queue.filled, queue.next]
+                .map(|offset| self.memory.word(block.wrapping_add(offset)));
             let (start, filled) = (start?, filled?);
-            for slot in (position.saturating_sub(start)..queue.slots_in_block).filter(|slot| filled >> slot & 1 == 1) {
-                self.value(plan, block.wrapping_add(queue.slots + slot * queue.message.size), around);
+            for slot in (position.saturating_sub(start)..queue.slots_in_block)
+                .filter(|slot| filled >> slot & 1 == 1)
+            {
+                self.value(
+                    plan,
+                    block.wrapping_add(queue.slots + slot * queue.message.size),
+                    around,
+                );
             }
             block = next.filter(|next| *next != 0)?;
         }
@@ -180,7 +260,10 @@ impl<'a> Walk<'a> {
     }
 
     fn follow(&mut self, plan: &'static Plan, pointer: u64, around: Around) -> Option<()> {
-        let target = (self.address(pointer, Route(0, 0))?, std::ptr::from_ref(plan));
+        let target = (
+            self.address(pointer, Route(0, 0))?,
+            std::ptr::from_ref(plan),
+        );
         if !self.followed.contains(&target) {
             self.followed.push(target);
             self.value(plan, target.0, around);
@@ -188,40 +271,76 @@ impl<'a> Walk<'a> {
         Some(())
     }
 
-    fn known(&mut self, meaning: Meaning, name: &'static str, at: u64, around: &Around) -> Option<()> {
+    fn known(
+        &mut self,
+        meaning: Meaning,
+        name: &'static str,
+        at: u64,
+        around: &Around,
+    ) -> Option<()> {
         match meaning {
             Meaning::Wait(kind, route) => {
                 let (kind, name) = around.purpose.unwrap_or((kind, name));
-                let resource = route.and_then(|route| self.address(at, route)).map(Resource::Memory);
+                let resource = route
+                    .and_then(|route| self.address(at, route))
+                    .map(Resource::Memory);
                 self.waits.push((Wait { kind, resource }, name));
             }
             Meaning::Children(routes) => {
-                let resource = routes.into_iter().try_fold(at, |at, route| self.address(at, route));
+                let resource = routes
+                    .into_iter()
+                    .try_fold(at, |at, route| self.address(at, route));
                 // If the set is empty, `resource` is `None` and no wait is recorded. An accept loop may wait on an
                 // empty `JoinSet` besides its listener.
-                self.waits.push((Wait { kind: WaitKind::JoinAny, resource: Some(Resource::Memory(resource?)) }, name));
+                self.waits.push((
+                    Wait {
+                        kind: WaitKind::JoinAny,
+                        resource: Some(Resource::Memory(resource?)),
+                    },
+                    name,
+                ));
             }
             Meaning::Hold(route) => {
                 let resource = self.address(at, route)?;
                 self.holds.push(Holding::Sure(Resource::Memory(resource)));
             }
-            Meaning::Receiver { capacity, sent, received, senders } => {
+            Meaning::Receiver {
+                capacity,
+                sent,
+                received,
+                senders,
+            } => {
                 let capacity = capacity.and_then(|route| self.address(at, route));
-                self.holds.extend(capacity.map(Resource::Memory).map(Holding::Sure));
-                let [sent, received, senders] = [sent, received, senders].map(|route| self.word(at, route));
+                self.holds
+                    .extend(capacity.map(Resource::Memory).map(Holding::Sure));
+                let [sent, received, senders] =
+                    [sent, received, senders].map(|route| self.word(at, route));
                 // Dropping the last sender advances the sent count by one, although it adds no message.
                 if sent?.saturating_sub(received?) > u64::from(senders? == 0) {
-                    self.holds.push(Holding::UnreadMessages { received: received? });
+                    self.holds.push(Holding::UnreadMessages {
+                        received: received?,
+                    });
                 }
             }
-            Meaning::Socket { descriptor, is_awaited } => {
+            Meaning::Socket {
+                descriptor,
+                is_awaited,
+            } => {
                 let socket = Resource::Socket(self.memory.number(at.wrapping_add(descriptor), 4)?);
                 self.holds.push(Holding::Sure(socket));
-                self.waits.extend(is_awaited.then_some((Wait { kind: WaitKind::Io, resource: Some(socket) }, name)));
+                self.waits.extend(is_awaited.then_some((
+                    Wait {
+                        kind: WaitKind::Io,
+                        resource: Some(socket),
+                    },
+                    name,
+                )));
             }
             Meaning::Stream { multiplexer, id } => {
-                let stream =
-                    Resource::Stream(self.address(at, multiplexer)?, self.memory.number(at.wrapping_add(id), 4)?);
+                let stream = Resource::Stream(
+                    self.address(at, multiplexer)?,
+                    self.memory.number(at.wrapping_add(id), 4)?,
+                );
                 self.holds.push(Holding::Sure(stream));
             }
             Meaning::Multiplexer(route) => {
@@ -233,7 +352,10 @@ impl<'a> Walk<'a> {
     }
 
     fn address(&mut self, at: u64, Route(pointer, offset): Route) -> Option<u64> {
-        self.memory.word(at.wrapping_add(pointer)).filter(|target| *target != 0)?.checked_add(offset)
+        self.memory
+            .word(at.wrapping_add(pointer))
+            .filter(|target| *target != 0)?
+            .checked_add(offset)
     }
 
     fn word(&mut self, at: u64, route: Route) -> Option<u64> {
@@ -241,19 +363,40 @@ impl<'a> Walk<'a> {
         self.memory.word(address)
     }
 
-    fn add_branch(&mut self, callee: &'static str, waits: &[(Wait, &'static str)], is_handler: bool) {
+    fn add_branch(
+        &mut self,
+        callee: &'static str,
+        waits: &[(Wait, &'static str)],
+        is_handler: bool,
+    ) {
         // Name the awaited lock rather than a `Timeout` that wraps it, because the lock is more informative.
         let callee = match waits {
             [(wait, name)] if wait.kind.is_contention() || callee.ends_with("::Timeout") => name,
             _ => callee,
         };
         let mut key = vec![callee.as_ptr().addr()];
-        key.extend(self.frames.iter().map(|frame| std::ptr::from_ref(*frame).addr()));
+        key.extend(
+            self.frames
+                .iter()
+                .map(|frame| std::ptr::from_ref(*frame).addr()),
+        );
         let frames = self.interned.entry(key).or_insert_with(|| {
             let callee = (!callee.is_empty()).then(|| StackFrame::of_library(callee.to_owned()));
-            callee.into_iter().chain(self.frames.iter().rev().copied().cloned()).collect()
+            callee
+                .into_iter()
+                .chain(self.frames.iter().rev().copied().cloned())
+                .collect()
         });
-        let (waits, holds) = (waits.iter().map(|(wait, _)| *wait).collect(), self.holds.clone());
-        self.found.push(Actor { frames: Arc::clone(frames), waits, holds, is_handler, ..Actor::default() });
+        let (waits, holds) = (
+            waits.iter().map(|(wait, _)| *wait).collect(),
+            self.holds.clone(),
+        );
+        self.found.push(Actor {
+            frames: Arc::clone(frames),
+            waits,
+            holds,
+            is_handler,
+            ..Actor::default()
+        });
     }
 }

@@ -53,7 +53,9 @@ impl Seen {
 
     /// Returns whether the request may have been unanswered during `period`, which ends with the failure.
     pub(crate) fn may_explain(self, period: &Range<Instant>) -> bool {
-        self.request.status != Status::Answered && self.request.sent_at <= period.end && period.start < self.until
+        self.request.status != Status::Answered
+            && self.request.sent_at <= period.end
+            && period.start < self.until
     }
 }
 
@@ -75,7 +77,12 @@ pub(crate) struct Connections {
 
 impl Connections {
     pub(crate) const fn new() -> Self {
-        Self { open: BTreeMap::new(), closed: VecDeque::new(), replies: VecDeque::new(), read_at: None }
+        Self {
+            open: BTreeMap::new(),
+            closed: VecDeque::new(),
+            replies: VecDeque::new(),
+            read_at: None,
+        }
     }
 
     /// Reads the counters of all connections. Returns the time of that reading.
@@ -83,43 +90,83 @@ impl Connections {
         let (mut before, now) = (std::mem::take(&mut self.open), Instant::now());
         // Asking each descriptor for its counters is cheaper than finding out first which ones are sockets.
         for descriptor in Proc::Own.descriptors() {
-            let Some(counters) = os::tcp_counters(descriptor) else { continue };
-            let Some(inode) = os::socket_inode(descriptor).filter(|it| !self.open.contains_key(it)) else { continue };
+            let Some(counters) = os::tcp_counters(descriptor) else {
+                continue;
+            };
+            let Some(inode) = os::socket_inode(descriptor).filter(|it| !self.open.contains_key(it))
+            else {
+                continue;
+            };
             let new = || {
                 let (local, remote) = os::connection_addresses(descriptor)?;
                 let endpoint = Endpoint::new(local, remote);
-                Some((Exchange::default(), Tracked { endpoint, seen: [now; 2], framed: None, plain: None }, 0))
+                Some((
+                    Exchange::default(),
+                    Tracked {
+                        endpoint,
+                        seen: [now; 2],
+                        framed: None,
+                        plain: None,
+                    },
+                    0,
+                ))
             };
-            let Some((mut exchange, mut tracked, earlier)) = before.remove(&inode).or_else(new) else { continue };
+            let Some((mut exchange, mut tracked, earlier)) = before.remove(&inode).or_else(new)
+            else {
+                continue;
+            };
             // A long request or reply has several segments, so the lower count is the closer one.
             let replies = counters.sent.segments.min(counters.received.segments);
             let since = self.read_at.filter(|_| replies > earlier);
-            self.replies.extend(since.map(|since| (tracked.endpoint, since, replies - earlier)));
+            self.replies
+                .extend(since.map(|since| (tracked.endpoint, since, replies - earlier)));
             // `update` returns `None` for a cancelled request. In that case keep the previous entry, which records when
             // the request was last seen.
-            let seen = |request| Seen { request, at: now, until: now };
+            let seen = |request| Seen {
+                request,
+                at: now,
+                until: now,
+            };
             tracked.framed = exchange.update(counters, now).map(seen).or(tracked.framed);
-            (tracked.plain, tracked.seen[1]) = (exchange::plain_request(&counters, now).map(seen), now);
+            (tracked.plain, tracked.seen[1]) =
+                (exchange::plain_request(&counters, now).map(seen), now);
             self.open.insert(inode, (exchange, tracked, replies));
         }
         for (_, mut tracked, _) in before.into_values() {
-            let requests = tracked.framed.iter_mut().chain(&mut tracked.plain).filter(|it| it.at == tracked.seen[1]);
+            let requests = tracked
+                .framed
+                .iter_mut()
+                .chain(&mut tracked.plain)
+                .filter(|it| it.at == tracked.seen[1]);
             requests.for_each(|seen| seen.until = now.min(seen.at + LONGEST_GAP));
             self.closed.push_back(tracked);
         }
         while self.closed.len() > CLOSED {
             // A request that hung may explain a failure much later, so forget other connections first.
             let has_hung = |it: &Tracked| {
-                it.framed.is_some_and(|seen| seen.unanswered_since().is_some() && seen.age() >= RELATED / 2)
+                it.framed.is_some_and(|seen| {
+                    seen.unanswered_since().is_some() && seen.age() >= RELATED / 2
+                })
             };
-            self.closed.remove(self.closed.iter().take(CLOSED / 2).position(|it| !has_hung(it)).unwrap_or(0));
+            self.closed.remove(
+                self.closed
+                    .iter()
+                    .take(CLOSED / 2)
+                    .position(|it| !has_hung(it))
+                    .unwrap_or(0),
+            );
         }
-        self.replies.drain(..self.replies.len().saturating_sub(REPLIES));
+        self.replies
+            .drain(..self.replies.len().saturating_sub(REPLIES));
         self.read_at = Some(now);
         now
     }
 
     pub(crate) fn all(&self) -> Vec<Tracked> {
-        self.closed.iter().chain(self.open.values().map(|(_, tracked, _)| tracked)).copied().collect()
+        self.closed
+            .iter()
+            .chain(self.open.values().map(|(_, tracked, _)| tracked))
+            .copied()
+            .collect()
     }
 }

@@ -72,26 +72,55 @@ impl Exchange {
 
 /// Returns the last request on a connection whose protocol has no control frames.
 pub(super) fn plain_request(now: &TcpCounters, at: Instant) -> Option<Request> {
-    let status = if now.received.bytes == 0 { Status::Unanswered } else { by_order(now) };
+    let status = if now.received.bytes == 0 {
+        Status::Unanswered
+    } else {
+        by_order(now)
+    };
     let sent_at = at.checked_sub(now.sent.age).unwrap_or(at);
-    (now.sent.bytes > 0).then_some(Request { id: now.sent.bytes, sent_at, status })
+    (now.sent.bytes > 0).then_some(Request {
+        id: now.sent.bytes,
+        sent_at,
+        status,
+    })
 }
 
 /// Returns the last request, given the `earlier` request and the traffic between the readings `before` and `now`.
-fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounters, at: Instant) -> Option<Request> {
-    if now.sent.bytes.checked_sub(PREFACE).is_some_and(is_handshake) && is_handshake(now.received.bytes) {
+fn last_request(
+    earlier: Option<Request>,
+    before: &TcpCounters,
+    now: &TcpCounters,
+    at: Instant,
+) -> Option<Request> {
+    if now
+        .sent
+        .bytes
+        .checked_sub(PREFACE)
+        .is_some_and(is_handshake)
+        && is_handshake(now.received.bytes)
+    {
         return None;
     }
     if now.sent.bytes < PREFACE {
         return plain_request(now, at);
     }
-    let (sent, received) = (Traffic::between(before.sent, now.sent), Traffic::between(before.received, now.received));
+    let (sent, received) = (
+        Traffic::between(before.sent, now.sent),
+        Traffic::between(before.received, now.received),
+    );
     let has_response = !received.is_control() && !is_handshake(now.received.bytes);
     if sent.is_control() {
         // A `WINDOW_UPDATE` has the same size as a `RST_STREAM`, but is only sent after a response.
         let is_cancelled = !has_response && sent.has_reset();
         let request = earlier.filter(|_| !is_cancelled)?;
-        return Some(if has_response { Request { status: Status::Answered, ..request } } else { request });
+        return Some(if has_response {
+            Request {
+                status: Status::Answered,
+                ..request
+            }
+        } else {
+            request
+        });
     }
     // The last data sent may be a late `SETTINGS` acknowledgement rather than a request. A client acknowledges
     // `SETTINGS` only when it reads them, which may be after the first response has arrived.
@@ -103,7 +132,11 @@ fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounter
         Status::Unanswered if may_be_late_ack || received.bytes >= HALF_WINDOW => Status::Unclear,
         status => status,
     };
-    Some(Request { id: now.sent.bytes, sent_at: at.checked_sub(now.sent.age).unwrap_or(at), status })
+    Some(Request {
+        id: now.sent.bytes,
+        sent_at: at.checked_sub(now.sent.age).unwrap_or(at),
+        status,
+    })
 }
 
 /// Derives the status from which side sent data last, assuming that there are no control frames.
@@ -128,7 +161,10 @@ fn is_handshake(bytes: u64) -> bool {
     const RESPONSE: u64 = 64;
     let is_settings = |bytes: u64| (0..=6).any(|settings| bytes == ACK + 6 * settings);
     let others = [0, RESET, ACK, ACK + RESET, ACK + PING];
-    bytes < RESPONSE && others.into_iter().any(|others| bytes.checked_sub(others).is_some_and(is_settings))
+    bytes < RESPONSE
+        && others
+            .into_iter()
+            .any(|others| bytes.checked_sub(others).is_some_and(is_settings))
 }
 
 /// The data transferred in one direction between two readings of the counters.
@@ -141,19 +177,25 @@ struct Traffic {
 impl Traffic {
     fn between(before: Flow, now: Flow) -> Self {
         let segments = now.segments.wrapping_sub(before.segments).into();
-        Self { bytes: now.bytes.saturating_sub(before.bytes), segments }
+        Self {
+            bytes: now.bytes.saturating_sub(before.bytes),
+            segments,
+        }
     }
 
     /// Returns whether the traffic is empty, or its size matches one control frame per segment.
     fn is_control(self) -> bool {
         let is_in_range = (ACK * self.segments..=PING * self.segments).contains(&self.bytes);
-        self.bytes == 0 || is_in_range && (self.bytes - ACK * self.segments).is_multiple_of(RESET - ACK)
+        self.bytes == 0
+            || is_in_range && (self.bytes - ACK * self.segments).is_multiple_of(RESET - ACK)
     }
 
     /// Returns whether this control traffic includes a frame with the size of `RST_STREAM`.
     fn has_reset(self) -> bool {
         let pings = |resets: u64| self.segments - resets;
-        self.bytes > 0 && (1..=self.segments.min(64)).any(|resets| self.bytes == RESET * resets + PING * pings(resets))
+        self.bytes > 0
+            && (1..=self.segments.min(64))
+                .any(|resets| self.bytes == RESET * resets + PING * pings(resets))
     }
 }
 
@@ -178,14 +220,21 @@ mod tests {
     const HTTP2: [Step; 6] = [Send(24), Send(46), Receive(40), Receive(9), Send(9), Read];
 
     fn request(parts: &[&[Step]]) -> Option<Request> {
-        let (mut exchange, mut now, mut at) = (Exchange::default(), TcpCounters::default(), Instant::now());
-        let more =
-            |flow: Flow, bytes| Flow { bytes: flow.bytes + bytes, segments: flow.segments + 1, age: Duration::ZERO };
+        let (mut exchange, mut now, mut at) =
+            (Exchange::default(), TcpCounters::default(), Instant::now());
+        let more = |flow: Flow, bytes| Flow {
+            bytes: flow.bytes + bytes,
+            segments: flow.segments + 1,
+            age: Duration::ZERO,
+        };
         for step in parts.concat().into_iter().chain([Wait(300)]) {
             match step {
-                Send(bytes) => (now.sent, now.has_replied) = (more(now.sent, bytes), now.received.bytes > 0),
+                Send(bytes) => {
+                    (now.sent, now.has_replied) = (more(now.sent, bytes), now.received.bytes > 0)
+                }
                 Receive(bytes) => {
-                    (now.received, now.ack_age, now.has_replied) = (more(now.received, bytes), Duration::ZERO, false);
+                    (now.received, now.ack_age, now.has_replied) =
+                        (more(now.received, bytes), Duration::ZERO, false);
                 }
                 Wait(time) => {
                     let time = Duration::from_millis(time);
@@ -210,16 +259,34 @@ mod tests {
         assert_eq!(status(&[]), None);
         assert_eq!(status(&[&[Receive(100)]]), None);
         assert_eq!(status(&[&HTTP2]), None);
-        assert_eq!(status(&[&[Send(24), Read, Send(46), Read, Receive(49)]]), None);
-        assert_eq!(status(&[&HTTP2, &[Send(17), Receive(17), Read, Receive(17), Send(17)]]), None);
+        assert_eq!(
+            status(&[&[Send(24), Read, Send(46), Read, Receive(49)]]),
+            None
+        );
+        assert_eq!(
+            status(&[
+                &HTTP2,
+                &[Send(17), Receive(17), Read, Receive(17), Send(17)]
+            ]),
+            None
+        );
     }
 
     #[test]
     fn a_response_answers_the_request() {
         for between in [&[][..], &[Wait(4)], &[Read], &[Wait(500), Read]] {
-            assert_eq!(status(&[&[Send(90)], between, &[Receive(120)]]), Some(Answered));
-            assert_eq!(status(&[&[Send(5)], between, &[Receive(3)]]), Some(Answered));
-            assert_eq!(status(&[&HTTP2, &[Send(90)], between, &[Receive(60), Receive(40)]]), Some(Answered));
+            assert_eq!(
+                status(&[&[Send(90)], between, &[Receive(120)]]),
+                Some(Answered)
+            );
+            assert_eq!(
+                status(&[&[Send(5)], between, &[Receive(3)]]),
+                Some(Answered)
+            );
+            assert_eq!(
+                status(&[&HTTP2, &[Send(90)], between, &[Receive(60), Receive(40)]]),
+                Some(Answered)
+            );
         }
     }
 
@@ -227,38 +294,88 @@ mod tests {
     fn a_request_behind_answered_ones_is_unanswered() {
         assert!((1..200).all(|size| status(&[&[Send(size)]]) == Some(Unanswered)));
         for between in [&[][..], &[Wait(4)], &[Read]] {
-            let steps = [&[Send(90), Receive(120)], between, &[Send(90), Read, Wait(40), Ack]];
+            let steps = [
+                &[Send(90), Receive(120)],
+                between,
+                &[Send(90), Read, Wait(40), Ack],
+            ];
             assert_eq!(status(&steps), Some(Unanswered));
         }
     }
 
     #[test]
     fn control_frames_are_no_response() {
-        assert_eq!(status(&[&[Send(24), Send(150), Receive(40), Send(9), Wait(4), Receive(9)]]), Some(Unanswered));
+        assert_eq!(
+            status(&[&[
+                Send(24),
+                Send(150),
+                Receive(40),
+                Send(9),
+                Wait(4),
+                Receive(9)
+            ]]),
+            Some(Unanswered)
+        );
         let waiting = [Send(90), Receive(100), Read, Send(40), Receive(13), Read];
-        let pings = [Wait(500), Send(17), Receive(17), Read, Receive(17), Send(17)];
-        let [before, after] = [&[][..], &pings].map(|pings| request(&[&HTTP2, &waiting, pings]).unwrap());
+        let pings = [
+            Wait(500),
+            Send(17),
+            Receive(17),
+            Read,
+            Receive(17),
+            Send(17),
+        ];
+        let [before, after] =
+            [&[][..], &pings].map(|pings| request(&[&HTTP2, &waiting, pings]).unwrap());
         assert_eq!((after.id, after.status), (before.id, Unanswered));
     }
 
     #[test]
     fn control_frames_are_no_request() {
         for frame in [9, 13, 17] {
-            assert_eq!(status(&[&HTTP2, &[Send(90), Read, Receive(100), Wait(4), Send(frame)]]), Some(Answered));
+            assert_eq!(
+                status(&[
+                    &HTTP2,
+                    &[Send(90), Read, Receive(100), Wait(4), Send(frame)]
+                ]),
+                Some(Answered)
+            );
         }
-        assert_eq!(status(&[&HTTP2, &[Send(90), Receive(100), Read, Wait(500), Send(17)]]), Some(Answered));
+        assert_eq!(
+            status(&[&HTTP2, &[Send(90), Receive(100), Read, Wait(500), Send(17)]]),
+            Some(Answered)
+        );
     }
 
     #[test]
     fn a_reset_cancels_the_request() {
         assert_eq!(status(&[&HTTP2, &[Send(90), Read, Send(13)]]), None);
-        assert_eq!(status(&[&HTTP2, &[Send(90), Read, Send(17), Receive(17), Send(13)]]), None);
+        assert_eq!(
+            status(&[&HTTP2, &[Send(90), Read, Send(17), Receive(17), Send(13)]]),
+            None
+        );
     }
 
     #[test]
     fn what_may_be_a_control_frame_behind_a_response_is_unclear() {
-        assert_eq!(status(&[&[Send(24), Send(150), Receive(49), Receive(100), Wait(4), Send(9)]]), Some(Unclear));
-        assert_eq!(status(&[&HTTP2, &[Send(90), Receive(1 << 20), Wait(4), Send(13)]]), Some(Unclear));
-        assert_eq!(status(&[&[Send(90), Receive(120), Send(90), Ack]]), Some(Unclear));
+        assert_eq!(
+            status(&[&[
+                Send(24),
+                Send(150),
+                Receive(49),
+                Receive(100),
+                Wait(4),
+                Send(9)
+            ]]),
+            Some(Unclear)
+        );
+        assert_eq!(
+            status(&[&HTTP2, &[Send(90), Receive(1 << 20), Wait(4), Send(13)]]),
+            Some(Unclear)
+        );
+        assert_eq!(
+            status(&[&[Send(90), Receive(120), Send(90), Ack]]),
+            Some(Unclear)
+        );
     }
 }

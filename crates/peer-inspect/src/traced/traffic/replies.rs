@@ -26,15 +26,31 @@ pub fn count_replies() {
 pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<(Instant, usize)> {
     let sockets = Sockets::of_all(pids);
     let is_served = |address| sockets.values().any(|it| it.listener(address).is_some());
-    let namespaces: HashMap<_, _> = pids.iter().map(|pid| (Proc::of(*pid).network_namespace().ok(), *pid)).collect();
-    let closed = namespaces.into_values().flat_map(|pid| Proc::of(pid).closed_connections());
+    let namespaces: HashMap<_, _> = pids
+        .iter()
+        .map(|pid| (Proc::of(*pid).network_namespace().ok(), *pid))
+        .collect();
+    let closed = namespaces
+        .into_values()
+        .flat_map(|pid| Proc::of(pid).closed_connections());
     let mut open = unanswered::replies();
     open.retain(|(endpoint, ..)| is_served(endpoint.remote));
-    let counted: HashSet<Endpoint> = open.iter().flat_map(|(endpoint, ..)| [*endpoint, endpoint.other()]).collect();
+    let counted: HashSet<Endpoint> = open
+        .iter()
+        .flat_map(|(endpoint, ..)| [*endpoint, endpoint.other()])
+        .collect();
     let closed = closed.filter_map(|([local, remote], since)| {
-        let endpoint = Some(Endpoint::new(local, remote)).filter(|endpoint| !counted.contains(endpoint))?;
-        let server = [endpoint.local, endpoint.remote].into_iter().find(|address| is_served(*address))?;
+        let endpoint =
+            Some(Endpoint::new(local, remote)).filter(|endpoint| !counted.contains(endpoint))?;
+        let server = [endpoint.local, endpoint.remote]
+            .into_iter()
+            .find(|address| is_served(*address))?;
         (client_ports.is_empty() || client_ports.contains(&server.port())).then_some((since, 1))
     });
-    closed.chain(open.into_iter().map(|(_, since, count)| (since, count as usize))).collect()
+    closed
+        .chain(
+            open.into_iter()
+                .map(|(_, since, count)| (since, count as usize)),
+        )
+        .collect()
 }

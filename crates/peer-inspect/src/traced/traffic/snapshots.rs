@@ -114,18 +114,27 @@ impl RequestSnapshots {
         read_again: impl Fn() -> (Vec<Tracked>, Instant),
     ) {
         let mut requests: Vec<_> = requests(connections).collect();
-        self.ignored.retain(|ignored| requests.iter().any(|(id, _)| id == ignored));
-        let last =
-            self.snapshots.last().and_then(|snapshot| requests.iter().find(|(id, _)| *id == snapshot.reason)).copied();
+        self.ignored
+            .retain(|ignored| requests.iter().any(|(id, _)| id == ignored));
+        let last = self
+            .snapshots
+            .last()
+            .and_then(|snapshot| requests.iter().find(|(id, _)| *id == snapshot.reason))
+            .copied();
         // The test may fail for an abandoned request at any later time.
-        if last.is_some_and(|(_, seen)| seen.at + KEPT < now && seen.request.status == Status::Answered) {
+        if last.is_some_and(|(_, seen)| {
+            seen.at + KEPT < now && seen.request.status == Status::Answered
+        }) {
             self.snapshots.clear();
         }
         // If the client has abandoned the request of the last snapshot, the test is probably about to fail. The failure
         // report needs that request's snapshots, so do not let an older request replace them.
-        let abandoned =
-            last.filter(|(_, seen)| seen.at < now && now <= seen.at + KEPT && seen.request.status != Status::Answered);
-        let abandoned = abandoned.filter(|_| !self.snapshots.is_empty()).map(|(_, seen)| seen.request.sent_at);
+        let abandoned = last.filter(|(_, seen)| {
+            seen.at < now && now <= seen.at + KEPT && seen.request.status != Status::Answered
+        });
+        let abandoned = abandoned
+            .filter(|_| !self.snapshots.is_empty())
+            .map(|(_, seen)| seen.request.sent_at);
         requests.retain(|(id, seen)| {
             let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
             seen.at == now && seen.age() >= UNANSWERED && is_newer && !self.ignored.contains(id)
@@ -148,18 +157,32 @@ impl RequestSnapshots {
                 return;
             }
             let status = seen.request.status;
-            let may_copy = status != Status::Answered || pids.iter().any(|pid| trace_setting(*pid) == Some(true));
+            let may_copy = status != Status::Answered
+                || pids.iter().any(|pid| trace_setting(*pid) == Some(true));
             let read = || Sockets::of_all(&pids);
-            let server = may_copy.then(|| sockets.get_or_insert_with(read)).and_then(|all| server(all, reason.0));
-            let Some((server, sockets)) = server.and_then(|server| Some((server, sockets.take()?))) else {
+            let server = may_copy
+                .then(|| sockets.get_or_insert_with(read))
+                .and_then(|all| server(all, reason.0));
+            let Some((server, sockets)) = server.and_then(|server| Some((server, sockets.take()?)))
+            else {
                 self.ignored.insert(reason);
                 continue;
             };
             self.unchanged.update(pids.iter().copied());
-            let mut snapshot = RequestSnapshot { at: now, reason, status, sockets, memories: HashMap::new() };
+            let mut snapshot = RequestSnapshot {
+                at: now,
+                reason,
+                status,
+                sockets,
+                memories: HashMap::new(),
+            };
             // Copy the node that received the request first, before the other nodes use up the memory budget.
-            for pid in std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server)) {
-                snapshot.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
+            for pid in
+                std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server))
+            {
+                snapshot
+                    .memories
+                    .extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
             }
             let (connections, after) = read_again();
             self.rested = Some(after + ((after - now) * TIMES_COST).min(LONGEST_REST));
@@ -177,7 +200,9 @@ impl RequestSnapshots {
 
     fn add(&mut self, snapshot: RequestSnapshot) {
         let kept = match &self.snapshots[..] {
-            [.., last] if last.reason == snapshot.reason => self.snapshots.len() - 1..self.snapshots.len(),
+            [.., last] if last.reason == snapshot.reason => {
+                self.snapshots.len() - 1..self.snapshots.len()
+            }
             [first, second, ..] if first.reason == second.reason => 0..2,
             _ => 0..0,
         };
@@ -188,10 +213,18 @@ impl RequestSnapshots {
     /// budget.
     fn copy(&mut self, pid: u32, status: Status, reason: RequestId) -> Option<Option<Arc<Memory>>> {
         let (ceiling, memory) = (ceiling(status, trace_setting(pid))?, Memory::of(pid).ok()?);
-        let earlier = self.snapshots.iter().rev().find_map(|snapshot| snapshot.memories.get(&pid)?.clone());
+        let earlier = self
+            .snapshots
+            .iter()
+            .rev()
+            .find_map(|snapshot| snapshot.memories.get(&pid)?.clone());
         // Check the budget before calling `cancels_requests`, because that function loads the server's symbols, which
         // also takes memory.
-        let room = if earlier.is_some() && budget::left(budget::TOTAL) > 0 { ceiling } else { budget::left(ceiling) };
+        let room = if earlier.is_some() && budget::left(budget::TOTAL) > 0 {
+            ceiling
+        } else {
+            budget::left(ceiling)
+        };
         if memory.size() > room.min(LIMIT) {
             return Some(None);
         }
@@ -201,41 +234,82 @@ impl RequestSnapshots {
         let copy = memory.copied(ceiling, earlier.as_deref()).or_else(|| {
             // Free memory by dropping all snapshots except the last one for this request, and then retry.
             let last = self.snapshots.pop().filter(|last| last.reason == reason);
-            let has_freed = !std::mem::replace(&mut self.snapshots, last.into_iter().collect()).is_empty();
-            has_freed.then(|| Memory::of(pid).ok()?.copied(ceiling, earlier.as_deref())).flatten()
+            let has_freed =
+                !std::mem::replace(&mut self.snapshots, last.into_iter().collect()).is_empty();
+            has_freed
+                .then(|| Memory::of(pid).ok()?.copied(ceiling, earlier.as_deref()))
+                .flatten()
         });
         Some(copy.map(Arc::new))
     }
 
     /// Whether there are heap copies for a request that the client has abandoned.
     pub(crate) fn has_abandoned(&self, connections: &[Tracked], now: Instant) -> bool {
-        let Some(last) = self.snapshots.last().filter(|last| !last.memories.is_empty()) else { return false };
-        requests(connections).any(|(id, seen)| id == last.reason && seen.at < now && seen.unanswered_since().is_some())
+        let Some(last) = self
+            .snapshots
+            .last()
+            .filter(|last| !last.memories.is_empty())
+        else {
+            return false;
+        };
+        requests(connections).any(|(id, seen)| {
+            id == last.reason && seen.at < now && seen.unanswered_since().is_some()
+        })
     }
 
     /// Returns the state of the nodes during an unanswered request, if that request lasted into `period`.
     pub(crate) fn past(&self, connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
-        let [older, newer] = self.snapshots.first_chunk().filter(|[older, newer]| older.reason == newer.reason)?;
-        let ((endpoint, _), Seen { request, .. }) =
-            requests(connections).find(|(id, seen)| *id == newer.reason && period.start < seen.until)?;
+        let [older, newer] = self
+            .snapshots
+            .first_chunk()
+            .filter(|[older, newer]| older.reason == newer.reason)?;
+        let ((endpoint, _), Seen { request, .. }) = requests(connections)
+            .find(|(id, seen)| *id == newer.reason && period.start < seen.until)?;
         let answered = (newer.status == Status::Unanswered && request.status == Status::Answered)
-            .then(|| (endpoint.remote.port(), newer.at.saturating_duration_since(request.sent_at)));
-        let memories = newer.memories.iter().filter(|(pid, _)| cancels_requests(**pid)).map(|(pid, newer)| {
-            let both = older.memories.get(pid).cloned().flatten().zip(newer.clone());
-            (*pid, both.map_or(Earlier::NoRoom, |both| Earlier::Twice(both.into())))
-        });
-        Some(Past { at: newer.at, answered, sockets: newer.sockets.clone(), memories: memories.collect() })
+            .then(|| {
+                (
+                    endpoint.remote.port(),
+                    newer.at.saturating_duration_since(request.sent_at),
+                )
+            });
+        let memories = newer
+            .memories
+            .iter()
+            .filter(|(pid, _)| cancels_requests(**pid))
+            .map(|(pid, newer)| {
+                let both = older
+                    .memories
+                    .get(pid)
+                    .cloned()
+                    .flatten()
+                    .zip(newer.clone());
+                (
+                    *pid,
+                    both.map_or(Earlier::NoRoom, |both| Earlier::Twice(both.into())),
+                )
+            });
+        Some(Past {
+            at: newer.at,
+            answered,
+            sockets: newer.sockets.clone(),
+            memories: memories.collect(),
+        })
     }
 }
 
 /// The last request of each connection.
 fn requests(connections: &[Tracked]) -> impl Iterator<Item = (RequestId, Seen)> {
-    connections.iter().filter_map(|it| it.framed.map(|seen| ((it.endpoint, seen.request.id), seen)))
+    connections
+        .iter()
+        .filter_map(|it| it.framed.map(|seen| ((it.endpoint, seen.request.id), seen)))
 }
 
 /// Returns the pid of the node that serves the other end of one of the test's connections.
 fn server(sockets: &HashMap<u32, Sockets>, own: Endpoint) -> Option<u32> {
-    sockets.iter().find(|(_, sockets)| sockets.serves(own.other())).map(|(pid, _)| *pid)
+    sockets
+        .iter()
+        .find(|(_, sockets)| sockets.serves(own.other()))
+        .map(|(pid, _)| *pid)
 }
 
 /// Returns the limit on the total size of all heap copies, which depends on the request's status. Returns `None` if no
@@ -251,10 +325,16 @@ fn ceiling(status: Status, trace: Option<bool>) -> Option<u64> {
 /// The value of `PEER_TRACE` that a process was started with.
 fn trace_setting(pid: u32) -> Option<bool> {
     let environment = Proc::of(pid).strings("environ").ok()?;
-    let value = environment.iter().find_map(|variable| variable.strip_prefix(b"PEER_TRACE="))?;
+    let value = environment
+        .iter()
+        .find_map(|variable| variable.strip_prefix(b"PEER_TRACE="))?;
     setting::switch(&String::from_utf8_lossy(value)).ok()
 }
 
 fn cancels_requests(pid: u32) -> bool {
-    Proc::of(pid).executable().ok().and_then(|file| Module::of(&file)).is_some_and(Module::has_hyper)
+    Proc::of(pid)
+        .executable()
+        .ok()
+        .and_then(|file| Module::of(&file))
+        .is_some_and(Module::has_hyper)
 }

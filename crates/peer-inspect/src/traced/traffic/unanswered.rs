@@ -40,7 +40,10 @@ struct WatchedTests {
     has_thread: bool,
 }
 
-static WATCHED: Mutex<WatchedTests> = Mutex::new(WatchedTests { tests: Vec::new(), has_thread: false });
+static WATCHED: Mutex<WatchedTests> = Mutex::new(WatchedTests {
+    tests: Vec::new(),
+    has_thread: false,
+});
 static CONNECTIONS: Mutex<Connections> = Mutex::new(Connections::new());
 
 /// Watches the connections to the nodes of one test, until it is dropped.
@@ -51,14 +54,19 @@ pub struct Watch {
 
 impl fmt::Debug for Watch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Watch").field("is_on", &self.task.is_some()).finish_non_exhaustive()
+        f.debug_struct("Watch")
+            .field("is_on", &self.task.is_some())
+            .finish_non_exhaustive()
     }
 }
 
 impl Watch {
     /// Starts watching. `pids` returns the process ids of the test's nodes on this machine.
     pub fn start(pids: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> Self {
-        let test = Arc::new(Test { pids: Box::new(pids), snapshots: Mutex::default() });
+        let test = Arc::new(Test {
+            pids: Box::new(pids),
+            snapshots: Mutex::default(),
+        });
         let weak = Arc::downgrade(&test);
         // A test needs no thread while it has no node, or while none of its requests can be old enough.
         let watch = async move {
@@ -69,9 +77,13 @@ impl Watch {
             let mut watched = WATCHED.lock();
             watched.tests.push(weak);
             // If the thread cannot be started, no snapshots are taken.
-            watched.has_thread = watched.has_thread || threads::spawn("peer-requests", watch_all).is_ok();
+            watched.has_thread =
+                watched.has_thread || threads::spawn("peer-requests", watch_all).is_ok();
         };
-        Self { task: (!is_off()).then(|| io_thread::spawn(watch).abort_handle()), _test: test }
+        Self {
+            task: (!is_off()).then(|| io_thread::spawn(watch).abort_handle()),
+            _test: test,
+        }
     }
 }
 
@@ -86,19 +98,31 @@ pub(super) fn is_off() -> bool {
 }
 
 /// Runs until no test is watched.
-#[expect(clippy::disallowed_methods, reason = "no event says that a connection is silent")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "no event says that a connection is silent"
+)]
 fn watch_all() {
     let mut active_at = Instant::now();
     while let Some(tests) = watched_tests() {
         let (connections, now) = read_connections();
         for test in tests {
-            test.snapshots.lock().update(&test.pids, (&connections, now), read_connections);
+            test.snapshots
+                .lock()
+                .update(&test.pids, (&connections, now), read_connections);
         }
-        let mut requests = connections.iter().filter_map(|it| it.framed).filter(|seen| seen.at == now);
+        let mut requests = connections
+            .iter()
+            .filter_map(|it| it.framed)
+            .filter(|seen| seen.at == now);
         if requests.any(|seen| seen.request.status != Status::Answered || seen.age() < UNANSWERED) {
             active_at = now;
         }
-        std::thread::sleep(if now < active_at + QUIET { INTERVAL } else { UNANSWERED });
+        std::thread::sleep(if now < active_at + QUIET {
+            INTERVAL
+        } else {
+            UNANSWERED
+        });
     }
 }
 
@@ -107,7 +131,9 @@ fn watched_tests() -> Option<Vec<Arc<Test>>> {
     let mut watched = WATCHED.lock();
     watched.tests.retain(|test| test.strong_count() > 0);
     watched.has_thread = !watched.tests.is_empty();
-    watched.has_thread.then(|| watched.tests.iter().filter_map(Weak::upgrade).collect())
+    watched
+        .has_thread
+        .then(|| watched.tests.iter().filter_map(Weak::upgrade).collect())
 }
 
 /// Reads the open and recently closed connections of this process. Also returns the time of the reading.
@@ -125,18 +151,31 @@ pub(crate) fn replies() -> Vec<(Endpoint, Instant, u32)> {
 /// Returns the test that these nodes belong to. If several tests share these nodes, chooses the test that uses the
 /// largest number of them.
 fn test_of(pids: &[u32]) -> Option<Arc<Test>> {
-    let tests: Vec<_> = WATCHED.lock().tests.iter().filter_map(Weak::upgrade).collect();
+    let tests: Vec<_> = WATCHED
+        .lock()
+        .tests
+        .iter()
+        .filter_map(Weak::upgrade)
+        .collect();
     let fit = |test: &Arc<Test>| {
         let known = (test.pids)();
-        (known.iter().filter(|pid| pids.contains(pid)).count(), std::cmp::Reverse(known.len()))
+        (
+            known.iter().filter(|pid| pids.contains(pid)).count(),
+            std::cmp::Reverse(known.len()),
+        )
     };
-    tests.into_iter().max_by_key(fit).filter(|test| fit(test).0 > 0)
+    tests
+        .into_iter()
+        .max_by_key(fit)
+        .filter(|test| fit(test).0 > 0)
 }
 
 /// Returns how long each thread of these nodes has gone without a voluntary context switch. The result is empty if no
 /// request has hung.
 pub(crate) fn unchanged(pids: &[u32]) -> Unchanged {
-    let mut unchanged = test_of(pids).map(|test| test.snapshots.lock().unchanged.clone()).unwrap_or_default();
+    let mut unchanged = test_of(pids)
+        .map(|test| test.snapshots.lock().unchanged.clone())
+        .unwrap_or_default();
     if !unchanged.is_empty() {
         unchanged.update(pids.iter().copied());
     }

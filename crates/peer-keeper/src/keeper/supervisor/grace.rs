@@ -18,12 +18,18 @@ pub(super) struct Grace {
 
 impl Grace {
     pub(super) fn new(orphans: Vec<u32>) -> Self {
-        Self { idle: Deadline::after(LEAVE), busy: Deadline::after(BUSY), orphans }
+        Self {
+            idle: Deadline::after(LEAVE),
+            busy: Deadline::after(BUSY),
+            orphans,
+        }
     }
 
     pub(super) fn is_over(&mut self) -> bool {
         let is_busy = |pid: &u32| processes::busy(*pid).is_some();
-        if self.idle.left().is_zero() && (self.busy.left().is_zero() || !self.orphans.iter().any(is_busy)) {
+        if self.idle.left().is_zero()
+            && (self.busy.left().is_zero() || !self.orphans.iter().any(is_busy))
+        {
             self.orphans.clear();
         }
         self.orphans.is_empty()
@@ -37,7 +43,14 @@ mod tests {
     #[test]
     fn only_a_busy_orphan_extends_the_grace_and_only_to_the_limit() {
         let (passed, never) = (Deadline::after(Duration::ZERO), Deadline::at(None));
-        let is_over = |idle, busy, pid| Grace { idle, busy, orphans: vec![pid] }.is_over();
+        let is_over = |idle, busy, pid| {
+            Grace {
+                idle,
+                busy,
+                orphans: vec![pid],
+            }
+            .is_over()
+        };
         let (running, gone) = (std::process::id(), u32::MAX);
         assert!(!is_over(never, never, gone) && is_over(passed, never, gone));
         assert!(!is_over(passed, never, running) && is_over(passed, passed, running));

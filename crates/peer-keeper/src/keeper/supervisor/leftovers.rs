@@ -39,9 +39,16 @@ impl Leftovers {
             for row in segments::parse(&table) {
                 // The search fails if an ancestor exits meanwhile, so it gets a second try.
                 let claim = || child_above(&row).or_else(|| child_above(&row));
-                let child = if known.contains_key(&row.segment) { None } else { claim() };
+                let child = if known.contains_key(&row.segment) {
+                    None
+                } else {
+                    claim()
+                };
                 new.extend(child.map(|child| (child, row.segment)));
-                self.is_own.insert(row.segment, child.is_some() || known.get(&row.segment) == Some(&true));
+                self.is_own.insert(
+                    row.segment,
+                    child.is_some() || known.get(&row.segment) == Some(&true),
+                );
             }
             self.table = table;
         }
@@ -50,17 +57,27 @@ impl Leftovers {
 
     /// Call it when no descendant is left.
     pub(super) fn remove(&self) {
-        let own: Vec<_> = self.is_own.iter().filter_map(|(segment, is_own)| is_own.then_some(*segment)).collect();
+        let own: Vec<_> = self
+            .is_own
+            .iter()
+            .filter_map(|(segment, is_own)| is_own.then_some(*segment))
+            .collect();
         segments::remove_unattached(&own);
         // The origin is gone, so an error cannot be reported.
-        self.directories.iter().filter(|path| secure_dir::is_own(path)).for_each(|path| drop(directory::remove(path)));
+        self.directories
+            .iter()
+            .filter(|path| secure_dir::is_own(path))
+            .for_each(|path| drop(directory::remove(path)));
     }
 }
 
 /// Returns the child of this process that is the creator of a segment, or its ancestor.
 fn child_above(row: &Listed) -> Option<u32> {
     let creator = row.segment.pid;
-    let parent = |child: &Seen| Seen::read(child.parent).filter(|parent| parent.started <= child.started);
-    let child = std::iter::successors(Seen::read(creator), parent).find(|seen| seen.parent == std::process::id())?;
-    row.is_of(creator, processes::start_time(creator)).then_some(child.pid)
+    let parent =
+        |child: &Seen| Seen::read(child.parent).filter(|parent| parent.started <= child.started);
+    let child = std::iter::successors(Seen::read(creator), parent)
+        .find(|seen| seen.parent == std::process::id())?;
+    row.is_of(creator, processes::start_time(creator))
+        .then_some(child.pid)
 }

@@ -21,7 +21,9 @@ impl Supervisor {
 
     pub(in crate::keeper) fn resume(&mut self, tag: ProcessTag, turn: u32) -> io::Result<()> {
         let found = self.below(tag);
-        let Some(child) = self.children.get_mut(&tag) else { return Ok(()) };
+        let Some(child) = self.children.get_mut(&tag) else {
+            return Ok(());
+        };
         child.pausing = None;
         let mut errno = None;
         for Found { seen, .. } in found {
@@ -33,21 +35,30 @@ impl Supervisor {
             }
         }
         child.paused.clear();
-        self.socket.send(&event(tag, ProcessEvent::Paused { turn, errno }))
+        self.socket
+            .send(&event(tag, ProcessEvent::Paused { turn, errno }))
     }
 
     /// Stops the child's processes that are still running, and answers the origin once all of them are stopped.
     pub(super) fn continue_pausing(&mut self, tag: ProcessTag) -> io::Result<()> {
         let found = self.below(tag);
-        let Some(child) = self.children.get_mut(&tag) else { return Ok(()) };
-        let Some((deadline, turn)) = child.pausing else { return Ok(()) };
+        let Some(child) = self.children.get_mut(&tag) else {
+            return Ok(());
+        };
+        let Some((deadline, turn)) = child.pausing else {
+            return Ok(());
+        };
         let mut errno = None;
         let mut still = true;
         for Found { seen, .. } in &found {
             let known = child.paused.contains(&(seen.pid, seen.started));
             // Do not record a process that was already stopped by someone else, because it must stay stopped after a
             // resume.
-            let is_still = if known { seen.stands_still() } else { seen.is_stopped() };
+            let is_still = if known {
+                seen.stands_still()
+            } else {
+                seen.is_stopped()
+            };
             if is_still {
                 continue;
             }
@@ -63,7 +74,8 @@ impl Supervisor {
         }
         if still || errno.is_some() {
             child.pausing = None;
-            self.socket.send(&event(tag, ProcessEvent::Paused { turn, errno }))?;
+            self.socket
+                .send(&event(tag, ProcessEvent::Paused { turn, errno }))?;
         }
         Ok(())
     }

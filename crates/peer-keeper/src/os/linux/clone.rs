@@ -46,16 +46,27 @@ struct CloneContext<'a> {
 
 /// Spawns a process that the kernel kills when its parent ends.
 pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> {
-    let pointers = |strings: &[CString]| strings.iter().map(|s| s.as_ptr()).chain([ptr::null()]).collect();
+    let pointers = |strings: &[CString]| {
+        strings
+            .iter()
+            .map(|s| s.as_ptr())
+            .chain([ptr::null()])
+            .collect()
+    };
     let mut context = CloneContext {
         plan,
         args: pointers(plan.args),
         env: pointers(plan.env),
-        joining: Joining::open(plan.namespaces, plan.directory).map_err(|error| (Step::Network, error))?,
+        joining: Joining::open(plan.namespaces, plan.directory)
+            .map_err(|error| (Step::Network, error))?,
         user: plan.user.map(Switch::to),
         // SAFETY: `getpid` always succeeds.
         parent: unsafe { libc::getpid() },
-        highest: if closes_ranges() { 0 } else { highest_descriptor() },
+        highest: if closes_ranges() {
+            0
+        } else {
+            highest_descriptor()
+        },
         has_run: false,
         problem: None,
     };
@@ -72,14 +83,22 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
             (&raw mut context).cast::<c_void>(),
         )
     };
-    let pid = if plan.user.is_some() { staying_dumpable(clone) } else { clone() };
+    let pid = if plan.user.is_some() {
+        staying_dumpable(clone)
+    } else {
+        clone()
+    };
     if pid < 0 {
         return Err((Step::Fork, io::Error::last_os_error()));
     }
     // SAFETY: `context` is alive, and the child no longer uses it. The reads are volatile because the compiler does
     // not know about the child's writes.
-    let (has_run, problem) =
-        unsafe { (ptr::read_volatile(&raw const context.has_run), ptr::read_volatile(&raw const context.problem)) };
+    let (has_run, problem) = unsafe {
+        (
+            ptr::read_volatile(&raw const context.has_run),
+            ptr::read_volatile(&raw const context.problem),
+        )
+    };
     match problem {
         None => {
             if let Some(child) = Pid::from_raw(pid).filter(|_| plan.is_held) {
@@ -107,8 +126,11 @@ extern "C" fn child(context: *mut c_void) -> c_int {
 /// Runs in the child: must not allocate, lock or unwind.
 fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> {
     let plan = context.plan;
-    let is_in_directory =
-        context.joining.as_ref().map_or(Ok(false), Joining::join).map_err(|errno| (Step::Network, errno))?;
+    let is_in_directory = context
+        .joining
+        .as_ref()
+        .map_or(Ok(false), Joining::join)
+        .map_err(|errno| (Step::Network, errno))?;
     // SAFETY: these are system calls on descriptors and memory that the suspended parent keeps valid. Every result that
     // can matter is checked.
     unsafe {
@@ -123,7 +145,10 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
                 return Err((Step::Fork, errno()));
             }
         }
-        if !is_in_directory && libc::fchdir(plan.directory.as_raw_fd()) != 0 && plan.directory_matters {
+        if !is_in_directory
+            && libc::fchdir(plan.directory.as_raw_fd()) != 0
+            && plan.directory_matters
+        {
             return Err((Step::Directory, errno()));
         }
         let mut limit: libc::rlimit = std::mem::zeroed();
@@ -141,7 +166,8 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, ptr::null_mut());
         if let Some(intercept) = &plan.interception {
-            intercept().map_err(|error| (Step::Intercept, error.raw_os_error().unwrap_or_default()))?;
+            intercept()
+                .map_err(|error| (Step::Intercept, error.raw_os_error().unwrap_or_default()))?;
         }
         close_all_but_standard(context.highest);
         if plan.is_held {
@@ -149,16 +175,25 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         }
         let mut opened = None;
         if let Some(user) = &context.user {
-            let program = plan.programs.iter().find(|program| libc::access(program.as_ptr(), libc::X_OK) == 0);
-            opened = program.map(|program| libc::open(program.as_ptr(), libc::O_PATH | libc::O_CLOEXEC));
-            user.make().map_err(|errno| (Step::User, errno.raw_os_error()))?;
+            let program = plan
+                .programs
+                .iter()
+                .find(|program| libc::access(program.as_ptr(), libc::X_OK) == 0);
+            opened =
+                program.map(|program| libc::open(program.as_ptr(), libc::O_PATH | libc::O_CLOEXEC));
+            user.make()
+                .map_err(|errno| (Step::User, errno.raw_os_error()))?;
             end_with(context.parent);
         }
         // Lower the limit last, because the earlier steps open descriptors beside all those of the keeper.
         open_files::set(plan.open_files);
         let mut refused = libc::ENOENT;
         for program in plan.programs {
-            libc::execve(CStr::as_ptr(program), context.args.as_ptr(), context.env.as_ptr());
+            libc::execve(
+                CStr::as_ptr(program),
+                context.args.as_ptr(),
+                context.env.as_ptr(),
+            );
             match errno() {
                 libc::ENOENT | libc::ENOTDIR => {}
                 // Remember the error and keep searching, because a later directory in the search path may still contain
@@ -213,7 +248,8 @@ unsafe fn close_all_but_standard(highest: RawFd) {
 fn closes_ranges() -> bool {
     static CLOSES: OnceLock<bool> = OnceLock::new();
     // SAFETY: no descriptor has the number `u32::MAX`, so the call closes nothing.
-    *CLOSES.get_or_init(|| unsafe { libc::syscall(libc::SYS_close_range, u32::MAX, u32::MAX, 0) == 0 })
+    *CLOSES
+        .get_or_init(|| unsafe { libc::syscall(libc::SYS_close_range, u32::MAX, u32::MAX, 0) == 0 })
 }
 
 fn highest_descriptor() -> RawFd {

@@ -28,8 +28,16 @@ impl ProcessHandle {
 
     /// Waits at most `limit` until a descriptor is ready or a process has exited. Returns one readiness flag per
     /// descriptor, followed by one per process.
-    pub fn poll<'a>(processes: &[&'a Self], mut polls: Vec<PollFd<'a>>, limit: Duration) -> io::Result<Vec<bool>> {
-        polls.extend(processes.iter().map(|process| PollFd::new(&process.0, PollFlags::IN)));
+    pub fn poll<'a>(
+        processes: &[&'a Self],
+        mut polls: Vec<PollFd<'a>>,
+        limit: Duration,
+    ) -> io::Result<Vec<bool>> {
+        polls.extend(
+            processes
+                .iter()
+                .map(|process| PollFd::new(&process.0, PollFlags::IN)),
+        );
         // A duration that does not fit into a `Timespec` means no time-out.
         retry_on_intr(|| poll(&mut polls, Timespec::try_from(limit).ok().as_ref()))?;
         Ok(polls.iter().map(|fd| !fd.revents().is_empty()).collect())

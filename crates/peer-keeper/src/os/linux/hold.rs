@@ -45,12 +45,18 @@ pub(super) fn wait_for_stop(signals: &SignalFd, child: Pid, is_executing: bool) 
         // This fails only if the child has exited.
         let _ = rustix::process::kill_process(child, Signal::STOP);
     }
-    let events = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
+    let events = WaitIdOptions::STOPPED
+        | WaitIdOptions::EXITED
+        | WaitIdOptions::NOWAIT
+        | WaitIdOptions::NOHANG;
     let deadline = Deadline::after(KEEPER_ANSWER);
     while matches!(waitid(WaitId::Pid(child), events), Ok(None)) && !deadline.left().is_zero() {
         // An error only causes another check. The signal may be about another child, but the keeper looks for exited
         // children after each request.
-        let _ = poll(&mut [PollFd::new(signals, PollFlags::IN)], Timespec::try_from(deadline.left()).ok().as_ref());
+        let _ = poll(
+            &mut [PollFd::new(signals, PollFlags::IN)],
+            Timespec::try_from(deadline.left()).ok().as_ref(),
+        );
         let _ = rustix::io::read(signals, &mut [0; 128]);
     }
 }
@@ -70,8 +76,14 @@ mod tests {
             Ok(())
         };
         // SAFETY: `prepare` only makes system calls.
-        let mut child = unsafe { command.args(["-c", "exit 7"]).pre_exec(prepare) }.spawn().unwrap();
-        waitid(WaitId::Pid(Pid::from_child(&child)), WaitIdOptions::STOPPED | WaitIdOptions::EXITED).unwrap();
+        let mut child = unsafe { command.args(["-c", "exit 7"]).pre_exec(prepare) }
+            .spawn()
+            .unwrap();
+        waitid(
+            WaitId::Pid(Pid::from_child(&child)),
+            WaitIdOptions::STOPPED | WaitIdOptions::EXITED,
+        )
+        .unwrap();
         let maps = std::fs::read_to_string(format!("/proc/{}/maps", child.id())).unwrap();
         rustix::process::kill_process(Pid::from_child(&child), Signal::CONT).unwrap();
         assert_eq!(child.wait().unwrap().code(), Some(7));

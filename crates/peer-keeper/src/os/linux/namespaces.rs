@@ -24,7 +24,10 @@ impl Joining {
         }
         let namespaces = paths.iter().map(File::open).collect::<io::Result<_>>()?;
         let directory = fs::read_link(Proc::Own.descriptor(directory.as_raw_fd()))?;
-        Ok(Some(Self { namespaces, directory: CString::new(directory.into_os_string().into_vec())? }))
+        Ok(Some(Self {
+            namespaces,
+            directory: CString::new(directory.into_os_string().into_vec())?,
+        }))
     }
 
     /// Joins the namespaces, and returns whether changing to the working directory succeeded. Runs in the child, and

@@ -21,7 +21,9 @@ impl Orphans {
     pub(crate) fn adopt() -> io::Result<Self> {
         set_child_subreaper(Some(getpid()))
             .map_err(|error| io::Error::other(format!("set_child_subreaper: {error}")))?;
-        Ok(Self { tags: HashMap::new() })
+        Ok(Self {
+            tags: HashMap::new(),
+        })
     }
 
     /// Registers a new peer. Does nothing in this back end, since the kernel tracks the descendants.
@@ -35,7 +37,9 @@ impl Orphans {
     pub(crate) fn list(&mut self) -> Vec<u32> {
         Proc::OwnThread.children().unwrap_or_else(|_| {
             let own = std::process::id();
-            processes::all().filter(|pid| Seen::read(*pid).is_some_and(|seen| seen.parent == own)).collect()
+            processes::all()
+                .filter(|pid| Seen::read(*pid).is_some_and(|seen| seen.parent == own))
+                .collect()
         })
     }
 
@@ -52,7 +56,10 @@ impl Orphans {
 /// Lists the children of all threads of `parent`. Returns `None` if `parent` is gone, or if the kernel does not list
 /// children.
 pub fn listed_children(parent: u32) -> Option<Vec<u32>> {
-    let lists: Vec<_> = Proc::Id(parent).threads().filter_map(|tid| Proc::Task(parent, tid).children().ok()).collect();
+    let lists: Vec<_> = Proc::Id(parent)
+        .threads()
+        .filter_map(|tid| Proc::Task(parent, tid).children().ok())
+        .collect();
     (!lists.is_empty()).then(|| lists.concat())
 }
 

@@ -15,11 +15,17 @@ pub(crate) fn remove_segment(id: i32, creator: u32) -> io::Result<()> {
     let remove = || {
         // SAFETY: `IPC_RMID` does not use the pointer.
         let result = unsafe { libc::shmctl(id, libc::IPC_RMID, std::ptr::null_mut()) };
-        if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+        if result == 0 {
+            Ok(())
+        } else {
+            Err(io::Error::last_os_error())
+        }
     };
     match remove() {
         // Root needs `CAP_SYS_ADMIN` for another user's segment, and lacks it in most containers.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => user::acting_as(creator, remove),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            user::acting_as(creator, remove)
+        }
         removed => removed,
     }
 }

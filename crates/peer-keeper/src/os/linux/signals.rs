@@ -46,7 +46,10 @@ pub(crate) fn close_from(_: &Start, first: u32) {
         return;
     }
     // `close_range` failed because the kernel is old or a seccomp filter refuses it. Close the descriptors one by one.
-    for fd in Proc::Own.descriptors().filter(|fd| fd.unsigned_abs() >= first) {
+    for fd in Proc::Own
+        .descriptors()
+        .filter(|fd| fd.unsigned_abs() >= first)
+    {
         // SAFETY: nothing owns these descriptors before `main`. The descriptor that was used to list them is already
         // closed.
         unsafe { libc::close(fd) };

@@ -17,7 +17,11 @@ pub(super) struct Switch {
 impl Switch {
     pub(super) fn to(user: &Credentials) -> Self {
         let groups = user.groups.iter().copied().map(Gid::from_raw).collect();
-        Self { uid: Uid::from_raw(user.uid), gid: Gid::from_raw(user.gid), groups }
+        Self {
+            uid: Uid::from_raw(user.uid),
+            gid: Gid::from_raw(user.gid),
+            groups,
+        }
     }
 
     /// Becomes the user for good. The kernel then clears the parent-death signal.
@@ -30,7 +34,14 @@ impl Switch {
         }
         // The kernel keeps the inheritable capabilities, and with some secure bits all of them.
         let none = CapabilitySet::empty();
-        thread::set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none })
+        thread::set_capabilities(
+            None,
+            CapabilitySets {
+                effective: none,
+                permitted: none,
+                inheritable: none,
+            },
+        )
     }
 }
 
@@ -45,7 +56,10 @@ pub(super) fn staying_dumpable<T>(change: impl FnOnce() -> T) -> T {
 
 /// Runs `work` on this thread with the effective user `uid`.
 pub(super) fn acting_as(uid: u32, work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-    let (own, on_parent_death) = (rustix::process::geteuid(), rustix::process::parent_process_death_signal()?);
+    let (own, on_parent_death) = (
+        rustix::process::geteuid(),
+        rustix::process::parent_process_death_signal()?,
+    );
     staying_dumpable(|| {
         thread::set_thread_res_uid(None, Uid::from_raw(uid), None)?;
         let result = work();

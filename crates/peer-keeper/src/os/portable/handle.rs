@@ -40,13 +40,24 @@ impl ProcessHandle {
         }
     }
 
-    pub fn poll(processes: &[&Self], mut polls: Vec<PollFd<'_>>, limit: Duration) -> io::Result<Vec<bool>> {
+    pub fn poll(
+        processes: &[&Self],
+        mut polls: Vec<PollFd<'_>>,
+        limit: Duration,
+    ) -> io::Result<Vec<bool>> {
         let begin = Instant::now();
         loop {
-            let interval = begin.elapsed().clamp(SHORTEST, LONGEST).min(limit.saturating_sub(begin.elapsed()));
+            let interval = begin
+                .elapsed()
+                .clamp(SHORTEST, LONGEST)
+                .min(limit.saturating_sub(begin.elapsed()));
             retry_on_intr(|| poll(&mut polls, Timespec::try_from(interval).ok().as_ref()))?;
             let ended = processes.iter().map(|process| process.has_ended());
-            let ready: Vec<bool> = polls.iter().map(|fd| !fd.revents().is_empty()).chain(ended).collect();
+            let ready: Vec<bool> = polls
+                .iter()
+                .map(|fd| !fd.revents().is_empty())
+                .chain(ended)
+                .collect();
             if ready.contains(&true) || begin.elapsed() >= limit {
                 return Ok(ready);
             }

@@ -19,14 +19,26 @@ pub struct NameLease {
 impl NameLease {
     pub fn take(name: &[u8]) -> io::Result<Self> {
         // Not in `TMPDIR`, because all runs must find the same directory.
-        let folder = PathBuf::from(format!("/tmp/peer-names-{}", rustix::process::geteuid().as_raw()));
+        let folder = PathBuf::from(format!(
+            "/tmp/peer-names-{}",
+            rustix::process::geteuid().as_raw()
+        ));
         secure_dir::create_or_open(&folder)?;
         // Hex-encode the name, since it may contain a slash and the file system may ignore case.
-        let path = folder.join(name.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+        let path = folder.join(
+            name.iter()
+                .map(|byte| format!("{byte:02x}"))
+                .collect::<String>(),
+        );
         loop {
             let file = File::create(&path)?;
-            flock(&file, FlockOperation::NonBlockingLockExclusive)
-                .map_err(|error| if error == Errno::WOULDBLOCK { Errno::ADDRINUSE } else { error })?;
+            flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|error| {
+                if error == Errno::WOULDBLOCK {
+                    Errno::ADDRINUSE
+                } else {
+                    error
+                }
+            })?;
             // The previous holder may have removed the file between `create` and `flock`. In that case, try again.
             let inode = file.metadata()?.ino();
             if fs::metadata(&path).is_ok_and(|now| now.ino() == inode) {

@@ -36,12 +36,18 @@ pub(crate) struct Orphans {
 
 impl Orphans {
     pub(crate) fn adopt() -> io::Result<Self> {
-        let own = Seen::read(std::process::id()).ok_or_else(|| io::Error::other("cannot read the process table"))?;
-        Ok(Self { since: own.started, peers: HashMap::new(), known: BTreeMap::new() })
+        let own = Seen::read(std::process::id())
+            .ok_or_else(|| io::Error::other("cannot read the process table"))?;
+        Ok(Self {
+            since: own.started,
+            peers: HashMap::new(),
+            known: BTreeMap::new(),
+        })
     }
 
     pub(crate) fn track(&mut self, pid: u32, tag: ProcessTag) {
-        self.peers.insert(tag, (pid, Seen::read(pid).map(|peer| peer.started)));
+        self.peers
+            .insert(tag, (pid, Seen::read(pid).map(|peer| peer.started)));
     }
 
     pub(crate) fn untrack(&mut self, tag: ProcessTag) {
@@ -55,8 +61,16 @@ impl Orphans {
         }
         self.search();
         let own = std::process::id();
-        let is_covered = |pid| self.known.get(&pid).is_some_and(|(seen, tag)| tag.is_some() && !seen.has_ended());
-        let tagged = self.known.values().filter(|(_, tag)| tag.is_some()).map(|(seen, _)| seen);
+        let is_covered = |pid| {
+            self.known
+                .get(&pid)
+                .is_some_and(|(seen, tag)| tag.is_some() && !seen.has_ended())
+        };
+        let tagged = self
+            .known
+            .values()
+            .filter(|(_, tag)| tag.is_some())
+            .map(|(seen, _)| seen);
         tagged
             .filter(|seen| seen.parent == own || !seen.has_ended() && !is_covered(seen.parent))
             .map(|seen| seen.pid)
@@ -78,8 +92,14 @@ impl Orphans {
             if new.is_empty() {
                 break;
             }
-            for seen in new.into_iter().filter_map(Seen::read).filter(|seen| seen.started >= self.since) {
-                let earlier = before.get(&seen.pid).filter(|(earlier, _)| earlier.started == seen.started);
+            for seen in new
+                .into_iter()
+                .filter_map(Seen::read)
+                .filter(|seen| seen.started >= self.since)
+            {
+                let earlier = before
+                    .get(&seen.pid)
+                    .filter(|(earlier, _)| earlier.started == seen.started);
                 let tag = earlier.map_or_else(|| self.identify(&seen), |(_, tag)| *tag);
                 self.known.insert(seen.pid, (seen, tag));
             }
@@ -89,9 +109,17 @@ impl Orphans {
     fn identify(&self, seen: &Seen) -> Option<ProcessTag> {
         // A matching session id is not enough. Once the peer's session is empty, an unrelated process may get the same
         // pid and start a session with the same id.
-        let is_reused = |pid, started| Seen::read(pid).is_some_and(|now| Some(now.started) != started);
-        let peer = self.peers.iter().find(|(_, (pid, started))| *pid == seen.session && !is_reused(*pid, *started));
-        peer.map(|(tag, _)| *tag).or_else(|| tags(seen.pid).into_iter().find(|tag| self.peers.contains_key(tag)))
+        let is_reused =
+            |pid, started| Seen::read(pid).is_some_and(|now| Some(now.started) != started);
+        let peer = self
+            .peers
+            .iter()
+            .find(|(_, (pid, started))| *pid == seen.session && !is_reused(*pid, *started));
+        peer.map(|(tag, _)| *tag).or_else(|| {
+            tags(seen.pid)
+                .into_iter()
+                .find(|tag| self.peers.contains_key(tag))
+        })
     }
 }
 
@@ -105,12 +133,19 @@ fn tags(pid: u32) -> Vec<ProcessTag> {
     let environment = loop {
         match processes::environment(pid) {
             // Poll, since no event reports that an `exec` has finished.
-            None if begin.elapsed() < LOADING && Seen::read(pid).is_some() => thread::park_timeout(STOP_POLL),
+            None if begin.elapsed() < LOADING && Seen::read(pid).is_some() => {
+                thread::park_timeout(STOP_POLL)
+            }
             read => break read.unwrap_or_default(),
         }
     };
-    let value = environment.iter().find_map(|variable| variable.strip_prefix(TAGS.as_bytes())?.strip_prefix(b"="));
-    String::from_utf8_lossy(value.unwrap_or_default()).split(',').filter_map(|tag| tag.parse().ok()).collect()
+    let value = environment
+        .iter()
+        .find_map(|variable| variable.strip_prefix(TAGS.as_bytes())?.strip_prefix(b"="));
+    String::from_utf8_lossy(value.unwrap_or_default())
+        .split(',')
+        .filter_map(|tag| tag.parse().ok())
+        .collect()
 }
 
 pub fn listed_children(_: u32) -> Option<Vec<u32>> {

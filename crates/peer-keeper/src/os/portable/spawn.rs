@@ -37,7 +37,13 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     extern "C" fn notify(_: c_int) {
         // SAFETY: `write` is async-signal-safe. The keeper drains the pipe, so the call succeeds and leaves `errno`
         // unchanged.
-        unsafe { libc::write(CHILD_ENDED.load(Ordering::Relaxed), [0_u8].as_ptr().cast(), 1) };
+        unsafe {
+            libc::write(
+                CHILD_ENDED.load(Ordering::Relaxed),
+                [0_u8].as_ptr().cast(),
+                1,
+            )
+        };
     }
     reset_signals(processes::changed_signals());
     let (reader, writer) = io::pipe()?;
@@ -57,22 +63,32 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
 }
 
 pub(crate) fn close_from(_: &Start, first: u32) {
-    for fd in open_descriptors().unwrap_or_default().into_iter().filter(|fd| fd.unsigned_abs() >= first) {
+    for fd in open_descriptors()
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|fd| fd.unsigned_abs() >= first)
+    {
         // SAFETY: before `main`, nothing in this process owns any of these descriptors.
         unsafe { libc::close(fd) };
     }
 }
 
 fn open_descriptors() -> io::Result<Vec<RawFd>> {
-    Ok(fs::read_dir("/dev/fd")?.filter_map(|fd| fd.ok()?.file_name().to_str()?.parse().ok()).collect())
+    Ok(fs::read_dir("/dev/fd")?
+        .filter_map(|fd| fd.ok()?.file_name().to_str()?.parse().ok())
+        .collect())
 }
 
 pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io::Error)> {
     let failed = |error| (Step::Fork, error);
     let tag = CString::new(orphans::variable(plan.tag)).unwrap_or_default();
-    let is_tag =
-        |variable: &CString| variable.as_bytes().split(|byte| *byte == b'=').next() == Some(orphans::TAGS.as_bytes());
-    let (args, env) = (pointers(plan.args), pointers(plan.env.iter().filter(|it| !is_tag(it)).chain([&tag])));
+    let is_tag = |variable: &CString| {
+        variable.as_bytes().split(|byte| *byte == b'=').next() == Some(orphans::TAGS.as_bytes())
+    };
+    let (args, env) = (
+        pointers(plan.args),
+        pointers(plan.env.iter().filter(|it| !is_tag(it)).chain([&tag])),
+    );
     // This pipe reports the outcome. A successful `exec` closes it. After a failure, the child writes the failed step
     // and the error to it.
     let (mut outcome, mut report) = io::pipe().map_err(failed)?;
@@ -81,30 +97,45 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io
     // SAFETY: this process has one thread, and the child never returns from this function.
     let pid = unsafe { libc::fork() };
     if pid == 0 {
-        let Err((step, errno)) = prepare(plan, &unwanted).and_then(|()| execute(plan.programs, &args, &env));
+        let Err((step, errno)) =
+            prepare(plan, &unwanted).and_then(|()| execute(plan.programs, &args, &env));
         // Fails if the keeper has ended.
-        let _ = postcard::to_extend(&(step, errno.raw_os_error()), Vec::new()).map(|bytes| report.write_all(&bytes));
+        let _ = postcard::to_extend(&(step, errno.raw_os_error()), Vec::new())
+            .map(|bytes| report.write_all(&bytes));
         exit_now(127);
     }
     let child = u32::try_from(pid).map_err(|_| failed(io::Error::last_os_error()))?;
     drop(report);
     let mut bytes = Vec::new();
-    let problem = outcome.read_to_end(&mut bytes).ok().and_then(|_| postcard::from_bytes(&bytes).ok());
-    let Some((step, errno)) = problem else { return Ok(child) };
+    let problem = outcome
+        .read_to_end(&mut bytes)
+        .ok()
+        .and_then(|_| postcard::from_bytes(&bytes).ok());
+    let Some((step, errno)) = problem else {
+        return Ok(child);
+    };
     // SAFETY: `pid` is a child of this process that is exiting, and nothing else waits for it.
     unsafe { libc::waitpid(pid, ptr::null_mut(), 0) };
     Err((step, io::Error::from_raw_os_error(errno)))
 }
 
 fn pointers<'a>(strings: impl IntoIterator<Item = &'a CString>) -> Vec<*const c_char> {
-    strings.into_iter().map(|text| text.as_ptr()).chain([ptr::null()]).collect()
+    strings
+        .into_iter()
+        .map(|text| text.as_ptr())
+        .chain([ptr::null()])
+        .collect()
 }
 
 /// Runs in the child.
 fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)> {
     let [input, output, errors] = plan.standard;
-    let redirected = stdio::dup2_stdin(input).and(stdio::dup2_stdout(output)).and(stdio::dup2_stderr(errors));
-    redirected.and(process::setsid()).map_err(|errno| (Step::Fork, errno))?;
+    let redirected = stdio::dup2_stdin(input)
+        .and(stdio::dup2_stdout(output))
+        .and(stdio::dup2_stderr(errors));
+    redirected
+        .and(process::setsid())
+        .map_err(|errno| (Step::Fork, errno))?;
     if let Err(errno) = process::fchdir(plan.directory)
         && plan.directory_matters
     {
@@ -125,7 +156,10 @@ fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)
                 || libc::setgid(user.gid) != 0
                 || libc::setuid(user.uid) != 0)
         {
-            return Err((Step::User, Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::PERM)));
+            return Err((
+                Step::User,
+                Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::PERM),
+            ));
         }
         for fd in unwanted {
             libc::close(*fd);
@@ -135,7 +169,11 @@ fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)
 }
 
 /// Executes the first of `programs` that can be executed.
-fn execute(programs: &[CString], args: &[*const c_char], env: &[*const c_char]) -> Result<Infallible, (Step, Errno)> {
+fn execute(
+    programs: &[CString],
+    args: &[*const c_char],
+    env: &[*const c_char],
+) -> Result<Infallible, (Step, Errno)> {
     let mut refused = Errno::NOENT;
     for program in programs {
         // SAFETY: both lists have C strings, and end with a null pointer.

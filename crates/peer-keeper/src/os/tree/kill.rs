@@ -59,7 +59,13 @@ pub struct SubtreeKill {
 impl SubtreeKill {
     pub fn new(group: Option<u32>) -> Self {
         let deadline = Deadline::after(KILLED);
-        Self { found: HashSet::new(), killed: HashMap::new(), group, deadline, growing: false }
+        Self {
+            found: HashSet::new(),
+            killed: HashMap::new(),
+            group,
+            deadline,
+            growing: false,
+        }
     }
 
     /// Stops and kills the processes that `find` finds, and returns them.
@@ -84,7 +90,10 @@ impl SubtreeKill {
     /// Sends SIGSTOP to the processes. Returns whether all of them were already stopped.
     fn stop(&mut self, found: &[Found]) -> bool {
         let is_new = |process: &Found| !self.found.contains(&process.key());
-        let running: Vec<_> = found.iter().filter(|process| is_new(process) || !process.seen.stands_still()).collect();
+        let running: Vec<_> = found
+            .iter()
+            .filter(|process| is_new(process) || !process.seen.stands_still())
+            .collect();
         // Signal the process groups first. A signal to a group reaches all members at once, so none can escape by
         // forking.
         signal_groups(running.iter().copied(), Signal::STOP);
@@ -93,7 +102,9 @@ impl SubtreeKill {
             // Another user's process cannot be stopped, so treat it as stopped. The deadline limits the later wait for
             // its exit.
             let refused = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
-            still &= signal(&process.seen, Signal::STOP).as_ref().is_err_and(refused);
+            still &= signal(&process.seen, Signal::STOP)
+                .as_ref()
+                .is_err_and(refused);
             self.growing |= self.found.insert(process.key());
         }
         still
@@ -102,9 +113,14 @@ impl SubtreeKill {
     fn kill(&mut self, found: &[Found]) {
         if self.group.is_some() {
             let mut commands = Commands::default();
-            for process in found.iter().take(REPORTED.saturating_sub(self.killed.len())) {
+            for process in found
+                .iter()
+                .take(REPORTED.saturating_sub(self.killed.len()))
+            {
                 // Describe the process before killing it, since a killed process has no command line.
-                self.killed.entry(process.key()).or_insert_with(|| describe(process, self.group, &mut commands));
+                self.killed
+                    .entry(process.key())
+                    .or_insert_with(|| describe(process, self.group, &mut commands));
             }
         }
         signal_groups(found, Signal::KILL);
@@ -122,9 +138,14 @@ impl SubtreeKill {
             if found_again.contains(key) {
                 return true;
             }
-            let Some(seen) = Seen::read(key.0).filter(|seen| seen.started == key.1) else { return false };
+            let Some(seen) = Seen::read(key.0).filter(|seen| seen.started == key.1) else {
+                return false;
+            };
             if !seen.has_ended() {
-                found.push(Found { seen, ancestors: Vec::new() });
+                found.push(Found {
+                    seen,
+                    ancestors: Vec::new(),
+                });
             }
             true
         });
@@ -153,8 +174,18 @@ impl SubtreeKill {
 
     /// The killed processes, oldest first.
     pub(crate) fn leaked(self) -> Vec<LeakedProcess> {
-        let alive = |(pid, started)| Seen::read(pid).is_some_and(|seen| seen.started == started && !seen.has_ended());
-        let leaked = |(key, leaked): (Key, Option<_>)| Some((key.1, LeakedProcess { alive: alive(key), ..leaked? }));
+        let alive = |(pid, started)| {
+            Seen::read(pid).is_some_and(|seen| seen.started == started && !seen.has_ended())
+        };
+        let leaked = |(key, leaked): (Key, Option<_>)| {
+            Some((
+                key.1,
+                LeakedProcess {
+                    alive: alive(key),
+                    ..leaked?
+                },
+            ))
+        };
         let mut all: Vec<_> = self.killed.into_iter().filter_map(leaked).collect();
         sort::by_key(&mut all, |(started, leaked)| (*started, leaked.pid));
         all.into_iter().map(|(_, leaked)| leaked).collect()
@@ -173,14 +204,20 @@ struct Commands(HashMap<u32, (String, bool)>);
 
 impl Commands {
     fn of(&mut self, pid: u32) -> &(String, bool) {
-        self.0.entry(pid).or_insert_with(|| (command(pid), is_keeper(pid)))
+        self.0
+            .entry(pid)
+            .or_insert_with(|| (command(pid), is_keeper(pid)))
     }
 }
 
 /// Describes a leaked process. `group` is the process group of the peer that leaked it. Returns `None` for a keeper and
 /// its descendants, which do not count as leaked.
 fn describe(found: &Found, group: Option<u32>, commands: &mut Commands) -> Option<LeakedProcess> {
-    let Seen { pid, group: own_group, .. } = found.seen;
+    let Seen {
+        pid,
+        group: own_group,
+        ..
+    } = found.seen;
     let (command, mut below_keeper) = commands.of(pid).clone();
     let mut ancestors = Vec::new();
     for pid in &found.ancestors {
@@ -188,18 +225,28 @@ fn describe(found: &Found, group: Option<u32>, commands: &mut Commands) -> Optio
         below_keeper |= is_keeper;
         ancestors.push((*pid, command.clone()));
     }
-    (!below_keeper).then(|| LeakedProcess { pid, command, in_group: Some(own_group) == group, ancestors, alive: false })
+    (!below_keeper).then(|| LeakedProcess {
+        pid,
+        command,
+        in_group: Some(own_group) == group,
+        ancestors,
+        alive: false,
+    })
 }
 
 /// Signals the process groups of the given processes, except this process's own group. This is safe because all members
 /// of a group descend from the same peer.
 fn signal_groups<'a>(of: impl IntoIterator<Item = &'a Found>, signal: Signal) {
     let own = rustix::process::getpgrp();
-    let members: HashMap<u32, Seen> = of.into_iter().map(|found| (found.seen.group, found.seen)).collect();
+    let members: HashMap<u32, Seen> = of
+        .into_iter()
+        .map(|found| (found.seen.group, found.seen))
+        .collect();
     for (group, member) in members {
         let Ok(id) = pid(group) else { continue };
         // Check that the process is still in the group. While a group has a member, its id cannot be reused.
-        let is_its = Seen::read(member.pid).is_some_and(|now| (now.started, now.group) == (member.started, group));
+        let is_its = Seen::read(member.pid)
+            .is_some_and(|now| (now.started, now.group) == (member.started, group));
         if id != own && is_its {
             // The group may be empty, or belong to another user.
             let _ = rustix::process::kill_process_group(id, signal);
@@ -208,12 +255,17 @@ fn signal_groups<'a>(of: impl IntoIterator<Item = &'a Found>, signal: Signal) {
 }
 
 fn is_keeper(pid: u32) -> bool {
-    processes::arguments(pid).get(1).is_some_and(|argument| argument == KEEPER.as_bytes())
+    processes::arguments(pid)
+        .get(1)
+        .is_some_and(|argument| argument == KEEPER.as_bytes())
 }
 
 fn await_end_of_one(found: &[Found]) {
-    let held: Vec<_> =
-        found.iter().take(AWAITED).filter_map(|found| ProcessHandle::open(found.seen.pid).ok()).collect();
+    let held: Vec<_> = found
+        .iter()
+        .take(AWAITED)
+        .filter_map(|found| ProcessHandle::open(found.seen.pid).ok())
+        .collect();
     // On an error, the caller searches again at once.
     let _ = ProcessHandle::poll(&held.iter().collect::<Vec<_>>(), Vec::new(), LOOK_AGAIN);
 }

@@ -26,7 +26,8 @@ pub(crate) fn signal(seen: &Seen, signal: Signal) -> io::Result<()> {
 
 /// Returns the command line of a process or, if that is empty, the process name in brackets.
 pub(super) fn command(pid: u32) -> String {
-    let text = String::from_utf8_lossy(&processes::arguments(pid).join(&b' ')).replace(char::is_control, " ");
+    let text = String::from_utf8_lossy(&processes::arguments(pid).join(&b' '))
+        .replace(char::is_control, " ");
     match text.len() {
         0 => format!("[{}]", processes::name(pid)),
         1..=COMMAND => text,

@@ -36,7 +36,9 @@ pub struct Search {
 
 impl Default for Search {
     fn default() -> Self {
-        Self { listed: os::listed_children(std::process::id()).is_some() }
+        Self {
+            listed: os::listed_children(std::process::id()).is_some(),
+        }
     }
 }
 
@@ -61,7 +63,13 @@ impl Search {
             Roots::Pids(pids) => pids.iter().filter_map(|pid| Seen::read(*pid)).collect(),
             Roots::Tags(tags) => with_tags(tags),
         };
-        let mut waiting: Vec<Found> = roots.into_iter().map(|seen| Found { seen, ancestors: Vec::new() }).collect();
+        let mut waiting: Vec<Found> = roots
+            .into_iter()
+            .map(|seen| Found {
+                seen,
+                ancestors: Vec::new(),
+            })
+            .collect();
         let (mut found, mut known) = (Vec::new(), HashSet::new());
         while let Some(next) = waiting.pop() {
             let Found { seen, ancestors } = &next;
@@ -74,7 +82,10 @@ impl Search {
             if Seen::read(seen.pid).is_some_and(|now| now.started == seen.started) {
                 let path = std::iter::once(seen.pid).chain(ancestors.iter().copied());
                 let ancestors: Vec<u32> = path.take(ANCESTORS).collect();
-                waiting.extend(below.into_iter().map(|seen| Found { seen, ancestors: ancestors.clone() }));
+                waiting.extend(below.into_iter().map(|seen| Found {
+                    seen,
+                    ancestors: ancestors.clone(),
+                }));
             }
             if !seen.has_ended() {
                 found.push(next);
@@ -97,7 +108,8 @@ fn with_tags(tags: &HashSet<ProcessTag>) -> Vec<Seen> {
             let seen = Seen::read(pid);
             let is_tagged = os::has_tag(pid, tags);
             // Check that the pid was not reused meanwhile, since the tag would then belong to another process.
-            let now = Seen::read(pid).filter(|now| seen.is_some_and(|seen| seen.started == now.started));
+            let now =
+                Seen::read(pid).filter(|now| seen.is_some_and(|seen| seen.started == now.started));
             vanished |= now.is_none();
             now.filter(|_| is_tagged)
         };

@@ -14,7 +14,10 @@ use crate::os::process_tag::ProcessTag;
 /// Starts a shell that runs `script`, with a tag, and waits until the script prints `ready`.
 fn start(tag: ProcessTag, script: &str) -> Child {
     let mut command = Command::new("prlimit");
-    command.arg(format!("--locks={tag}:")).args(["sh", "-c", script]).process_group(0);
+    command
+        .arg(format!("--locks={tag}:"))
+        .args(["sh", "-c", script])
+        .process_group(0);
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap());
     let mut line = String::new();
@@ -38,7 +41,9 @@ fn both_ways_of_searching_find_the_same() {
     let all = loop {
         let found = Search::default().below(&roots);
         // A child has the command line of its shell until it has called `exec`.
-        let has_started = found.iter().any(|found| command(found.seen.pid) == "sleep 101");
+        let has_started = found
+            .iter()
+            .any(|found| command(found.seen.pid) == "sleep 101");
         if found.len() == 5 && has_started || deadline.left().is_zero() {
             break found;
         }
@@ -46,8 +51,14 @@ fn both_ways_of_searching_find_the_same() {
     };
     assert_eq!(all.len(), 5, "{all:?}");
     assert_eq!(pids(&all), pids(&Search::scanning().below(&roots)));
-    assert_eq!(pids(&all), pids(&Search::default().below(&Roots::Tags([1 << 41 | 1].into()))));
-    let inner = all.iter().find(|found| command(found.seen.pid) == "sleep 101").unwrap();
+    assert_eq!(
+        pids(&all),
+        pids(&Search::default().below(&Roots::Tags([1 << 41 | 1].into())))
+    );
+    let inner = all
+        .iter()
+        .find(|found| command(found.seen.pid) == "sleep 101")
+        .unwrap();
     assert_eq!((inner.ancestors.len(), inner.ancestors[1]), (2, shell.id()));
 
     let mut ending = SubtreeKill::new(Some(shell.id()));

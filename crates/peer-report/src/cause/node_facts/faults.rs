@@ -21,19 +21,50 @@ pub struct Fault {
 }
 
 /// Returns the faults that began up to `until`, oldest first.
-pub(super) fn all(nodes: &[Standing], output: &[Line], bands: &[BandSpan], until: Duration) -> Vec<Fault> {
+pub(super) fn all(
+    nodes: &[Standing],
+    output: &[Line],
+    bands: &[BandSpan],
+    until: Duration,
+) -> Vec<Fault> {
     let of_node = |node: &Standing, text: &str, at| {
-        let next_boot = node.boots.iter().map(|boot| boot.end).find(|end| *end >= at);
+        let next_boot = node
+            .boots
+            .iter()
+            .map(|boot| boot.end)
+            .find(|end| *end >= at);
         let back_at = next_boot.unwrap_or(if node.absence.is_some() { until } else { at });
-        Fault { node: Some(node.id.clone()), text: text.to_owned(), at, back_at }
+        Fault {
+            node: Some(node.id.clone()),
+            text: text.to_owned(),
+            at,
+            back_at,
+        }
     };
     let noted = output
         .iter()
         .filter(|line| line.kind == LineKind::Fault)
-        .filter_map(|line| Some(of_node(nodes.iter().find(|node| *node.id.name == *line.node)?, line.note(), line.at)));
-    let stops = nodes.iter().flat_map(|node| node.stops.iter().map(|at| of_node(node, "stopped", *at)));
-    let bands = bands.iter().map(|it| Fault { node: None, text: it.text.clone(), at: it.at, back_at: it.at + it.took });
-    let mut all: Vec<Fault> = noted.chain(stops).chain(bands).filter(|fault| fault.at <= until).collect();
+        .filter_map(|line| {
+            Some(of_node(
+                nodes.iter().find(|node| *node.id.name == *line.node)?,
+                line.note(),
+                line.at,
+            ))
+        });
+    let stops = nodes
+        .iter()
+        .flat_map(|node| node.stops.iter().map(|at| of_node(node, "stopped", *at)));
+    let bands = bands.iter().map(|it| Fault {
+        node: None,
+        text: it.text.clone(),
+        at: it.at,
+        back_at: it.at + it.took,
+    });
+    let mut all: Vec<Fault> = noted
+        .chain(stops)
+        .chain(bands)
+        .filter(|fault| fault.at <= until)
+        .collect();
     sort::by_key(&mut all, |fault| fault.at);
     all
 }

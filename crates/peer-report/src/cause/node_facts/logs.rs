@@ -70,11 +70,30 @@ pub struct LogFacts {
 
 impl LogFacts {
     /// Lists what the nodes have logged up to `until`, the time of the failure.
-    pub(super) fn of(sessions: Sessions<'_>, output: &[Line], faults: &[Fault], until: Duration) -> Self {
-        let nodes: HashMap<_, _> = sessions.nodes.iter().map(|it| (&*it.id.name, (it, sessions.marks(it)))).collect();
-        let set_up = sessions.nodes.iter().filter(|node| !node.is_shared).map(|node| node.ready_at).max();
-        let (sorted, mut all) = (log_groups::sort(output.iter().map(|line| &*line.text)), Vec::new());
-        for Message { level, lines } in Message::all(output, &sorted, until, |line| nodes.contains_key(&*line.node)) {
+    pub(super) fn of(
+        sessions: Sessions<'_>,
+        output: &[Line],
+        faults: &[Fault],
+        until: Duration,
+    ) -> Self {
+        let nodes: HashMap<_, _> = sessions
+            .nodes
+            .iter()
+            .map(|it| (&*it.id.name, (it, sessions.marks(it))))
+            .collect();
+        let set_up = sessions
+            .nodes
+            .iter()
+            .filter(|node| !node.is_shared)
+            .map(|node| node.ready_at)
+            .max();
+        let (sorted, mut all) = (
+            log_groups::sort(output.iter().map(|line| &*line.text)),
+            Vec::new(),
+        );
+        for Message { level, lines } in Message::all(output, &sorted, until, |line| {
+            nodes.contains_key(&*line.node)
+        }) {
             let mut parts = BTreeMap::<_, Vec<&Line>>::new();
             for line in lines {
                 let (node, marks) = &nodes[&*line.node];
@@ -85,11 +104,22 @@ impl LogFacts {
                 let (message, mut seen) = (Message { level, lines }, HashSet::new());
                 let distinct = message.lines.iter().filter(|line| seen.insert(&line.node));
                 let loggers = Vec::from_iter(distinct.map(|line| nodes[&*line.node].0));
-                let (first, ready_at) = (message.first(), set_up.unwrap_or_default().max(loggers[0].ready_at));
-                let equal = nodes.values().filter(|(node, _)| node.role == *role).count();
-                let repeaters = loggers.iter().filter(|node| repeats(node, &message, ready_at, until)).count();
-                let follows =
-                    faults.iter().rfind(|it| (it.at..=it.back_at + AFTERMATH).contains(&first)).map(|it| it.at);
+                let (first, ready_at) = (
+                    message.first(),
+                    set_up.unwrap_or_default().max(loggers[0].ready_at),
+                );
+                let equal = nodes
+                    .values()
+                    .filter(|(node, _)| node.role == *role)
+                    .count();
+                let repeaters = loggers
+                    .iter()
+                    .filter(|node| repeats(node, &message, ready_at, until))
+                    .count();
+                let follows = faults
+                    .iter()
+                    .rfind(|it| (it.at..=it.back_at + AFTERMATH).contains(&first))
+                    .map(|it| it.at);
                 let kind = match () {
                     () if first < ready_at && is_own && loggers.len() * 2 < equal => Kind::Deviant,
                     () if first < ready_at || equal > 1 && repeaters == equal => continue,
@@ -99,24 +129,58 @@ impl LogFacts {
                     () if follows.is_some() => Kind::AfterFault,
                     () => Kind::New,
                 };
-                let (nodes, count) = (loggers.iter().map(|node| node.id.clone()).collect(), message.lines.len());
+                let (nodes, count) = (
+                    loggers.iter().map(|node| node.id.clone()).collect(),
+                    message.lines.len(),
+                );
                 let text = message.with_fields();
-                all.push(LogFact { kind, level, text, nodes, count, first, follows, addresses: Vec::new() });
+                all.push(LogFact {
+                    kind,
+                    level,
+                    text,
+                    nodes,
+                    count,
+                    first,
+                    follows,
+                    addresses: Vec::new(),
+                });
             }
         }
-        all.sort_by_key(|it| (it.kind, Reverse(it.follows.filter(|_| it.kind == Kind::AfterFault)), it.first));
+        all.sort_by_key(|it| {
+            (
+                it.kind,
+                Reverse(it.follows.filter(|_| it.kind == Kind::AfterFault)),
+                it.first,
+            )
+        });
         let left_out = all.drain(SHOWN.min(all.len())..).count();
-        all.iter_mut().for_each(|fact| fact.addresses = addresses::find(&fact.text, sessions.nodes));
-        Self { shown: all, left_out }
+        all.iter_mut()
+            .for_each(|fact| fact.addresses = addresses::find(&fact.text, sessions.nodes));
+        Self {
+            shown: all,
+            left_out,
+        }
     }
 }
 
 /// Whether a node has logged a message at a steady pace for the whole time between `from` and `until`.
 fn repeats(node: &Standing, message: &Message<'_>, from: Duration, until: Duration) -> bool {
-    let times = Vec::from_iter(message.lines.iter().filter(|line| *line.node == *node.id.name).map(|line| line.at));
-    let [first, .., last] = times[..] else { return false };
+    let times = Vec::from_iter(
+        message
+            .lines
+            .iter()
+            .filter(|line| *line.node == *node.id.name)
+            .map(|line| line.at),
+    );
+    let [first, .., last] = times[..] else {
+        return false;
+    };
     // A timer may log several lines at once. Retries with a back-off have most of their lines at the beginning.
-    let period = times.windows(2).map(|pair| pair[1].abs_diff(pair[0])).max().unwrap_or_default();
+    let period = times
+        .windows(2)
+        .map(|pair| pair[1].abs_diff(pair[0]))
+        .max()
+        .unwrap_or_default();
     let is_steady = times.partition_point(|at| *at < (first + last) / 2) * 3 <= times.len() * 2;
     is_steady && first <= from + period * 5 / 4 && until <= last + period * 2
 }

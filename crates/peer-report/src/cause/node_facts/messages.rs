@@ -22,9 +22,23 @@ pub struct Message<'a> {
 
 impl<'a> Message<'a> {
     /// Finds the messages in the lines up to `until` for which `is_read` holds, in the order of their first lines.
-    pub fn all(output: &'a [Line], sorted: &[Sorted], until: Duration, is_read: impl Fn(&Line) -> bool) -> Vec<Self> {
-        let (mut all, mut positions, mut panicking) = (Vec::<Self>::new(), HashMap::new(), HashSet::new());
-        for (line, Sorted { level, is_heading, group }) in output.iter().zip(sorted) {
+    pub fn all(
+        output: &'a [Line],
+        sorted: &[Sorted],
+        until: Duration,
+        is_read: impl Fn(&Line) -> bool,
+    ) -> Vec<Self> {
+        let (mut all, mut positions, mut panicking) =
+            (Vec::<Self>::new(), HashMap::new(), HashSet::new());
+        for (
+            line,
+            Sorted {
+                level,
+                is_heading,
+                group,
+            },
+        ) in output.iter().zip(sorted)
+        {
             // The report shows panics separately. A panic's message is the line after its location.
             let is_panic_message = !panicking.is_empty() && panicking.remove(&line.node);
             if *is_heading {
@@ -36,7 +50,10 @@ impl<'a> Message<'a> {
                 && is_read(line)
             {
                 let position = *positions.entry(group).or_insert(all.len());
-                all.extend((position == all.len()).then(|| Self { level: *level, lines: Vec::new() }));
+                all.extend((position == all.len()).then(|| Self {
+                    level: *level,
+                    lines: Vec::new(),
+                }));
                 all[position].lines.push(line);
             }
         }
@@ -73,5 +90,9 @@ fn shortened(message: String) -> String {
     }
     // The reason often comes last, behind a list of fields.
     let end = truncate::start(&message, message.len() - LONGEST / 2).len();
-    format!("{} .. {}", truncate::start(&message, LONGEST / 2), &message[end..])
+    format!(
+        "{} .. {}",
+        truncate::start(&message, LONGEST / 2),
+        &message[end..]
+    )
 }

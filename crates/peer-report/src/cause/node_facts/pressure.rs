@@ -39,16 +39,34 @@ impl Pressure {
     /// Extracts the notable readings from `limits`. Returns `None` if there are none.
     pub(super) fn of(limits: &Limits) -> Option<Self> {
         let descriptors = limits.descriptors.filter(|usage| usage.percent() >= NEAR);
-        let near = limits.memory.iter().filter(|(_, usage)| usage.percent() >= NEAR);
+        let near = limits
+            .memory
+            .iter()
+            .filter(|(_, usage)| usage.percent() >= NEAR);
         // The memory limit of a control group never counts as exhausted by this node, because another process in the
         // group may have used the memory.
-        let is_full = |(kind, usage): &(_, Usage)| *kind != MemoryLimit::ControlGroup && usage.percent() >= FULL;
+        let is_full = |(kind, usage): &(_, Usage)| {
+            *kind != MemoryLimit::ControlGroup && usage.percent() >= FULL
+        };
         let memory = near.max_by_key(|it| (is_full(it), it.1.percent()));
         let pressure = Self {
             descriptors,
-            memory: memory.map(|(kind, it)| (*kind, Usage { used: it.used >> 20, limit: it.limit >> 20 })),
-            unaccepted: limits.listeners.iter().map(|listener| listener.unaccepted).sum(),
-            is_at_limit: descriptors.is_some_and(|usage| usage.used >= usage.limit) || memory.is_some_and(is_full),
+            memory: memory.map(|(kind, it)| {
+                (
+                    *kind,
+                    Usage {
+                        used: it.used >> 20,
+                        limit: it.limit >> 20,
+                    },
+                )
+            }),
+            unaccepted: limits
+                .listeners
+                .iter()
+                .map(|listener| listener.unaccepted)
+                .sum(),
+            is_at_limit: descriptors.is_some_and(|usage| usage.used >= usage.limit)
+                || memory.is_some_and(is_full),
         };
         (pressure != Self::default()).then_some(pressure)
     }

@@ -9,7 +9,9 @@ use peer_base::diag::node_id::NodeId;
 use super::{Diagnosis, rank};
 use crate::cause::evidence::{Call, Evidence, Exit, Panic, Role, Symptom};
 use crate::cause::first_cause::{Counted, Finding};
-use crate::cause::samples::{call, chain, crash, cycle, long_poll, panic, party, request, time_out};
+use crate::cause::samples::{
+    call, chain, crash, cycle, long_poll, panic, party, request, time_out,
+};
 
 use self::Listed::{Aside, Bystander, Candidate, Path, Proof};
 
@@ -24,7 +26,12 @@ enum Listed {
 }
 
 fn listed(evidence: &Evidence) -> Vec<Listed> {
-    let Diagnosis { cause, bystanders, asides, .. } = rank(evidence);
+    let Diagnosis {
+        cause,
+        bystanders,
+        asides,
+        ..
+    } = rank(evidence);
     let cause = cause.unwrap_or_default();
     let lines = |all: Vec<Counted>| all.into_iter().map(|it| it.finding.sites()[0].1.line);
     (lines(cause.proofs).map(Proof))
@@ -37,13 +44,20 @@ fn listed(evidence: &Evidence) -> Vec<Listed> {
 
 /// A failure that says nothing about a time-out or a node.
 fn wrong_value(hang: Hang) -> Evidence {
-    Evidence { hang, ..Evidence::default() }
+    Evidence {
+        hang,
+        ..Evidence::default()
+    }
 }
 
 /// Three healthy nodes, each with a producer that waits for its slow consumer.
 fn slow_work() -> Hang {
-    let producers = ["a", "b", "c"].map(|node| chain(node, 43, Activity::Waits(Some(WaitKind::FullChannel))));
-    Hang { suspects: producers.into(), ..Hang::default() }
+    let producers =
+        ["a", "b", "c"].map(|node| chain(node, 43, Activity::Waits(Some(WaitKind::FullChannel))));
+    Hang {
+        suspects: producers.into(),
+        ..Hang::default()
+    }
 }
 
 fn spinning_thread(node: &str, at: u32) -> Chain {
@@ -54,38 +68,71 @@ fn spinning_thread(node: &str, at: u32) -> Chain {
 
 #[test]
 fn an_old_panic_heads_any_failure() {
-    let evidence = Evidence { panics: vec![panic("b", 1, 2, Role::Original)], ..wrong_value(slow_work()) };
+    let evidence = Evidence {
+        panics: vec![panic("b", 1, 2, Role::Original)],
+        ..wrong_value(slow_work())
+    };
     assert_eq!(listed(&evidence), [Proof(1)]);
-    assert_eq!(rank(&evidence).cause.unwrap().before(), Some(Duration::from_secs(2)));
+    assert_eq!(
+        rank(&evidence).cause.unwrap().before(),
+        Some(Duration::from_secs(2))
+    );
 }
 
 #[test]
 fn a_panic_is_a_bystander_from_ten_replies_on() {
     let after = |replies| {
-        let panics = vec![Panic { replies, ..panic("a", 1, 0, Role::Original) }];
-        listed(&Evidence { panics, ..Evidence::default() })
+        let panics = vec![Panic {
+            replies,
+            ..panic("a", 1, 0, Role::Original)
+        }];
+        listed(&Evidence {
+            panics,
+            ..Evidence::default()
+        })
     };
-    assert_eq!([2, 9, 10, 24].map(after), [[Proof(1)], [Proof(1)], [Bystander(1)], [Bystander(1)]]);
+    assert_eq!(
+        [2, 9, 10, 24].map(after),
+        [[Proof(1)], [Proof(1)], [Bystander(1)], [Bystander(1)]]
+    );
 }
 
 #[test]
 fn a_request_is_followed_behind_an_old_panic() {
-    let evidence = Evidence { panics: vec![panic("a", 1, 6, Role::Original)], ..time_out(long_poll()) };
+    let evidence = Evidence {
+        panics: vec![panic("a", 1, 6, Role::Original)],
+        ..time_out(long_poll())
+    };
     assert_eq!(listed(&evidence), [Proof(1), Path(70)]);
 }
 
 #[test]
 fn a_panic_outranks_a_long_poll_and_is_counted() {
-    let panics = vec![panic("b", 1, 3, Role::Original), panic("a", 1, 3, Role::Original)];
-    let evidence = Evidence { panics, ..time_out(Hang { requests: long_poll().requests, ..slow_work() }) };
+    let panics = vec![
+        panic("b", 1, 3, Role::Original),
+        panic("a", 1, 3, Role::Original),
+    ];
+    let evidence = Evidence {
+        panics,
+        ..time_out(Hang {
+            requests: long_poll().requests,
+            ..slow_work()
+        })
+    };
     assert_eq!(listed(&evidence), [Proof(1), Path(70)]);
     let cause = rank(&evidence).cause.unwrap();
-    assert_eq!((cause.node(), &cause.proofs[0].others[..]), (Some(&NodeId::named("b")), &[NodeId::named("a")][..]));
+    assert_eq!(
+        (cause.node(), &cause.proofs[0].others[..]),
+        (Some(&NodeId::named("b")), &[NodeId::named("a")][..])
+    );
 }
 
 #[test]
 fn a_long_poll_is_no_cause() {
-    let evidence = time_out(Hang { requests: long_poll().requests, ..slow_work() });
+    let evidence = time_out(Hang {
+        requests: long_poll().requests,
+        ..slow_work()
+    });
     assert_eq!(listed(&evidence), [Path(70), Candidate(43)]);
     assert_eq!(rank(&evidence).cause.unwrap().node(), None);
 }
@@ -94,26 +141,55 @@ fn a_long_poll_is_no_cause() {
 fn slow_work_is_one_candidate_for_all_nodes() {
     let evidence = time_out(slow_work());
     assert_eq!(listed(&evidence), [Candidate(43)]);
-    assert_eq!(rank(&evidence).cause.unwrap().candidates[0].others, ["b", "c"].map(NodeId::named));
+    assert_eq!(
+        rank(&evidence).cause.unwrap().candidates[0].others,
+        ["b", "c"].map(NodeId::named)
+    );
 }
 
 #[test]
 fn a_deadlock_heads_any_failure() {
-    let cycles = vec![Cycle { holds_up_request: true, age: Some(Duration::from_secs(1)), ..cycle("b", 1, None) }];
-    let requests = vec![request("b", chain("b", 1, Activity::Waits(Some(WaitKind::Lock))))];
-    assert_eq!(listed(&wrong_value(Hang { cycles, requests, ..Hang::default() })), [Proof(1)]);
+    let cycles = vec![Cycle {
+        holds_up_request: true,
+        age: Some(Duration::from_secs(1)),
+        ..cycle("b", 1, None)
+    }];
+    let requests = vec![request(
+        "b",
+        chain("b", 1, Activity::Waits(Some(WaitKind::Lock))),
+    )];
+    assert_eq!(
+        listed(&wrong_value(Hang {
+            cycles,
+            requests,
+            ..Hang::default()
+        })),
+        [Proof(1)]
+    );
 }
 
 #[test]
 fn a_spinning_task_heads_any_failure() {
-    assert_eq!(listed(&wrong_value(Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..slow_work() })), [Proof(1)]);
+    assert_eq!(
+        listed(&wrong_value(Hang {
+            stalls: vec![chain("b", 1, Activity::Spins)],
+            ..slow_work()
+        })),
+        [Proof(1)]
+    );
 }
 
 #[test]
 fn a_spinning_thread_is_a_bystander_unless_a_client_has_waited_for_it() {
-    let mut evidence = wrong_value(Hang { stalls: vec![spinning_thread("b", 1)], ..Hang::default() });
+    let mut evidence = wrong_value(Hang {
+        stalls: vec![spinning_thread("b", 1)],
+        ..Hang::default()
+    });
     assert_eq!(listed(&evidence), [Bystander(1)]);
-    evidence.hang.requests.push(request("b", spinning_thread("b", 1)));
+    evidence
+        .hang
+        .requests
+        .push(request("b", spinning_thread("b", 1)));
     assert_eq!(listed(&evidence), [Proof(1)]);
 }
 
@@ -121,51 +197,116 @@ fn a_spinning_thread_is_a_bystander_unless_a_client_has_waited_for_it() {
 fn a_slow_request_is_a_path_unless_it_has_ended_long_ago() {
     let of = |age| {
         let handler = chain("b", 1, Activity::Waits(Some(WaitKind::Event)));
-        let requests = vec![Request { age: Some(Duration::from_secs(age)), ..request("b", handler) }];
-        listed(&wrong_value(Hang { requests, ..Hang::default() }))
+        let requests = vec![Request {
+            age: Some(Duration::from_secs(age)),
+            ..request("b", handler)
+        }];
+        listed(&wrong_value(Hang {
+            requests,
+            ..Hang::default()
+        }))
     };
     assert_eq!([of(1), of(9)], [[Path(1)], [Aside(1)]]);
 }
 
 #[test]
 fn a_finished_tool_is_no_cause_of_a_stuck_request() {
-    let exits = vec![Exit { is_crash: false, ..crash("true", 1) }];
-    assert_eq!(listed(&Evidence { exits, ..time_out(long_poll()) }), [Path(70)]);
+    let exits = vec![Exit {
+        is_crash: false,
+        ..crash("true", 1)
+    }];
+    assert_eq!(
+        listed(&Evidence {
+            exits,
+            ..time_out(long_poll())
+        }),
+        [Path(70)]
+    );
 }
 
 #[test]
 fn a_missing_task_is_a_fact() {
-    let missing = Missing { node: NodeId::named("b"), counts: [0, 1], example: party("a", 1, Activity::Moves) };
-    let evidence = wrong_value(Hang { missing: vec![missing.clone()], ..slow_work() });
-    assert_eq!((listed(&evidence), rank(&evidence).cause.unwrap().missing), (vec![Aside(43)], Some(missing)));
+    let missing = Missing {
+        node: NodeId::named("b"),
+        counts: [0, 1],
+        example: party("a", 1, Activity::Moves),
+    };
+    let evidence = wrong_value(Hang {
+        missing: vec![missing.clone()],
+        ..slow_work()
+    });
+    assert_eq!(
+        (listed(&evidence), rank(&evidence).cause.unwrap().missing),
+        (vec![Aside(43)], Some(missing))
+    );
 }
 
 #[test]
 fn a_deadlock_outranks_the_call_that_waits_on_another_node() {
-    let mut evidence = time_out(Hang { cycles: vec![cycle("b", 1, None)], ..Hang::default() });
+    let mut evidence = time_out(Hang {
+        cycles: vec![cycle("b", 1, None)],
+        ..Hang::default()
+    });
     (evidence.calls, evidence.symptom.nodes) = (vec![call("a", 2)], vec![NodeId::named("a")]);
     assert_eq!(listed(&evidence), [Proof(1), Path(2)]);
 }
 
 #[test]
 fn a_call_outranks_a_cast_of_the_same_function() {
-    let calls = vec![Call { is_awaited: false, ..call("a", 1) }, call("b", 2)];
-    assert_eq!(listed(&Evidence { calls, ..time_out(Hang::default()) }), [Path(2)]);
+    let calls = vec![
+        Call {
+            is_awaited: false,
+            ..call("a", 1)
+        },
+        call("b", 2),
+    ];
+    assert_eq!(
+        listed(&Evidence {
+            calls,
+            ..time_out(Hang::default())
+        }),
+        [Path(2)]
+    );
 }
 
 #[test]
 fn a_followers_crash_outranks_the_error_of_its_leader() {
-    let symptom = Symptom { is_explained: true, nodes: vec![NodeId::named("a")], ..Symptom::default() };
-    let failed = Evidence { symptom, ..Evidence::default() };
-    assert_eq!(listed(&Evidence { exits: vec![crash("b", 1)], ..failed.clone() }), [Proof(1)]);
-    assert_eq!(listed(&Evidence { panics: vec![panic("b", 1, 0, Role::Original)], ..failed }), [Proof(1)]);
+    let symptom = Symptom {
+        is_explained: true,
+        nodes: vec![NodeId::named("a")],
+        ..Symptom::default()
+    };
+    let failed = Evidence {
+        symptom,
+        ..Evidence::default()
+    };
+    assert_eq!(
+        listed(&Evidence {
+            exits: vec![crash("b", 1)],
+            ..failed.clone()
+        }),
+        [Proof(1)]
+    );
+    assert_eq!(
+        listed(&Evidence {
+            panics: vec![panic("b", 1, 0, Role::Original)],
+            ..failed
+        }),
+        [Proof(1)]
+    );
 }
 
 #[test]
 fn a_crash_heads_the_failure_of_a_test_that_polls() {
-    let mut evidence = Evidence { exits: vec![crash("b", 1)], ..time_out(slow_work()) };
+    let mut evidence = Evidence {
+        exits: vec![crash("b", 1)],
+        ..time_out(slow_work())
+    };
     evidence.symptom.is_polling = true;
-    assert_eq!(rank(&evidence).cause.unwrap().head(), Some(&Finding::Exit(crash("b", 1))));
+    assert_eq!(
+        rank(&evidence).cause.unwrap().head(),
+        Some(&Finding::Exit(crash("b", 1)))
+    );
 }
 
 /// So a live test of healthy nodes needs to fail only with a time-out.
@@ -175,15 +316,39 @@ fn a_time_out_accuses_whatever_an_assertion_accuses() {
         Hang::default(),
         slow_work(),
         long_poll(),
-        Hang { stalls: vec![chain("a", 1, Activity::Spins)], ..Hang::default() },
-        Hang { stalls: vec![spinning_thread("a", 1)], ..Hang::default() },
-        Hang { cycles: vec![cycle("a", 1, None)], ..Hang::default() },
-        Hang { cycles: vec![cycle("a", 1, Some(WayOut::Timer))], ..Hang::default() },
+        Hang {
+            stalls: vec![chain("a", 1, Activity::Spins)],
+            ..Hang::default()
+        },
+        Hang {
+            stalls: vec![spinning_thread("a", 1)],
+            ..Hang::default()
+        },
+        Hang {
+            cycles: vec![cycle("a", 1, None)],
+            ..Hang::default()
+        },
+        Hang {
+            cycles: vec![cycle("a", 1, Some(WayOut::Timer))],
+            ..Hang::default()
+        },
     ];
     let events = [
-        Evidence { panics: vec![panic("a", 1, 0, Role::Original)], ..Evidence::default() },
-        Evidence { exits: vec![crash("a", 1)], ..Evidence::default() },
-        Evidence { exits: vec![Exit { is_crash: false, ..crash("a", 1) }], ..Evidence::default() },
+        Evidence {
+            panics: vec![panic("a", 1, 0, Role::Original)],
+            ..Evidence::default()
+        },
+        Evidence {
+            exits: vec![crash("a", 1)],
+            ..Evidence::default()
+        },
+        Evidence {
+            exits: vec![Exit {
+                is_crash: false,
+                ..crash("a", 1)
+            }],
+            ..Evidence::default()
+        },
     ];
     for mut evidence in hangs.map(wrong_value).into_iter().chain(events) {
         let is_listed = !listed(&evidence).is_empty();

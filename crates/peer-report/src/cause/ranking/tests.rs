@@ -9,16 +9,31 @@ use crate::facts::place::Place;
 /// Returns the class of the cause, and the source line of its leading finding.
 fn head(evidence: &Evidence) -> Option<(Class, u32)> {
     let cause = rank(evidence).cause?;
-    Some((cause.class(), cause.head().and_then(|head| Some(head.sites().first()?.1.line)).unwrap_or(0)))
+    Some((
+        cause.class(),
+        cause
+            .head()
+            .and_then(|head| Some(head.sites().first()?.1.line))
+            .unwrap_or(0),
+    ))
 }
 
 #[test]
 fn the_first_row_of_the_table_that_applies_is_the_cause() {
     let mut evidence = time_out(long_poll());
-    evidence.exits = vec![crash("b", 10), Exit { is_crash: false, ..crash("tool", 80) }];
+    evidence.exits = vec![
+        crash("b", 10),
+        Exit {
+            is_crash: false,
+            ..crash("tool", 80)
+        },
+    ];
     evidence.hang.stopped = vec![NodeId::named("c")];
     evidence.hang.cycles = vec![cycle("d", 30, None)];
-    evidence.hang.stalls = vec![chain("e", 60, Activity::Spins), chain("a", 40, Activity::BlocksRuntime)];
+    evidence.hang.stalls = vec![
+        chain("e", 60, Activity::Spins),
+        chain("a", 40, Activity::BlocksRuntime),
+    ];
     evidence.panics = vec![panic("f", 50, 60, Role::Original)];
     evidence.hang.suspects = vec![chain("g", 90, Activity::Waits(Some(WaitKind::FullChannel)))];
     type Remove = fn(&mut Evidence);
@@ -42,11 +57,36 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
 
 #[test]
 fn a_proof_needs_no_time_out_and_a_path_does() {
-    let of = |hang| head(&Evidence { hang, ..Evidence::default() });
-    assert_eq!(of(Hang { stalls: vec![chain("a", 1, Activity::Spins)], ..long_poll() }), Some((Class::Proof, 1)));
-    assert_eq!(of(Hang { cycles: vec![cycle("b", 2, None)], ..long_poll() }), Some((Class::Proof, 2)));
+    let of = |hang| {
+        head(&Evidence {
+            hang,
+            ..Evidence::default()
+        })
+    };
+    assert_eq!(
+        of(Hang {
+            stalls: vec![chain("a", 1, Activity::Spins)],
+            ..long_poll()
+        }),
+        Some((Class::Proof, 1))
+    );
+    assert_eq!(
+        of(Hang {
+            cycles: vec![cycle("b", 2, None)],
+            ..long_poll()
+        }),
+        Some((Class::Proof, 2))
+    );
     assert_eq!(of(long_poll()), None);
-    assert_eq!(rank(&Evidence { hang: long_poll(), ..Evidence::default() }).asides.len(), 1);
+    assert_eq!(
+        rank(&Evidence {
+            hang: long_poll(),
+            ..Evidence::default()
+        })
+        .asides
+        .len(),
+        1
+    );
 }
 
 #[test]
@@ -54,13 +94,22 @@ fn a_test_that_polls_waits_for_no_request() {
     let mut evidence = time_out(long_poll());
     evidence.symptom.is_polling = true;
     assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
-    evidence.exits = vec![Exit { is_crash: false, ..crash("tool", 80) }];
+    evidence.exits = vec![Exit {
+        is_crash: false,
+        ..crash("tool", 80)
+    }];
     assert_eq!(head(&evidence), Some((Class::Proof, 80)));
 }
 
 #[test]
 fn an_earlier_err_does_not_hide_the_exit_behind_a_lost_connection() {
-    let mut evidence = Evidence { exits: vec![Exit { is_crash: false, ..crash("b", 80) }], ..Evidence::default() };
+    let mut evidence = Evidence {
+        exits: vec![Exit {
+            is_crash: false,
+            ..crash("b", 80)
+        }],
+        ..Evidence::default()
+    };
     evidence.symptom.is_returned = true;
     assert_eq!(head(&evidence), None);
     evidence.symptom.is_lost_connection = true;
@@ -69,40 +118,98 @@ fn an_earlier_err_does_not_hide_the_exit_behind_a_lost_connection() {
 
 #[test]
 fn an_open_request_does_not_hide_where_the_test_waits() {
-    let paths = rank(&Evidence { place: Some(Place::of_reply("at t.rs:3".into())), ..time_out(long_poll()) })
-        .cause
-        .unwrap()
-        .paths;
+    let paths = rank(&Evidence {
+        place: Some(Place::of_reply("at t.rs:3".into())),
+        ..time_out(long_poll())
+    })
+    .cause
+    .unwrap()
+    .paths;
     let paths: Vec<_> = paths.into_iter().map(|path| path.finding).collect();
-    assert!(matches!(paths[..], [Finding::Request(_), Finding::Test(_)]), "{paths:?}");
+    assert!(
+        matches!(paths[..], [Finding::Request(_), Finding::Test(_)]),
+        "{paths:?}"
+    );
 }
 
 #[test]
 fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
     let class = |cycle, has_waited| {
-        let symptom = Symptom { has_waited, ..Symptom::default() };
-        head(&Evidence { symptom, ..time_out(Hang { cycles: vec![cycle], ..Hang::default() }) }).map(|(class, _)| class)
+        let symptom = Symptom {
+            has_waited,
+            ..Symptom::default()
+        };
+        head(&Evidence {
+            symptom,
+            ..time_out(Hang {
+                cycles: vec![cycle],
+                ..Hang::default()
+            })
+        })
+        .map(|(class, _)| class)
     };
-    let (timed, other) = (cycle("a", 1, Some(WayOut::Timer)), cycle("a", 1, Some(WayOut::Other)));
-    assert_eq!([class(timed.clone(), false), class(timed, true)], [None, Some(Class::Proof)]);
+    let (timed, other) = (
+        cycle("a", 1, Some(WayOut::Timer)),
+        cycle("a", 1, Some(WayOut::Other)),
+    );
+    assert_eq!(
+        [class(timed.clone(), false), class(timed, true)],
+        [None, Some(Class::Proof)]
+    );
     assert_eq!(class(other.clone(), true), Some(Class::Unknown));
-    assert_eq!(class(Cycle { holds_up_request: true, ..other }, false), Some(Class::Proof));
-    assert_eq!(class(Cycle { age: Some(Duration::ZERO), ..cycle("a", 1, None) }, true), Some(Class::Unknown));
+    assert_eq!(
+        class(
+            Cycle {
+                holds_up_request: true,
+                ..other
+            },
+            false
+        ),
+        Some(Class::Proof)
+    );
+    assert_eq!(
+        class(
+            Cycle {
+                age: Some(Duration::ZERO),
+                ..cycle("a", 1, None)
+            },
+            true
+        ),
+        Some(Class::Unknown)
+    );
 }
 
 #[test]
 fn equal_findings_are_counted() {
-    let panics = ["a", "b", "a", "c"].map(|node| panic(node, 1, 2, Role::Original)).to_vec();
-    let Diagnosis { cause, asides, .. } = rank(&Evidence { panics, ..Evidence::default() });
+    let panics = ["a", "b", "a", "c"]
+        .map(|node| panic(node, 1, 2, Role::Original))
+        .to_vec();
+    let Diagnosis { cause, asides, .. } = rank(&Evidence {
+        panics,
+        ..Evidence::default()
+    });
     let proofs = cause.unwrap().proofs;
-    assert_eq!((proofs.len(), &proofs[0].others[..], asides.len()), (1, &["b", "c"].map(NodeId::named)[..], 0));
+    assert_eq!(
+        (proofs.len(), &proofs[0].others[..], asides.len()),
+        (1, &["b", "c"].map(NodeId::named)[..], 0)
+    );
 }
 
 #[test]
 fn a_double_panic_is_the_first_one_however_long_the_abort_takes() {
-    let panics =
-        vec![panic("a", 1, 90, Role::Original), panic("a", 2, 9, Role::Original), panic("a", 3, 8, Role::InCleanup)];
-    assert_eq!(head(&Evidence { panics, exits: vec![crash("a", 4)], ..Evidence::default() }), Some((Class::Proof, 2)));
+    let panics = vec![
+        panic("a", 1, 90, Role::Original),
+        panic("a", 2, 9, Role::Original),
+        panic("a", 3, 8, Role::InCleanup),
+    ];
+    assert_eq!(
+        head(&Evidence {
+            panics,
+            exits: vec![crash("a", 4)],
+            ..Evidence::default()
+        }),
+        Some((Class::Proof, 2))
+    );
 }
 
 #[test]
@@ -118,19 +225,44 @@ fn a_crash_does_not_follow_from_an_old_panic() {
 
 #[test]
 fn a_panic_that_follows_from_another_or_that_the_test_expected_is_no_cause() {
-    let of = |panics: &[Panic]| rank(&Evidence { panics: panics.to_vec(), ..Evidence::default() });
-    let poisoned = of(&[panic("a", 1, 9, Role::Original), panic("a", 2, 0, Role::Consequence)]);
-    assert_eq!((poisoned.cause.unwrap().proofs.len(), poisoned.asides.len()), (1, 1));
+    let of = |panics: &[Panic]| {
+        rank(&Evidence {
+            panics: panics.to_vec(),
+            ..Evidence::default()
+        })
+    };
+    let poisoned = of(&[
+        panic("a", 1, 9, Role::Original),
+        panic("a", 2, 0, Role::Consequence),
+    ]);
+    assert_eq!(
+        (poisoned.cause.unwrap().proofs.len(), poisoned.asides.len()),
+        (1, 1)
+    );
     assert!(of(&[panic("a", 2, 0, Role::Consequence)]).cause.is_some());
     assert!(of(&[panic("a", 1, 0, Role::Past)]).cause.is_none());
 }
 
 #[test]
 fn a_cast_is_a_path_only_at_a_barrier() {
-    let (node, function, place, chain) =
-        (NodeId::named("a"), "serve".to_owned(), Place::of_reply("at kv.rs:5".into()), Chain::default());
-    let cast = Call { node, function, place, chain, is_awaited: false, is_named: false };
-    let mut evidence = Evidence { calls: vec![cast], ..time_out(Hang::default()) };
+    let (node, function, place, chain) = (
+        NodeId::named("a"),
+        "serve".to_owned(),
+        Place::of_reply("at kv.rs:5".into()),
+        Chain::default(),
+    );
+    let cast = Call {
+        node,
+        function,
+        place,
+        chain,
+        is_awaited: false,
+        is_named: false,
+    };
+    let mut evidence = Evidence {
+        calls: vec![cast],
+        ..time_out(Hang::default())
+    };
     assert_eq!(head(&evidence), None);
     evidence.symptom.is_barrier = true;
     assert_eq!(head(&evidence), Some((Class::Path, 5)));
@@ -138,8 +270,13 @@ fn a_cast_is_a_path_only_at_a_barrier() {
 
 #[test]
 fn an_unlinked_crash_is_the_cause_only_if_the_test_misses_a_server() {
-    let mut evidence =
-        Evidence { exits: vec![Exit { relation: Relation::Unlinked, ..crash("db", 1) }], ..Evidence::default() };
+    let mut evidence = Evidence {
+        exits: vec![Exit {
+            relation: Relation::Unlinked,
+            ..crash("db", 1)
+        }],
+        ..Evidence::default()
+    };
     assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
     evidence.symptom.is_lost_connection = true;
     assert_eq!(head(&evidence), Some((Class::Proof, 1)));
@@ -149,38 +286,92 @@ fn an_unlinked_crash_is_the_cause_only_if_the_test_misses_a_server() {
 
 #[test]
 fn a_stuck_request_precedes_an_unlinked_crash() {
-    let exits = vec![Exit { relation: Relation::Unlinked, ..crash("db", 1) }];
-    assert_eq!(head(&Evidence { exits: exits.clone(), ..time_out(Hang::default()) }), Some((Class::Proof, 1)));
-    let mut evidence = Evidence { exits, ..time_out(long_poll()) };
-    assert_eq!((head(&evidence).map(|it| it.0), rank(&evidence).asides.len()), (Some(Class::Path), 1));
+    let exits = vec![Exit {
+        relation: Relation::Unlinked,
+        ..crash("db", 1)
+    }];
+    assert_eq!(
+        head(&Evidence {
+            exits: exits.clone(),
+            ..time_out(Hang::default())
+        }),
+        Some((Class::Proof, 1))
+    );
+    let mut evidence = Evidence {
+        exits,
+        ..time_out(long_poll())
+    };
+    assert_eq!(
+        (head(&evidence).map(|it| it.0), rank(&evidence).asides.len()),
+        (Some(Class::Path), 1)
+    );
     evidence.symptom.is_polling = true;
     assert_eq!(head(&evidence), Some((Class::Proof, 1)));
 }
 
 #[test]
 fn a_spin_on_an_uninvolved_node_follows_the_failure() {
-    let hang = Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..Hang::default() };
-    let mut evidence = Evidence { hang, ..Evidence::default() };
-    assert_eq!(head(&evidence), Some((Class::Proof, 1)), "a task delays others");
+    let hang = Hang {
+        stalls: vec![chain("b", 1, Activity::Spins)],
+        ..Hang::default()
+    };
+    let mut evidence = Evidence {
+        hang,
+        ..Evidence::default()
+    };
+    assert_eq!(
+        head(&evidence),
+        Some((Class::Proof, 1)),
+        "a task delays others"
+    );
     evidence.symptom.nodes.push(NodeId::named("a"));
-    assert_eq!((head(&evidence), rank(&evidence).bystanders.len()), (None, 1), "the failure is about another node");
+    assert_eq!(
+        (head(&evidence), rank(&evidence).bystanders.len()),
+        (None, 1),
+        "the failure is about another node"
+    );
     evidence.symptom.nodes.clear();
     evidence.hang.stalls[0].parties[0].is_thread = true;
-    let Diagnosis { cause, bystanders, asides, .. } = rank(&evidence);
+    let Diagnosis {
+        cause,
+        bystanders,
+        asides,
+        ..
+    } = rank(&evidence);
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
     evidence.symptom.nodes.push(NodeId::named("b"));
-    assert_eq!((head(&evidence), rank(&evidence).bystanders.len()), (Some((Class::Proof, 1)), 0));
+    assert_eq!(
+        (head(&evidence), rank(&evidence).bystanders.len()),
+        (Some((Class::Proof, 1)), 0)
+    );
 }
 
 #[test]
 fn a_panic_before_many_replies_explains_a_time_out_but_no_wrong_result() {
-    let old = Panic { replies: 24, ..panic("a", 1, 12, Role::Original) };
-    let mut evidence = Evidence { panics: vec![old.clone()], ..Evidence::default() };
-    let Diagnosis { cause, bystanders, asides, .. } = rank(&evidence);
+    let old = Panic {
+        replies: 24,
+        ..panic("a", 1, 12, Role::Original)
+    };
+    let mut evidence = Evidence {
+        panics: vec![old.clone()],
+        ..Evidence::default()
+    };
+    let Diagnosis {
+        cause,
+        bystanders,
+        asides,
+        ..
+    } = rank(&evidence);
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
     evidence.panics.push(panic("a", 2, 0, Role::Consequence));
     assert_eq!(head(&evidence), Some((Class::Proof, 1)));
-    assert_eq!(head(&Evidence { panics: vec![old], ..time_out(Hang::default()) }), Some((Class::Proof, 1)));
+    assert_eq!(
+        head(&Evidence {
+            panics: vec![old],
+            ..time_out(Hang::default())
+        }),
+        Some((Class::Proof, 1))
+    );
 }
 
 #[test]
@@ -193,21 +384,40 @@ fn a_barrier_leads_to_the_missing_node() {
         is_awaited: true,
         is_named: true,
     };
-    let barrier = Some(MissedBarrier { name: "go".to_owned(), missing: vec![NodeId::named("b")] });
-    let mut evidence = Evidence { barrier, calls: vec![call("a", 1), call("b", 2)], ..time_out(Hang::default()) };
+    let barrier = Some(MissedBarrier {
+        name: "go".to_owned(),
+        missing: vec![NodeId::named("b")],
+    });
+    let mut evidence = Evidence {
+        barrier,
+        calls: vec![call("a", 1), call("b", 2)],
+        ..time_out(Hang::default())
+    };
     assert_eq!(head(&evidence), Some((Class::Path, 2)));
     evidence.calls.pop();
     let cause = rank(&evidence).cause.unwrap();
-    assert_eq!((cause.node(), cause.candidates.len()), (Some(&NodeId::named("b")), 0));
+    assert_eq!(
+        (cause.node(), cause.candidates.len()),
+        (Some(&NodeId::named("b")), 0)
+    );
 }
 
 #[test]
 fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
-    let missing =
-        |(node, at)| Missing { node: NodeId::named(node), counts: [0, 1], example: party("a", at, Activity::Moves) };
+    let missing = |(node, at)| Missing {
+        node: NodeId::named(node),
+        counts: [0, 1],
+        example: party("a", at, Activity::Moves),
+    };
     let lacks = |all: &[(&'static str, u32)]| {
-        let hang = Hang { missing: all.iter().copied().map(missing).collect(), ..Hang::default() };
-        rank(&time_out(hang)).cause.and_then(|cause| cause.missing).map(|it| it.node.name.to_string())
+        let hang = Hang {
+            missing: all.iter().copied().map(missing).collect(),
+            ..Hang::default()
+        };
+        rank(&time_out(hang))
+            .cause
+            .and_then(|cause| cause.missing)
+            .map(|it| it.node.name.to_string())
     };
     assert_eq!(lacks(&[("b", 1), ("b", 2)]), None);
     assert_eq!(lacks(&[("b", 1), ("b", 2), ("c", 3)]).as_deref(), Some("c"));
@@ -216,14 +426,24 @@ fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
 #[test]
 fn threads_at_one_lock_are_listed_once_as_its_holders() {
     let blocked = |at| party("a", at, Activity::BlocksRuntime);
-    let waits =
-        |at, others: [u32; 2]| Chain { parties: vec![blocked(at)], end: End::AnyOf(others.map(blocked).into()) };
+    let waits = |at, others: [u32; 2]| Chain {
+        parties: vec![blocked(at)],
+        end: End::AnyOf(others.map(blocked).into()),
+    };
     let lists = |second| {
         let mut through_a_task = waits(20, [10, 30]);
-        through_a_task.parties.insert(0, party("a", 40, Activity::Waits(Some(WaitKind::Join))));
+        through_a_task
+            .parties
+            .insert(0, party("a", 40, Activity::Waits(Some(WaitKind::Join))));
         let stalls = vec![waits(10, [20, 30]), waits(20, second)];
-        let evidence = time_out(Hang { stalls, requests: vec![request("a", through_a_task)], ..Hang::default() });
-        crate::render::findings::block(&rank(&evidence).cause.unwrap()).matches("holder is unknown").count()
+        let evidence = time_out(Hang {
+            stalls,
+            requests: vec![request("a", through_a_task)],
+            ..Hang::default()
+        });
+        crate::render::findings::block(&rank(&evidence).cause.unwrap())
+            .matches("holder is unknown")
+            .count()
     };
     assert_eq!(lists([10, 30]), 1);
     assert_eq!(lists([10, 50]), 2, "a list with a new thread stays");
@@ -242,23 +462,60 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
         is_expected: false,
     };
     let leads = |lost: &LostError, panics: &[Panic]| {
-        let evidence =
-            Evidence { lost_errors: vec![lost.clone()], panics: panics.to_vec(), ..time_out(Hang::default()) };
+        let evidence = Evidence {
+            lost_errors: vec![lost.clone()],
+            panics: panics.to_vec(),
+            ..time_out(Hang::default())
+        };
         let Diagnosis { cause, asides, .. } = rank(&evidence);
         let proofs = cause.unwrap_or_default().proofs;
         let is_it = |it: &Counted| it.finding == Finding::LostError(lost.clone());
-        assert_eq!(proofs.iter().chain(&asides).filter(|it| is_it(it)).count(), 1);
+        assert_eq!(
+            proofs.iter().chain(&asides).filter(|it| is_it(it)).count(),
+            1
+        );
         proofs.first().is_some_and(is_it)
     };
 
     let wrong_result = Evidence::default();
     assert!(is_lost_cause(&wrong_result, &lost));
-    assert!(!is_lost_cause(&wrong_result, &LostError { is_shared: true, ..lost.clone() }));
-    assert!(!is_lost_cause(&wrong_result, &LostError { replies: MANY_REPLIES, ..lost.clone() }));
+    assert!(!is_lost_cause(
+        &wrong_result,
+        &LostError {
+            is_shared: true,
+            ..lost.clone()
+        }
+    ));
+    assert!(!is_lost_cause(
+        &wrong_result,
+        &LostError {
+            replies: MANY_REPLIES,
+            ..lost.clone()
+        }
+    ));
 
     assert!(leads(&lost, &[panic("b", 1, 4, Role::Original)]));
     assert!(!leads(&lost, &[panic("b", 1, 6, Role::Original)]));
-    assert!(!leads(&LostError { is_expected: true, ..lost.clone() }, &[]));
-    assert!(!leads(&LostError { is_certain: false, ..lost.clone() }, &[]));
-    assert!(leads(&LostError { is_certain: false, is_panic: true, ..lost }, &[]));
+    assert!(!leads(
+        &LostError {
+            is_expected: true,
+            ..lost.clone()
+        },
+        &[]
+    ));
+    assert!(!leads(
+        &LostError {
+            is_certain: false,
+            ..lost.clone()
+        },
+        &[]
+    ));
+    assert!(leads(
+        &LostError {
+            is_certain: false,
+            is_panic: true,
+            ..lost
+        },
+        &[]
+    ));
 }

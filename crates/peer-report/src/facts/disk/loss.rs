@@ -75,7 +75,13 @@ impl PowerLoss {
     #[doc(hidden)]
     pub fn new(mut files: Vec<FileLoss>, had_files: bool) -> Self {
         sort::by_key(&mut files, |file| (file.path.clone(), file.change.clone()));
-        Self { files, exempt: Vec::new(), had_files, has_synced: false, tear: None }
+        Self {
+            files,
+            exempt: Vec::new(),
+            had_files,
+            has_synced: false,
+            tear: None,
+        }
     }
 
     /// Returns the total number of bytes lost in all files.
@@ -109,20 +115,32 @@ impl PowerLoss {
     /// Whether the power loss was torn, and had an unsynced change to keep or lose.
     #[doc(hidden)]
     pub fn has_torn(&self) -> bool {
-        self.tear.as_ref().is_some_and(|(_, account)| account.is_some())
+        self.tear
+            .as_ref()
+            .is_some_and(|(_, account)| account.is_some())
     }
 
     #[doc(hidden)]
     pub fn summary(&self) -> String {
-        let torn = self.seed().map(|seed| format!("torn with seed {seed}, ")).unwrap_or_default();
+        let torn = self
+            .seed()
+            .map(|seed| format!("torn with seed {seed}, "))
+            .unwrap_or_default();
         torn + &match self.files.len() as u64 {
             0 if self.has_torn() => "all unsynced changes were kept".to_owned(),
             0 if !self.had_files => "the node has no file in its directory".to_owned(),
             0 if !self.exempt.is_empty() => {
-                format!("nothing lost, {} not tested", count(self.exempt.len() as u64, "file"))
+                format!(
+                    "nothing lost, {} not tested",
+                    count(self.exempt.len() as u64, "file")
+                )
             }
             0 => "everything was synced".to_owned(),
-            files => format!("{} changed, {} lost", count(files, "file"), count(self.bytes(), "byte")),
+            files => format!(
+                "{} changed, {} lost",
+                count(files, "file"),
+                count(self.bytes(), "byte")
+            ),
         }
     }
 }
@@ -142,11 +160,18 @@ impl FileLoss {
 impl fmt::Display for PowerLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "power loss: {}", self.summary())?;
-        self.files.iter().try_for_each(|file| write!(f, "\n  {file}"))?;
-        self.exempt.iter().try_for_each(|path| write!(f, "\n  {path:?} was not tested (it has synchronous writes)"))?;
+        self.files
+            .iter()
+            .try_for_each(|file| write!(f, "\n  {file}"))?;
+        self.exempt.iter().try_for_each(|path| {
+            write!(f, "\n  {path:?} was not tested (it has synchronous writes)")
+        })?;
         match &self.tear {
             Some((_, Some(account))) => {
-                write!(f, "\nthe unsynced changes, in pages of 4096 bytes:{account}")
+                write!(
+                    f,
+                    "\nthe unsynced changes, in pages of 4096 bytes:{account}"
+                )
             }
             _ => Ok(()),
         }
@@ -156,16 +181,26 @@ impl fmt::Display for PowerLoss {
 impl fmt::Display for FileLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lost = (self.bytes > 0).then(|| format!("lost {}", count(self.bytes, "byte")));
-        let regained = (self.truncated > 0).then(|| format!("regained {}", count(self.truncated, "truncated byte")));
+        let regained = (self.truncated > 0)
+            .then(|| format!("regained {}", count(self.truncated, "truncated byte")));
         let name = match &self.change {
             NameChange::None => None,
             NameChange::Removed => Some("is gone (its name was not synced)".to_owned()),
             NameChange::Renamed(to) => Some(format!("is {to:?} again (the rename was not synced)")),
             NameChange::Restored => Some("is back (its removal was not synced)".to_owned()),
         };
-        write!(f, "{:?} {}", self.path, Vec::from_iter([lost, regained, name].into_iter().flatten()).join(" and "))?;
+        write!(
+            f,
+            "{:?} {}",
+            self.path,
+            Vec::from_iter([lost, regained, name].into_iter().flatten()).join(" and ")
+        )?;
         if !self.dropped_pages.is_empty() {
-            write!(f, "; a failed sync had dropped {}", pages(&self.dropped_pages))?;
+            write!(
+                f,
+                "; a failed sync had dropped {}",
+                pages(&self.dropped_pages)
+            )?;
         }
         if self.has_range_sync && self.bytes > 0 {
             write!(f, "; {RANGE_SYNC}")?;

@@ -2,7 +2,13 @@
 //! cause.
 
 /// Errors that follow from an earlier panic in the same process.
-const CONSEQUENCES: [&str; 5] = ["PoisonError", "poisoned", "SendError", "RecvError", "JoinError"];
+const CONSEQUENCES: [&str; 5] = [
+    "PoisonError",
+    "poisoned",
+    "SendError",
+    "RecvError",
+    "JoinError",
+];
 
 /// The phrases with which clients report that they have no connection to the server.
 const LOST_CONNECTION: [&str; 11] = [
@@ -36,5 +42,6 @@ pub fn is_poisoned_lock(text: &str) -> bool {
 /// Whether `text` mentions `name`, which may also be a source location. A match does not count if a letter or a digit
 /// follows it.
 pub fn mentions(text: &str, name: &str) -> bool {
-    text.match_indices(name).any(|(at, _)| !text[at + name.len()..].starts_with(char::is_alphanumeric))
+    text.match_indices(name)
+        .any(|(at, _)| !text[at + name.len()..].starts_with(char::is_alphanumeric))
 }

@@ -11,13 +11,33 @@ use crate::foreign::fields::{Token, Tokens, field};
 /// The maximum number of words in a header, not counting fields.
 const HEADER: usize = 16;
 
-const LEVEL_FIELDS: [&str; 8] = ["level", "lvl", "severity", "levelname", "log.level", "@level", "error_severity", "s"];
+const LEVEL_FIELDS: [&str; 8] = [
+    "level",
+    "lvl",
+    "severity",
+    "levelname",
+    "log.level",
+    "@level",
+    "error_severity",
+    "s",
+];
 const MESSAGE_FIELDS: [&str; 4] = ["message", "msg", "@message", "event"];
 const ERROR_FIELDS: [&str; 2] = ["error", "err"];
 
 /// The fields that a report leaves out, because they say when or where a line was written.
-const HEADER_FIELDS: [&str; 11] =
-    ["time", "timestamp", "@timestamp", "ts", "asctime", "$date", "target", "caller", "hostname", "pid", "v"];
+const HEADER_FIELDS: [&str; 11] = [
+    "time",
+    "timestamp",
+    "@timestamp",
+    "ts",
+    "asctime",
+    "$date",
+    "target",
+    "caller",
+    "hostname",
+    "pid",
+    "v",
+];
 
 /// The level that a logger has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,13 +59,15 @@ impl Written {
         upper.copy_from_slice(name.as_bytes());
         upper.make_ascii_uppercase();
         match &*upper {
-            b"ERROR" | b"ERRO" | b"EROR" | b"ERR" | b"FATAL" | b"FATA" | b"FTL" | b"PANIC" | b"DPANIC" | b"SEVERE"
-            | b"CRITICAL" | b"CRIT" | b"ALERT" | b"EMERG" => Some(Self::Error),
+            b"ERROR" | b"ERRO" | b"EROR" | b"ERR" | b"FATAL" | b"FATA" | b"FTL" | b"PANIC"
+            | b"DPANIC" | b"SEVERE" | b"CRITICAL" | b"CRIT" | b"ALERT" | b"EMERG" => {
+                Some(Self::Error)
+            }
             b"WARNING" | b"WARN" | b"WRN" => Some(Self::Warning),
             b"LOG" => Some(Self::WarningOrInfo),
-            b"INFO" | b"INF" | b"INFORMATION" | b"NOTICE" | b"NOTE" | b"DEBUG" | b"DEBU" | b"DEBG" | b"DBUG"
-            | b"DBG" | b"TRACE" | b"TRCE" | b"TRC" | b"FINE" | b"DETAIL" | b"HINT" | b"STATEMENT" | b"CONTEXT"
-            | b"QUERY" => Some(Self::Info),
+            b"INFO" | b"INF" | b"INFORMATION" | b"NOTICE" | b"NOTE" | b"DEBUG" | b"DEBU"
+            | b"DEBG" | b"DBUG" | b"DBG" | b"TRACE" | b"TRCE" | b"TRC" | b"FINE" | b"DETAIL"
+            | b"HINT" | b"STATEMENT" | b"CONTEXT" | b"QUERY" => Some(Self::Info),
             _ => None,
         }
     }
@@ -71,7 +93,15 @@ impl Written {
     }
 
     /// Parses a word that is set apart as a level. Also returns how many bytes of the word belong to the message.
-    fn of_word(Token { text, before, after, is_in_brackets, .. }: Token<'_>) -> Option<(Self, usize)> {
+    fn of_word(
+        Token {
+            text,
+            before,
+            after,
+            is_in_brackets,
+            ..
+        }: Token<'_>,
+    ) -> Option<(Self, usize)> {
         // Erlang writes `=ERROR REPORT====`.
         let bare = text.trim_start_matches('=');
         // Python's formats may join their parts with colons, as in `10:00:00,123:kv:ERROR:no quorum`.
@@ -79,12 +109,20 @@ impl Written {
             let name = rest.split_once(':').map_or("", |(name, _)| name);
             name.bytes().all(|byte| byte.is_ascii_uppercase()) && Self::named(name).is_some()
         };
-        let parts =
-            bare.match_indices(':').filter(|(at, _)| !bare[..*at].ends_with(':')).map(|(at, _)| &bare[at + 1..]);
-        let bare = [bare].into_iter().chain(parts).find(is_level).unwrap_or(bare);
+        let parts = bare
+            .match_indices(':')
+            .filter(|(at, _)| !bare[..*at].ends_with(':'))
+            .map(|(at, _)| &bare[at + 1..]);
+        let bare = [bare]
+            .into_iter()
+            .chain(parts)
+            .find(is_level)
+            .unwrap_or(bare);
         let (name, rest) = bare.split_at(bare.bytes().take_while(u8::is_ascii_alphabetic).count());
-        let follows_time = || !is_in_brackets && before.trim_end().ends_with(|c: char| c.is_ascii_digit());
-        let is_date = || matches!(rest.len(), 4 | 8) && rest.bytes().all(|byte| byte.is_ascii_digit());
+        let follows_time =
+            || !is_in_brackets && before.trim_end().ends_with(|c: char| c.is_ascii_digit());
+        let is_date =
+            || matches!(rest.len(), 4 | 8) && rest.bytes().all(|byte| byte.is_ascii_digit());
         match name.len() {
             0 if text == "#" && follows_time() => Some((Self::ErrorOrWarning, 0)),
             0 if text == "*" && follows_time() => Some((Self::Info, 0)),
@@ -94,9 +132,11 @@ impl Written {
             }
             _ => {
                 let is_upper = name.bytes().all(|byte| byte.is_ascii_uppercase());
-                let is_column = after.starts_with('\t') || is_in_brackets && after.trim_start().starts_with([']', '>']);
-                let is_apart =
-                    rest == ":" || is_upper && rest.starts_with(':') || rest.is_empty() && (is_upper || is_column);
+                let is_column = after.starts_with('\t')
+                    || is_in_brackets && after.trim_start().starts_with([']', '>']);
+                let is_apart = rest == ":"
+                    || is_upper && rest.starts_with(':')
+                    || rest.is_empty() && (is_upper || is_column);
                 Some((Self::named(name).filter(|_| is_apart)?, rest.len()))
             }
         }
@@ -115,7 +155,11 @@ pub(super) struct LogEntry<'a> {
 impl<'a> LogEntry<'a> {
     pub(super) fn of(line: &'a str) -> Self {
         if is_continuation(line) {
-            return Self { level: Some(Written::Info), message: line, error: None };
+            return Self {
+                level: Some(Written::Info),
+                message: line,
+                error: None,
+            };
         }
         let (mut words, mut has_number, mut has_name) = (0, false, false);
         for token in Tokens::of(line) {
@@ -127,22 +171,39 @@ impl<'a> LogEntry<'a> {
             }
             if let Some((level, kept)) = Written::of_word(token) {
                 let message = after_header(token, &line[line.len() - token.after.len() - kept..]);
-                return Self { level: Some(level), message, error: None };
+                return Self {
+                    level: Some(level),
+                    message,
+                    error: None,
+                };
             }
             words += 1;
             has_number |= token.text.bytes().any(|byte| byte.is_ascii_digit());
             // After a time or a process id, one ordinary word may be the name of the logger.
-            let is_header = is_label(token, has_number) || has_number && !std::mem::replace(&mut has_name, true);
+            let is_header = is_label(token, has_number)
+                || has_number && !std::mem::replace(&mut has_name, true);
             if !is_json(line) && (!is_header || words == HEADER) {
                 break;
             }
         }
-        Self { level: is_json(line).then_some(Written::Info), message: without_time(line), error: None }
+        Self {
+            level: is_json(line).then_some(Written::Info),
+            message: without_time(line),
+            error: None,
+        }
     }
 
     fn structured(line: &'a str, level: Written) -> Self {
-        let first = |names: &[&str]| names.iter().find_map(|name| field(line, name).filter(|it| !it.is_empty()));
-        Self { level: Some(level), message: first(&MESSAGE_FIELDS).unwrap_or(line), error: first(&ERROR_FIELDS) }
+        let first = |names: &[&str]| {
+            names
+                .iter()
+                .find_map(|name| field(line, name).filter(|it| !it.is_empty()))
+        };
+        Self {
+            level: Some(level),
+            message: first(&MESSAGE_FIELDS).unwrap_or(line),
+            error: first(&ERROR_FIELDS),
+        }
     }
 }
 
@@ -150,19 +211,26 @@ impl<'a> LogEntry<'a> {
 /// pads its level names with leading spaces.
 pub(super) fn is_continuation(line: &str) -> bool {
     line.starts_with([' ', '\t'])
-        && !line.trim_start().starts_with(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit())
+        && !line
+            .trim_start()
+            .starts_with(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit())
 }
 
 pub(super) fn structured(line: &str) -> Option<(String, String)> {
     Tokens::of(line).next()?.name?;
     let mut fields = Vec::from_iter(Tokens::of(line).filter(|token| !token.text.is_empty()));
     let mut take = |names: &[&str]| {
-        let at = names.iter().find_map(|name| fields.iter().position(|field| field.name == Some(name)))?;
+        let at = names
+            .iter()
+            .find_map(|name| fields.iter().position(|field| field.name == Some(name)))?;
         Some(fields.remove(at).text)
     };
     let (level, mut text) = (take(&LEVEL_FIELDS)?, take(&MESSAGE_FIELDS)?.to_owned());
     text.extend(take(&ERROR_FIELDS).map(|error| format!(": {error}")));
-    for Token { name, text: value, .. } in fields {
+    for Token {
+        name, text: value, ..
+    } in fields
+    {
         match name {
             Some(name) if HEADER_FIELDS.contains(&name) => {}
             Some(name) => text.extend([" ", name, "=", value]),
@@ -177,20 +245,39 @@ fn is_json(line: &str) -> bool {
 }
 
 /// Whether a word looks like part of a header. Examples are a time, `[main]`, `kv:`, `-`, a month and a time zone.
-fn is_label(Token { text, after, is_in_brackets, .. }: Token<'_>, follows_number: bool) -> bool {
-    let is_beside_number = follows_number || after.trim_start().starts_with(|c: char| c.is_ascii_digit());
-    let is_abbreviation =
-        is_beside_number && text.len() <= "CEST".len() && text.starts_with(|c: char| c.is_ascii_uppercase());
+fn is_label(
+    Token {
+        text,
+        after,
+        is_in_brackets,
+        ..
+    }: Token<'_>,
+    follows_number: bool,
+) -> bool {
+    let is_beside_number =
+        follows_number || after.trim_start().starts_with(|c: char| c.is_ascii_digit());
+    let is_abbreviation = is_beside_number
+        && text.len() <= "CEST".len()
+        && text.starts_with(|c: char| c.is_ascii_uppercase());
     let has_digit = text.bytes().any(|byte| byte.is_ascii_digit());
-    let is_column = [" - ", " | ", " : "].iter().any(|separator| after.starts_with(separator));
-    is_in_brackets || has_digit || is_abbreviation || is_column || text.starts_with('-') || text.ends_with(':')
+    let is_column = [" - ", " | ", " : "]
+        .iter()
+        .any(|separator| after.starts_with(separator));
+    is_in_brackets
+        || has_digit
+        || is_abbreviation
+        || is_column
+        || text.starts_with('-')
+        || text.ends_with(':')
 }
 
 /// Removes the date and the time from the beginning of a line.
 pub fn without_time(line: &str) -> &str {
     let is_stamp = |word: &str| {
         word.matches([':', '-', '/']).count() > 1
-            && word.bytes().all(|byte| byte.is_ascii_digit() || b"-/:.,+TZ[]".contains(&byte))
+            && word
+                .bytes()
+                .all(|byte| byte.is_ascii_digit() || b"-/:.,+TZ[]".contains(&byte))
             && word.starts_with('[') == word.ends_with(']')
     };
     match line.split_once([' ', '\t']) {
@@ -200,7 +287,10 @@ pub fn without_time(line: &str) -> &str {
                 .split_once([' ', '\t'])
                 .filter(|(time, _)| is_stamp(time))
                 .map_or(rest, |(_, rest)| rest.trim_start());
-            ["UTC ", "GMT "].iter().find_map(|zone| rest.strip_prefix(zone)).unwrap_or(rest)
+            ["UTC ", "GMT "]
+                .iter()
+                .find_map(|zone| rest.strip_prefix(zone))
+                .unwrap_or(rest)
         }
         _ => line,
     }
@@ -210,6 +300,9 @@ pub fn without_time(line: &str) -> &str {
 fn after_header<'a>(level: Token<'_>, text: &'a str) -> &'a str {
     // The header of glog ends with a bracket that it has not opened.
     let is_open = level.is_in_brackets || level.text.ends_with(|c: char| c.is_ascii_digit());
-    let text = text.split_once([']', '>', ')']).filter(|_| is_open).map_or(text, |(_, text)| text);
+    let text = text
+        .split_once([']', '>', ')'])
+        .filter(|_| is_open)
+        .map_or(text, |(_, text)| text);
     text.trim_start_matches([' ', '\t', ':', '|', '-'])
 }

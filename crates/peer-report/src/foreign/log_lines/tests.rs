@@ -5,30 +5,63 @@ use super::*;
 /// Log lines that report an error, each with the message that should be extracted.
 const ERRORS: &[(&str, &str)] = &[
     // tracing and env_logger
-    ("2026-12-26T13:20:20.123456Z ERROR kv::net: no quorum", "kv::net: no quorum"),
+    (
+        "2026-12-26T13:20:20.123456Z ERROR kv::net: no quorum",
+        "kv::net: no quorum",
+    ),
     (
         "\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m \x1b[2mkv\x1b[0m\x1b[2m:\x1b[0m no quorum",
         "kv: no quorum",
     ),
-    ("[2026-12-26T13:20:20Z \x1b[1m\x1b[31mERROR\x1b[0m kv::net] no quorum", "no quorum"),
+    (
+        "[2026-12-26T13:20:20Z \x1b[1m\x1b[31mERROR\x1b[0m kv::net] no quorum",
+        "no quorum",
+    ),
     ("ERROR no INFO from [::1]:7000", "no INFO from [::1]:7000"),
-    (" WARN kv: accept: Too many open files (os error 24)", "kv: accept: Too many open files (os error 24)"),
+    (
+        " WARN kv: accept: Too many open files (os error 24)",
+        "kv: accept: Too many open files (os error 24)",
+    ),
     // JSON and logfmt
-    (r#"{"timestamp":"13:20","level":"ERROR","fields":{"message":"no quorum"},"target":"kv"}"#, "no quorum"),
-    (r#"{"msg": "bad \"level\": 7", "severity": "error"}"#, r#"bad \"level\": 7"#),
-    (r#"{"level":50,"time":1798291913000,"msg":"no quorum"}"#, "no quorum"),
-    (r#"time="2026-12-26 13:20:20" level=error msg="no quorum" err=EOF"#, "no quorum: EOF"),
-    (r#"{"msg":"compaction of level=3 failed","level":"ERRO"}"#, "compaction of level=3 failed"),
+    (
+        r#"{"timestamp":"13:20","level":"ERROR","fields":{"message":"no quorum"},"target":"kv"}"#,
+        "no quorum",
+    ),
+    (
+        r#"{"msg": "bad \"level\": 7", "severity": "error"}"#,
+        r#"bad \"level\": 7"#,
+    ),
+    (
+        r#"{"level":50,"time":1798291913000,"msg":"no quorum"}"#,
+        "no quorum",
+    ),
+    (
+        r#"time="2026-12-26 13:20:20" level=error msg="no quorum" err=EOF"#,
+        "no quorum: EOF",
+    ),
+    (
+        r#"{"msg":"compaction of level=3 failed","level":"ERRO"}"#,
+        "compaction of level=3 failed",
+    ),
     // glog, zap and nginx
-    ("E1226 13:20:20.123456    4711 raft.cc:7] no quorum", "no quorum"),
+    (
+        "E1226 13:20:20.123456    4711 raft.cc:7] no quorum",
+        "no quorum",
+    ),
     ("2026-12-26T13:20:20.123Z\terror\tno quorum", "no quorum"),
-    ("2026/12/26 13:20:20 [emerg] 7#7: bind() failed", "7#7: bind() failed"),
+    (
+        "2026/12/26 13:20:20 [emerg] 7#7: bind() failed",
+        "7#7: bind() failed",
+    ),
     // PostgreSQL
     (
         r#"2026-12-26 13:31:59.611 UTC [704] FATAL:  database "nodb" does not exist"#,
         r#"database "nodb" does not exist"#,
     ),
-    ("2026-12-26 13:31:59.579 CEST [696] me@kv ERROR:  deadlock detected", "deadlock detected"),
+    (
+        "2026-12-26 13:31:59.579 CEST [696] me@kv ERROR:  deadlock detected",
+        "deadlock detected",
+    ),
     (
         "2026-12-26 13:31:59.579 UTC [590] LOG:  could not fork: Cannot allocate memory",
         "could not fork: Cannot allocate memory",
@@ -51,35 +84,77 @@ const ERRORS: &[(&str, &str)] = &[
         r#"{"level":"fatal","ts":"2026-12-26T13:31:51.492Z","caller":"etcdmain/etcd.go:271","msg":"discovery failed","error":"bind: address already in use"}"#,
         "discovery failed: bind: address already in use",
     ),
-    ("2026-12-26 13:31:51.531990 C | etcdmain: no quorum", "etcdmain: no quorum"),
+    (
+        "2026-12-26 13:31:51.531990 C | etcdmain: no quorum",
+        "etcdmain: no quorum",
+    ),
     // Python
     ("ERROR:root:no quorum", "root:no quorum"),
-    ("2026-12-26 13:20:20,123 - server - CRITICAL - no quorum", "no quorum"),
+    (
+        "2026-12-26 13:20:20,123 - server - CRITICAL - no quorum",
+        "no quorum",
+    ),
     ("kv.store - ERROR - no quorum", "no quorum"),
     ("MainThread | kv | ERROR | no quorum", "no quorum"),
     ("10:00:00,123:ERROR:no quorum", "no quorum"),
-    ("2026-12-26 10:00:00,123:kv.store:ERROR:no quorum", "no quorum"),
+    (
+        "2026-12-26 10:00:00,123:kv.store:ERROR:no quorum",
+        "no quorum",
+    ),
     ("KeyError: 'rows'", "KeyError: 'rows'"),
     // Java
-    ("13:20:20.123 [main] ERROR org.kv.Server - no quorum", "org.kv.Server - no quorum"),
-    ("13:20:20.123 [Netty Server IO thread #1] ERROR org.kv.Server - no quorum", "org.kv.Server - no quorum"),
+    (
+        "13:20:20.123 [main] ERROR org.kv.Server - no quorum",
+        "org.kv.Server - no quorum",
+    ),
+    (
+        "13:20:20.123 [Netty Server IO thread #1] ERROR org.kv.Server - no quorum",
+        "org.kv.Server - no quorum",
+    ),
     ("[2026-12-26][13:20:20][kv][ERROR] no quorum", "no quorum"),
     ("2026.12.26 13:20:20.1 [ 7 ] <Error> no quorum", "no quorum"),
     ("SEVERE: no quorum", "no quorum"),
-    ("Error: Could not find or load main class Nope", "Could not find or load main class Nope"),
-    ("Caused by: java.lang.ClassNotFoundException: Nope", "Caused by: java.lang.ClassNotFoundException: Nope"),
-    (r#"Exception in thread "main" java.io.EOFException"#, r#"Exception in thread "main" java.io.EOFException"#),
+    (
+        "Error: Could not find or load main class Nope",
+        "Could not find or load main class Nope",
+    ),
+    (
+        "Caused by: java.lang.ClassNotFoundException: Nope",
+        "Caused by: java.lang.ClassNotFoundException: Nope",
+    ),
+    (
+        r#"Exception in thread "main" java.io.EOFException"#,
+        r#"Exception in thread "main" java.io.EOFException"#,
+    ),
     // Go
-    (r#"time=2026-12-26T10:00:00Z level=ERROR+4 msg="no quorum""#, "no quorum"),
-    ("panic: runtime error: index out of range [5]", "runtime error: index out of range [5]"),
-    ("fatal error: concurrent map writes", "fatal error: concurrent map writes"),
-    ("2026/12/26 13:20:20 accept tcp [::]:80: too many open files", "accept tcp [::]:80: too many open files"),
+    (
+        r#"time=2026-12-26T10:00:00Z level=ERROR+4 msg="no quorum""#,
+        "no quorum",
+    ),
+    (
+        "panic: runtime error: index out of range [5]",
+        "runtime error: index out of range [5]",
+    ),
+    (
+        "fatal error: concurrent map writes",
+        "fatal error: concurrent map writes",
+    ),
+    (
+        "2026/12/26 13:20:20 accept tcp [::]:80: too many open files",
+        "accept tcp [::]:80: too many open files",
+    ),
     // No logger
     ("** (RuntimeError) no quorum", "** (RuntimeError) no quorum"),
     ("error: no such option", "no such option"),
     ("kv: error: no such option", "no such option"),
-    ("accept failed: Too many open files (os error 24)", "accept failed: Too many open files (os error 24)"),
-    ("replication failed: no quorum", "replication failed: no quorum"),
+    (
+        "accept failed: Too many open files (os error 24)",
+        "accept failed: Too many open files (os error 24)",
+    ),
+    (
+        "replication failed: no quorum",
+        "replication failed: no quorum",
+    ),
     ("ERROR", "ERROR"),
 ];
 
@@ -121,23 +196,49 @@ const OTHERS: &[&str] = &[
 ];
 
 const WARNINGS: &[(&str, &str)] = &[
-    (" WARN kv: failed to reach 127.0.0.1:7001", "kv: failed to reach 127.0.0.1:7001"),
+    (
+        " WARN kv: failed to reach 127.0.0.1:7001",
+        "kv: failed to reach 127.0.0.1:7001",
+    ),
     ("WARNING:root:error rate is high", "root:error rate is high"),
     ("[2026-12-26T13:20:20Z WARN  kv] slow disk", "slow disk"),
-    ("[4711] 2026/12/26 13:20:20.123456 [WRN] slow disk", "slow disk"),
+    (
+        "[4711] 2026/12/26 13:20:20.123456 [WRN] slow disk",
+        "slow disk",
+    ),
     ("2026-12-26 13:20:20 0 [Warning] slow disk", "slow disk"),
-    ("W1226 13:20:20.123456    4711 raft.cc:7] slow disk", "slow disk"),
-    ("Dec 26 13:20:20.123 WARN slow disk, took: 7", "slow disk, took: 7"),
+    (
+        "W1226 13:20:20.123456    4711 raft.cc:7] slow disk",
+        "slow disk",
+    ),
+    (
+        "Dec 26 13:20:20.123 WARN slow disk, took: 7",
+        "slow disk, took: 7",
+    ),
     (r#"{"level":"warn","msg":"slow disk"}"#, "slow disk"),
-    ("32606:M 26 Dec 2026 13:31:49.570 # Connection with replica lost.", "Connection with replica lost."),
-    ("2026-12-26 13:31:59.579 UTC [590] LOG:  could not send data to client", "could not send data to client"),
+    (
+        "32606:M 26 Dec 2026 13:31:49.570 # Connection with replica lost.",
+        "Connection with replica lost.",
+    ),
+    (
+        "2026-12-26 13:31:59.579 UTC [590] LOG:  could not send data to client",
+        "could not send data to client",
+    ),
 ];
 
 #[test]
 fn errors_and_warnings_are_recognised_with_their_messages() {
     for (lines, level) in [(ERRORS, Level::Error), (WARNINGS, Level::Warning)] {
         for (line, message) in lines {
-            assert_eq!(Logged::of(line), Logged { level, message: (*message).to_owned(), is_heading: false }, "{line}");
+            assert_eq!(
+                Logged::of(line),
+                Logged {
+                    level,
+                    message: (*message).to_owned(),
+                    is_heading: false
+                },
+                "{line}"
+            );
         }
     }
 }
@@ -160,26 +261,49 @@ fn a_line_that_only_mentions_an_error_is_none() {
 
 #[test]
 fn the_first_line_of_a_traceback_or_a_panic_is_a_heading() {
-    for line in ["Traceback (most recent call last):", "thread 'kv' (7) panicked at src/kv.rs:3:5:"] {
-        assert!(matches!(Logged::of(line), Logged { level: Level::Error, is_heading: true, .. }), "{line}");
+    for line in [
+        "Traceback (most recent call last):",
+        "thread 'kv' (7) panicked at src/kv.rs:3:5:",
+    ] {
+        assert!(
+            matches!(
+                Logged::of(line),
+                Logged {
+                    level: Level::Error,
+                    is_heading: true,
+                    ..
+                }
+            ),
+            "{line}"
+        );
     }
 }
 
 #[test]
 fn times_ports_and_ids_do_not_change_the_pattern() {
-    let lost = pattern("lost 127.0.0.1:7001 after 1.5s, request 6f1c2a9e-beef-4c1d-9a2b-3e5f7a8b9c0d");
-    assert_eq!(lost, pattern("lost [::1]:45002 after 20ms, request 00d1f3aa-12ab-4fff-8000-abcdefabcdef"));
+    let lost =
+        pattern("lost 127.0.0.1:7001 after 1.5s, request 6f1c2a9e-beef-4c1d-9a2b-3e5f7a8b9c0d");
+    assert_eq!(
+        lost,
+        pattern("lost [::1]:45002 after 20ms, request 00d1f3aa-12ab-4fff-8000-abcdefabcdef")
+    );
     assert_ne!(lost, pattern("found 127.0.0.1:7001 after 1.5s, request 7"));
 }
 
 #[test]
 fn a_structured_line_is_its_message_and_its_fields() {
     let line = r#"{"timestamp":"13:20","level":"warn","fields":{"job":7,"message":"failed","error":"no \"tea\""}}"#;
-    assert_eq!(structured(line), Some(("WARN".to_owned(), r#"failed: no "tea" job=7"#.to_owned())));
+    assert_eq!(
+        structured(line),
+        Some(("WARN".to_owned(), r#"failed: no "tea" job=7"#.to_owned()))
+    );
     assert_eq!(structured("INFO set level=3 msg=4"), None);
 }
 
 #[test]
 fn a_time_goes_with_its_zone() {
-    assert_eq!(without_time("2026-12-26 13:31:59.611 UTC [704] LOG:  up"), "[704] LOG:  up");
+    assert_eq!(
+        without_time("2026-12-26 13:31:59.611 UTC [704] LOG:  up"),
+        "[704] LOG:  up"
+    );
 }

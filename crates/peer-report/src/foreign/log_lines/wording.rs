@@ -4,8 +4,13 @@
 pub(super) const TRACEBACK: &str = "Traceback (most recent call last)";
 
 /// The operating system's error messages for an exhausted resource, in lower case.
-const SHORTAGES: [&str; 5] =
-    ["too many open files", "no space left on device", "cannot allocate memory", "out of memory", "quota exceeded"];
+const SHORTAGES: [&str; 5] = [
+    "too many open files",
+    "no space left on device",
+    "cannot allocate memory",
+    "out of memory",
+    "quota exceeded",
+];
 
 /// Other operating system errors, as `perror` and Go print them after a colon.
 const SYSTEM_ERRORS: [&str; 10] = [
@@ -35,7 +40,14 @@ const BEGINNINGS: [&str; 11] = [
     "segmentation fault",
 ];
 
-const PHRASES: [&str; 6] = ["(os error ", "os { code: ", "[errno ", "failed to ", " failed with ", " panicked at "];
+const PHRASES: [&str; 6] = [
+    "(os error ",
+    "os { code: ",
+    "[errno ",
+    "failed to ",
+    " failed with ",
+    " panicked at ",
+];
 
 /// Phrases that mark a message as an error, unless a value from [`NOTHING`] follows them, as in ` failed: 0`.
 const LABELS: [&str; 2] = [" failed: ", " error: "];
@@ -47,7 +59,10 @@ const DEATHS: [&str; 2] = [" terminated by signal ", " exited on signal "];
 /// Whether a warning is about an exhausted resource or a dead process, and so counts as an error.
 pub(super) fn is_grave(message: &str) -> bool {
     let message = message.to_ascii_lowercase();
-    SHORTAGES.iter().chain(&DEATHS).any(|words| message.contains(words))
+    SHORTAGES
+        .iter()
+        .chain(&DEATHS)
+        .any(|words| message.contains(words))
 }
 
 /// Whether Redis logs this at each start. It listens by then, so the message may follow the set-up of a test.
@@ -61,13 +76,27 @@ pub(super) fn is_error(message: &str) -> bool {
     }
     let message = message.to_ascii_lowercase();
     let has_value = |label: &&str| {
-        let value = message.split_once(label).and_then(|(_, rest)| rest.split([' ', ',', ';', ')']).next());
+        let value = message
+            .split_once(label)
+            .and_then(|(_, rest)| rest.split([' ', ',', ';', ')']).next());
         value.is_some_and(|value| !NOTHING.contains(&value))
     };
-    let is_of_system = |part: &str| SHORTAGES.iter().chain(&SYSTEM_ERRORS).any(|words| part.starts_with(words));
-    let is_activity = |rest: &str| rest.split(' ').next().is_some_and(|word| word.ends_with("ing"));
+    let is_of_system = |part: &str| {
+        SHORTAGES
+            .iter()
+            .chain(&SYSTEM_ERRORS)
+            .any(|words| part.starts_with(words))
+    };
+    let is_activity = |rest: &str| {
+        rest.split(' ')
+            .next()
+            .is_some_and(|word| word.ends_with("ing"))
+    };
     BEGINNINGS.iter().any(|words| message.starts_with(words))
-        || ["error ", "failed "].iter().filter_map(|word| message.strip_prefix(word)).any(is_activity)
+        || ["error ", "failed "]
+            .iter()
+            .filter_map(|word| message.strip_prefix(word))
+            .any(is_activity)
         || PHRASES.iter().any(|words| message.contains(words))
         || LABELS.iter().any(has_value)
         || message.split(": ").skip(1).any(is_of_system)
@@ -79,5 +108,7 @@ fn is_exception(message: &str) -> bool {
     let (class, rest) = message.split_at(message.find([':', ' ']).unwrap_or(message.len()));
     (rest.is_empty() || rest.starts_with(": "))
         && (class.ends_with("Error") || class.ends_with("Exception"))
-        && class.chars().all(|c| c.is_ascii_alphanumeric() || "._$".contains(c))
+        && class
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "._$".contains(c))
 }

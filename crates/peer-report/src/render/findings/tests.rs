@@ -12,60 +12,123 @@ use crate::cause::samples::{self, call, chain, cycle, long_poll, party, request}
 const LOCK: Activity = Activity::Waits(Some(WaitKind::Lock));
 
 fn once(finding: Finding) -> Counted {
-    Counted { finding, others: Vec::new() }
+    Counted {
+        finding,
+        others: Vec::new(),
+    }
 }
 
 fn lost_task() -> Missing {
     let mut example = party("a", 1, LOCK);
     example.trace.frames[0].function = "renew".to_owned();
-    Missing { node: NodeId::named("b"), counts: [0, 1], example }
+    Missing {
+        node: NodeId::named("b"),
+        counts: [0, 1],
+        example,
+    }
 }
 
 #[test]
 fn a_block_without_a_proof_says_that_the_cause_is_unknown() {
-    let (path, suspect) = (Finding::Request(long_poll().requests.remove(0)), Finding::Chain(chain("a", 1, LOCK)));
-    let (waited, suspected, fact) = (text(&path, false), text(&suspect, false), missing(&lost_task()));
-    let cause = FirstCause { paths: vec![once(path)], ..FirstCause::default() };
-    assert_eq!(block(&cause), format!("{waited}\nthe cause is unknown: a healthy server can wait like this, too"));
-    let cause = FirstCause { candidates: vec![once(suspect)], ..FirstCause::default() };
-    assert_eq!(block(&cause), format!("the cause is unknown; candidates:\n  {suspected}"));
+    let (path, suspect) = (
+        Finding::Request(long_poll().requests.remove(0)),
+        Finding::Chain(chain("a", 1, LOCK)),
+    );
+    let (waited, suspected, fact) = (
+        text(&path, false),
+        text(&suspect, false),
+        missing(&lost_task()),
+    );
+    let cause = FirstCause {
+        paths: vec![once(path)],
+        ..FirstCause::default()
+    };
     assert_eq!(
-        block(&FirstCause { missing: Some(lost_task()), ..cause }),
+        block(&cause),
+        format!("{waited}\nthe cause is unknown: a healthy server can wait like this, too")
+    );
+    let cause = FirstCause {
+        candidates: vec![once(suspect)],
+        ..FirstCause::default()
+    };
+    assert_eq!(
+        block(&cause),
+        format!("the cause is unknown; candidates:\n  {suspected}")
+    );
+    assert_eq!(
+        block(&FirstCause {
+            missing: Some(lost_task()),
+            ..cause
+        }),
         format!("unproven: {fact}\ncandidates:\n  {suspected}")
     );
 }
 
 #[test]
 fn a_deadlock_says_who_waits_for_whom() {
-    let of = |members: &[Party]| Cycle { members: members.to_vec(), ..cycle("a", 1, None) };
-    let (task, thread) = (|node| party(node, 1, LOCK), Party { is_thread: true, ..party("a", 2, LOCK) });
+    let of = |members: &[Party]| Cycle {
+        members: members.to_vec(),
+        ..cycle("a", 1, None)
+    };
+    let (task, thread) = (
+        |node| party(node, 1, LOCK),
+        Party {
+            is_thread: true,
+            ..party("a", 2, LOCK)
+        },
+    );
     let titles = [
         (of(&[task("a")]), ": a task waits for itself"),
-        (of(std::slice::from_ref(&thread)), ": a thread waits for itself"),
-        (of(&[task("a"), task("a")]), ": its tasks wait for each other"),
-        (of(&[thread.clone(), thread.clone()]), ": its threads wait for each other"),
-        (of(&[task("a"), task("b"), task("c")]), " with `b` and `c`: their tasks wait for each other"),
+        (
+            of(std::slice::from_ref(&thread)),
+            ": a thread waits for itself",
+        ),
+        (
+            of(&[task("a"), task("a")]),
+            ": its tasks wait for each other",
+        ),
+        (
+            of(&[thread.clone(), thread.clone()]),
+            ": its threads wait for each other",
+        ),
+        (
+            of(&[task("a"), task("b"), task("c")]),
+            " with `b` and `c`: their tasks wait for each other",
+        ),
         (
             of(&[party("a", 1, Activity::Waits(Some(WaitKind::Permit)))]),
             ": the tasks that hold the permits of a semaphore wait for one more permit",
         ),
     ];
     for (cycle, title) in titles {
-        assert_eq!(waits::cycle(&cycle).lines().next().unwrap(), format!("`a` has a deadlock{title}"));
+        assert_eq!(
+            waits::cycle(&cycle).lines().next().unwrap(),
+            format!("`a` has a deadlock{title}")
+        );
     }
-    let past = Cycle { waiters: vec![thread], age: Some(Duration::from_millis(1500)), ..of(&[task("a"), task("b")]) };
+    let past = Cycle {
+        waiters: vec![thread],
+        age: Some(Duration::from_millis(1500)),
+        ..of(&[task("a"), task("b")])
+    };
     let expected = [
         "  a task of `a` waits for `b`, at kv.rs:1",
         "  a task of `b` waits for `a`, at kv.rs:1",
         "  a thread of `a` also waits for such a lock, at kv.rs:2",
         "  this is the state 1.5s before the failure; it lasted until a client gave up",
     ];
-    assert_eq!(waits::cycle(&past).lines().skip(1).collect::<Vec<_>>(), expected);
+    assert_eq!(
+        waits::cycle(&past).lines().skip(1).collect::<Vec<_>>(),
+        expected
+    );
 }
 
 #[test]
 fn a_chain_says_what_each_task_does() {
-    let next = |node, link, kind| Party { link: Some(link), ..party(node, 2, Activity::Waits(Some(kind))) };
+    let next = |node, link, kind| Party {
+        link: Some(link),
+        ..party(node, 2, Activity::Waits(Some(kind)))
+    };
     let mut blocked = chain("a", 1, Activity::BlocksRuntime);
     blocked.parties.extend([
         next("a", Link::Holds(WaitKind::Lock), WaitKind::FullChannel),
@@ -80,27 +143,48 @@ fn a_chain_says_what_each_task_does() {
   the connection leads to a task of `b` that waits for a reply, at kv.rs:2
   the chain is lost here: no thread or task was found that owes this reply";
     assert_eq!(waits::chain(&blocked), expected);
-    assert_eq!(waits::chain(&chain("a", 1, Activity::Spins)), "`a` has a task that spins, at kv.rs:1");
+    assert_eq!(
+        waits::chain(&chain("a", 1, Activity::Spins)),
+        "`a` has a task that spins, at kv.rs:1"
+    );
 }
 
 #[test]
 fn a_request_has_its_port_and_its_times() {
     let [waited, ended, age] = [3500, 6500, 7500].map(|it| Some(Duration::from_millis(it)));
-    let ended = Request { port_name: Some("rpc".to_owned()), waited, ended, age, ..request("a", chain("a", 1, LOCK)) };
+    let ended = Request {
+        port_name: Some("rpc".to_owned()),
+        waited,
+        ended,
+        age,
+        ..request("a", chain("a", 1, LOCK))
+    };
     let expected = "a request to `a` (port 80, \"rpc\") had no answer for 3.5s, until 6.5s before the failure; \
         this was the request's chain of waits 7.5s before the failure:";
     let steps = waits::steps(&ended.chain, 0);
-    assert_eq!(text(&Finding::Request(ended), false), format!("{expected}{steps}"));
+    assert_eq!(
+        text(&Finding::Request(ended), false),
+        format!("{expected}{steps}")
+    );
 }
 
 #[test]
 fn a_wait_of_the_test_says_where_it_leads() {
     let absent = |call| Finding::Absent(NodeId::named("a"), "go".to_owned(), call);
     for (finding, expected) in [
-        (Finding::Call(call("a", 1)), "`a` still runs `get`, at kv.rs:1"),
+        (
+            Finding::Call(call("a", 1)),
+            "`a` still runs `get`, at kv.rs:1",
+        ),
         (absent(None), "`a` did not arrive at the barrier `go`"),
-        (absent(Some(call("a", 1))), "`a` did not arrive at the barrier `go`: it still runs `get`, at kv.rs:1"),
-        (Finding::Test(call("a", 1).place), "the test was still waiting at kv.rs:1"),
+        (
+            absent(Some(call("a", 1))),
+            "`a` did not arrive at the barrier `go`: it still runs `get`, at kv.rs:1",
+        ),
+        (
+            Finding::Test(call("a", 1).place),
+            "the test was still waiting at kv.rs:1",
+        ),
     ] {
         assert_eq!(text(&finding, false), expected);
     }
@@ -108,18 +192,45 @@ fn a_wait_of_the_test_says_where_it_leads() {
 
 #[test]
 fn a_panic_among_other_findings_has_its_age_and_its_other_nodes() {
-    let old =
-        Finding::Panic(Panic { before: Duration::from_millis(5500), ..samples::panic("a", 1, 0, Role::Original) });
+    let old = Finding::Panic(Panic {
+        before: Duration::from_millis(5500),
+        ..samples::panic("a", 1, 0, Role::Original)
+    });
     let (line, others) = (text(&old, false), vec![NodeId::named("b")]);
-    let expected = format!("{line} (5.5s before the failure)\n  and {}: `b`\n", more_nodes(&others));
-    let (proofs, paths) = (vec![Counted { finding: old, others }], vec![once(Finding::Call(call("a", 2)))]);
-    assert_eq!(block(&FirstCause { proofs, paths, ..FirstCause::default() }), expected + &runs(&call("a", 2)));
+    let expected = format!(
+        "{line} (5.5s before the failure)\n  and {}: `b`\n",
+        more_nodes(&others)
+    );
+    let (proofs, paths) = (
+        vec![Counted {
+            finding: old,
+            others,
+        }],
+        vec![once(Finding::Call(call("a", 2)))],
+    );
+    assert_eq!(
+        block(&FirstCause {
+            proofs,
+            paths,
+            ..FirstCause::default()
+        }),
+        expected + &runs(&call("a", 2))
+    );
 }
 
 #[test]
 fn a_panic_in_a_library_asks_for_a_backtrace() {
-    let text = panic(&Panic { lacks_backtrace: true, ..samples::panic("a", 1, 0, Role::Original) }, "");
-    assert_eq!(text.lines().nth(1), Some("  help: set `RUST_BACKTRACE=1` to see the line of your code"));
+    let text = panic(
+        &Panic {
+            lacks_backtrace: true,
+            ..samples::panic("a", 1, 0, Role::Original)
+        },
+        "",
+    );
+    assert_eq!(
+        text.lines().nth(1),
+        Some("  help: set `RUST_BACKTRACE=1` to see the line of your code")
+    );
 }
 
 #[test]
@@ -127,8 +238,14 @@ fn a_finding_that_explains_nothing_is_marked() {
     let spin = once(Finding::Chain(chain("a", 1, Activity::Spins)));
     let expected = format!("perhaps unrelated: {}", counted(&spin, false));
     assert_eq!([aside(&spin), bystander(&spin)], [&*expected; 2]);
-    let outlived = once(Finding::Panic(Panic { replies: 24, ..samples::panic("a", 1, 0, Role::Original) }));
-    assert!(bystander(&outlived).ends_with("\n  the nodes served about 24 requests or connections after that"));
+    let outlived = once(Finding::Panic(Panic {
+        replies: 24,
+        ..samples::panic("a", 1, 0, Role::Original)
+    }));
+    assert!(
+        bystander(&outlived)
+            .ends_with("\n  the nodes served about 24 requests or connections after that")
+    );
 }
 
 #[test]

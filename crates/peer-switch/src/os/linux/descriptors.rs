@@ -27,8 +27,16 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn of(tid: u32) -> io::Result<Self> {
         let status = Proc::Id(tid).status()?;
-        let (pid, size) = status.number("Tgid").zip(status.number("FDSize")).ok_or(Errno::SRCH)?;
-        Ok(Self { tid, pid: pid as u32, is_own: pid == std::process::id().into(), size: size as RawFd })
+        let (pid, size) = status
+            .number("Tgid")
+            .zip(status.number("FDSize"))
+            .ok_or(Errno::SRCH)?;
+        Ok(Self {
+            tid,
+            pid: pid as u32,
+            is_own: pid == std::process::id().into(),
+            size: size as RawFd,
+        })
     }
 
     /// Whether `fd` refers to the socket with this inode number.
@@ -45,21 +53,33 @@ impl Table {
     }
 
     pub(super) fn is_closed_on_exec(&self, fd: RawFd) -> io::Result<bool> {
-        let flags = Proc::Id(self.tid).descriptor_info(fd)?.number_in(8, "flags").ok_or(Errno::SRCH)?;
+        let flags = Proc::Id(self.tid)
+            .descriptor_info(fd)?
+            .number_in(8, "flags")
+            .ok_or(Errno::SRCH)?;
         Ok(flags & libc::O_CLOEXEC as u64 != 0)
     }
 
     pub(super) fn may_be_same(&self, fd: RawFd, other: RawFd) -> bool {
-        !matches!(self.compare(KCMP_FILE, fd, other as usize), Ok(1..) | Err(Errno::BADF))
+        !matches!(
+            self.compare(KCMP_FILE, fd, other as usize),
+            Ok(1..) | Err(Errno::BADF)
+        )
     }
 
     /// `open` is any open descriptor.
     pub(super) fn may_be_epoll(&self, epoll: RawFd, open: RawFd) -> bool {
-        !matches!(self.compare_with_watched(epoll, open), Err(Errno::BADF | Errno::INVAL))
+        !matches!(
+            self.compare_with_watched(epoll, open),
+            Err(Errno::BADF | Errno::INVAL)
+        )
     }
 
     pub(super) fn may_watch(&self, epoll: RawFd, fd: RawFd) -> bool {
-        !matches!(self.compare_with_watched(epoll, fd), Err(Errno::BADF | Errno::INVAL | Errno::NOENT))
+        !matches!(
+            self.compare_with_watched(epoll, fd),
+            Err(Errno::BADF | Errno::INVAL | Errno::NOENT)
+        )
     }
 
     fn compare_with_watched(&self, epoll: RawFd, fd: RawFd) -> Result<c_long, Errno> {

@@ -23,7 +23,9 @@ pub(super) fn find<T>(
 ) -> Option<T> {
     let examine = |(at, length): (u64, u32)| {
         let mut buffer = [0; LONGEST_ADDRESS];
-        let address = buffer.get_mut(..length as usize).filter(|address| at != 0 && !address.is_empty())?;
+        let address = buffer
+            .get_mut(..length as usize)
+            .filter(|address| at != 0 && !address.is_empty())?;
         read(at, address).then(|| select(ip_of(address)?))?
     };
     let messages = match call {
@@ -32,8 +34,12 @@ pub(super) fn find<T>(
         libc::SYS_sendmmsg => (args[2] as u32).min(libc::UIO_MAXIOV as u32),
         _ => 1,
     };
-    let headers = (args[1]..u64::MAX).step_by(size_of::<libc::mmsghdr>()).take(messages as usize);
-    headers.map_while(|at| name_in_header(at, &read)).find_map(examine)
+    let headers = (args[1]..u64::MAX)
+        .step_by(size_of::<libc::mmsghdr>())
+        .take(messages as usize);
+    headers
+        .map_while(|at| name_in_header(at, &read))
+        .find_map(examine)
 }
 
 /// Whether a system call may send packets to an IP address, judged without reading memory. The length of an address is
@@ -45,21 +51,33 @@ pub(super) fn may_send_to_ip(call: c_long, args: [u64; 6]) -> bool {
         libc::SYS_sendto => args[5] as u32,
         _ => return true,
     };
-    [size_of::<libc::sockaddr_in>(), size_of::<libc::sockaddr_in6>(), LONGEST_ADDRESS].contains(&(length as usize))
+    [
+        size_of::<libc::sockaddr_in>(),
+        size_of::<libc::sockaddr_in6>(),
+        LONGEST_ADDRESS,
+    ]
+    .contains(&(length as usize))
 }
 
 /// Returns the location and the length of the address in a `msghdr`.
 fn name_in_header(at: u64, read: impl Fn(u64, &mut [u8]) -> bool) -> Option<(u64, u32)> {
     let mut header = [0; size_of::<libc::msghdr>()];
     read(at, &mut header).then_some(())?;
-    let length = i32::from_ne_bytes(*header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?);
+    let length =
+        i32::from_ne_bytes(*header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?);
     // The kernel truncates an oversized address in a `msghdr`, although it rejects one elsewhere. Do the same.
-    Some((u64::from_ne_bytes(*header.first_chunk()?), u32::try_from(length).ok()?.min(LONGEST_ADDRESS as u32)))
+    Some((
+        u64::from_ne_bytes(*header.first_chunk()?),
+        u32::try_from(length).ok()?.min(LONGEST_ADDRESS as u32),
+    ))
 }
 
 /// Reads a `sockaddr`.
 fn ip_of(address: &[u8]) -> Option<Ipv4Addr> {
-    let (v4, v6) = (offset_of!(libc::sockaddr_in, sin_addr), offset_of!(libc::sockaddr_in6, sin6_addr));
+    let (v4, v6) = (
+        offset_of!(libc::sockaddr_in, sin_addr),
+        offset_of!(libc::sockaddr_in6, sin6_addr),
+    );
     match u16::from_ne_bytes(*address.first_chunk()?).into() {
         libc::AF_INET if address.len() >= size_of::<libc::sockaddr_in>() => {
             Some(Ipv4Addr::from(*address[v4..].first_chunk::<4>()?))
@@ -79,8 +97,18 @@ pub(super) unsafe fn read_own(at: u64, bytes: &mut [u8]) -> bool {
     let is_readable = |at: u64| {
         // SAFETY: the kernel reads the signal set at this address, and then rejects the invalid operation `-1`. So the
         // call only tests readability and changes nothing.
-        let result = unsafe { libc::syscall(libc::SYS_rt_sigprocmask, -1_i64, at - at % WORD, 0_usize, WORD) };
-        at >= WORD && result < 0 && std::io::Error::last_os_error().raw_os_error() == Some(libc::EINVAL)
+        let result = unsafe {
+            libc::syscall(
+                libc::SYS_rt_sigprocmask,
+                -1_i64,
+                at - at % WORD,
+                0_usize,
+                WORD,
+            )
+        };
+        at >= WORD
+            && result < 0
+            && std::io::Error::last_os_error().raw_os_error() == Some(libc::EINVAL)
     };
     let last = at.checked_add(bytes.len().saturating_sub(1) as u64);
     if !is_readable(at) || !last.is_some_and(is_readable) {

@@ -28,10 +28,20 @@ impl Registration {
         let (start, inode) = (format!("tfd: {fd:8} "), format!("ino:{inode:x}"));
         let lines = BufReader::new(Proc::Id(tid).open(&format!("fdinfo/{epoll}")).ok()?).lines();
         lines.map_while(Result::ok).find_map(|line| {
-            match line.strip_prefix(&start)?.split_whitespace().collect::<Vec<_>>()[..] {
+            match line
+                .strip_prefix(&start)?
+                .split_whitespace()
+                .collect::<Vec<_>>()[..]
+            {
                 ["events:", events, "data:", data, _, file, ..] if file == inode => {
-                    let (events, data) = (u32::from_str_radix(events, 16).ok()?, u64::from_str_radix(data, 16).ok()?);
-                    Some(Self { epoll, event: libc::epoll_event { events, u64: data } })
+                    let (events, data) = (
+                        u32::from_str_radix(events, 16).ok()?,
+                        u64::from_str_radix(data, 16).ok()?,
+                    );
+                    Some(Self {
+                        epoll,
+                        event: libc::epoll_event { events, u64: data },
+                    })
                 }
                 _ => None,
             }
@@ -54,9 +64,15 @@ pub(super) fn transfer(
     replace: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<()> {
     // Several descriptors may refer to one epoll instance. Then only the first removal succeeds.
-    let removed: Vec<_> = registrations.iter().filter(|it| it.control(libc::EPOLL_CTL_DEL, fd).is_ok()).collect();
+    let removed: Vec<_> = registrations
+        .iter()
+        .filter(|it| it.control(libc::EPOLL_CTL_DEL, fd).is_ok())
+        .collect();
     let replaced = replace();
-    removed.into_iter().try_for_each(|it| it.control(libc::EPOLL_CTL_ADD, fd)).and(replaced)
+    removed
+        .into_iter()
+        .try_for_each(|it| it.control(libc::EPOLL_CTL_ADD, fd))
+        .and(replaced)
 }
 
 /// Transfers the registrations that the process `pid` has for its descriptor `fd` from `old` to `new`.
@@ -78,7 +94,15 @@ pub(super) fn transfer_in(
     let with_own_table = || {
         // SAFETY: this gives the thread an empty table, and closes nothing for other threads. From here on, the thread
         // uses only descriptors that it opens.
-        if unsafe { libc::syscall(libc::SYS_close_range, 0, u32::MAX, libc::CLOSE_RANGE_UNSHARE) } != 0 {
+        if unsafe {
+            libc::syscall(
+                libc::SYS_close_range,
+                0,
+                u32::MAX,
+                libc::CLOSE_RANGE_UNSHARE,
+            )
+        } != 0
+        {
             return Err(io::Error::last_os_error());
         }
         let mut socket = copy_descriptor(std::process::id(), old.as_raw_fd())?;
@@ -86,13 +110,27 @@ pub(super) fn transfer_in(
             socket = fcntl_dupfd_cloexec(socket, fd)?;
         }
         let new = copy_descriptor(std::process::id(), new.as_raw_fd())?;
-        let epolls = registrations.iter().map(|it| copy_descriptor(pid, it.epoll)).collect::<io::Result<Vec<_>>>()?;
-        let copies =
-            registrations.iter().zip(&epolls).map(|(it, epoll)| Registration { epoll: epoll.as_raw_fd(), ..*it });
-        transfer(fd, &copies.collect::<Vec<_>>(), || Ok(dup2(new, &mut socket)?))
+        let epolls = registrations
+            .iter()
+            .map(|it| copy_descriptor(pid, it.epoll))
+            .collect::<io::Result<Vec<_>>>()?;
+        let copies = registrations
+            .iter()
+            .zip(&epolls)
+            .map(|(it, epoll)| Registration {
+                epoll: epoll.as_raw_fd(),
+                ..*it
+            });
+        transfer(fd, &copies.collect::<Vec<_>>(), || {
+            Ok(dup2(new, &mut socket)?)
+        })
     };
     thread::scope(|scope| {
-        let thread = thread::Builder::new().name("peer-epoll".into()).spawn_scoped(scope, with_own_table)?;
-        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        let thread = thread::Builder::new()
+            .name("peer-epoll".into())
+            .spawn_scoped(scope, with_own_table)?;
+        thread
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }

@@ -71,13 +71,27 @@ impl Fabric {
         mounts::add_names(names).map_err(of_namespaces("mount /etc/hosts for the nodes"))?;
         let cables = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let (hub, netlink) = new_network().map_err(of_namespaces("create a network namespace"))?;
-        Ok(Self { hub, mounts, cables, netlink, mac, hosts: BTreeMap::new() })
+        Ok(Self {
+            hub,
+            mounts,
+            cables,
+            netlink,
+            mac,
+            hosts: BTreeMap::new(),
+        })
     }
 
     pub(crate) fn add(&mut self, ip: Ipv4Addr, name: &str) -> io::Result<()> {
-        let host = self.build(ip, name).map_err(of_namespaces("connect a network namespace"))?;
+        let host = self
+            .build(ip, name)
+            .map_err(of_namespaces("connect a network namespace"))?;
         let number = ip.octets()[3];
-        epoll::add(&self.cables, &host.cable, epoll::EventData::new_u64(number.into()), epoll::EventFlags::IN)?;
+        epoll::add(
+            &self.cables,
+            &host.cable,
+            epoll::EventData::new_u64(number.into()),
+            epoll::EventFlags::IN,
+        )?;
         self.hosts.insert(number, host);
         Ok(())
     }
@@ -100,15 +114,32 @@ impl Fabric {
         enter(&self.mounts)?;
         let mounts = new_mounts()?;
         mounts::show_interfaces()?;
-        Ok(Host { network, name: Proc::Own.open("ns/uts")?, mounts, netlink, cable })
+        Ok(Host {
+            network,
+            name: Proc::Own.open("ns/uts")?,
+            mounts,
+            netlink,
+            cable,
+        })
     }
 
     /// Returns the paths of the namespaces that a process must enter to join a host, in the order of entering.
     pub(crate) fn namespaces(&self, host: u8) -> Vec<String> {
-        let Host { mounts, network, name, .. } = &self.hosts[&host];
-        let [mounts, network, name] = [mounts, network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
+        let Host {
+            mounts,
+            network,
+            name,
+            ..
+        } = &self.hosts[&host];
+        let [mounts, network, name] =
+            [mounts, network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
         ["ns/user", &mounts, &network, &name]
-            .map(|path| Proc::Id(std::process::id()).path(path).display().to_string())
+            .map(|path| {
+                Proc::Id(std::process::id())
+                    .path(path)
+                    .display()
+                    .to_string()
+            })
             .into()
     }
 
@@ -132,7 +163,13 @@ impl Fabric {
 
     /// How many frames of a host the kernel has dropped since the last call, because its cable was full.
     pub(crate) fn take_overflow(&self, host: u8) -> u64 {
-        match option(&self.hosts[&host].cable, libc::SOL_PACKET, libc::PACKET_STATISTICS).as_deref() {
+        match option(
+            &self.hosts[&host].cable,
+            libc::SOL_PACKET,
+            libc::PACKET_STATISTICS,
+        )
+        .as_deref()
+        {
             Some(&[.., a, b, c, d]) => u32::from_ne_bytes([a, b, c, d]).into(),
             _ => 0,
         }
@@ -140,11 +177,18 @@ impl Fabric {
 
     /// Sets whether a host sends frames of at most 1,500 bytes, instead of up to 64 KiB.
     pub(crate) fn set_small_frames(&self, host: u8, is_small: bool) -> io::Result<()> {
-        self.hosts[&host].netlink.set_segments(ETH0, if is_small { 1 } else { u16::MAX.into() })
+        self.hosts[&host]
+            .netlink
+            .set_segments(ETH0, if is_small { 1 } else { u16::MAX.into() })
     }
 
     /// Creates a socket in a host's namespace, from the arguments of `socket(2)`. `mark` identifies the test network.
-    pub(crate) fn socket(&self, host: u8, [domain, kind, protocol]: [i32; 3], mark: u32) -> io::Result<OwnedFd> {
+    pub(crate) fn socket(
+        &self,
+        host: u8,
+        [domain, kind, protocol]: [i32; 3],
+        mark: u32,
+    ) -> io::Result<OwnedFd> {
         enter(&self.hosts[&host].network)?;
         let socket = Socket::new(domain.into(), kind.into(), Some(protocol.into()))?;
         socket.set_mark(mark)?;
@@ -158,19 +202,34 @@ impl Fabric {
             IpAddr::V4(ip) => Some(SocketAddrV4::new(ip, address.port())),
             IpAddr::V6(_) => None,
         };
-        let is_connected = |row: &&TcpRow| !matches!(row.state, TcpState::Listening | TcpState::Unconnected);
+        let is_connected =
+            |row: &&TcpRow| !matches!(row.state, TcpState::Listening | TcpState::Unconnected);
         let table = Proc::OwnThread.tcp_table();
-        Ok(table.iter().filter(is_connected).filter_map(|row| ipv4(row.local).zip(ipv4(row.remote))).collect())
+        Ok(table
+            .iter()
+            .filter(is_connected)
+            .filter_map(|row| ipv4(row.local).zip(ipv4(row.remote)))
+            .collect())
     }
 }
 
 fn become_owner() -> io::Result<()> {
     let map = |id: u32| format!("{} {id} 1", if id == 0 { NOBODY } else { id });
-    let (user, group) = (map(rustix::process::geteuid().as_raw()), map(rustix::process::getegid().as_raw()));
+    let (user, group) = (
+        map(rustix::process::geteuid().as_raw()),
+        map(rustix::process::getegid().as_raw()),
+    );
     let refused = of_id_map();
     unshare(libc::CLONE_NEWUSER).map_err(of_namespaces("create a user namespace"))?;
-    let files = [("setgroups", "deny"), ("uid_map", &user), ("gid_map", &group)];
-    files.iter().try_for_each(|(name, text)| fs::write(Proc::Own.path(name), text)).map_err(refused)
+    let files = [
+        ("setgroups", "deny"),
+        ("uid_map", &user),
+        ("gid_map", &group),
+    ];
+    files
+        .iter()
+        .try_for_each(|(name, text)| fs::write(Proc::Own.path(name), text))
+        .map_err(refused)
 }
 
 fn new_mounts() -> io::Result<File> {
@@ -196,9 +255,19 @@ fn new_network() -> io::Result<(File, Netlink)> {
 fn plug(cable: &Socket, interface: u32) -> io::Result<()> {
     // A veth device defers checksums and segmentation. The `virtio_net_hdr` tells the receiver which of this work is
     // still pending.
-    set_option(cable, libc::SOL_PACKET, PACKET_VNET_HDR, &1_i32.to_ne_bytes())?;
+    set_option(
+        cable,
+        libc::SOL_PACKET,
+        PACKET_VNET_HDR,
+        &1_i32.to_ne_bytes(),
+    )?;
     // Bypass the interface's queue, which drops frames until the kernel has detected the carrier.
-    set_option(cable, libc::SOL_PACKET, PACKET_QDISC_BYPASS, &1_i32.to_ne_bytes())?;
+    set_option(
+        cable,
+        libc::SOL_PACKET,
+        PACKET_QDISC_BYPASS,
+        &1_i32.to_ne_bytes(),
+    )?;
     cable.set_recv_buffer_size(BACKLOG)?;
     cable.set_send_buffer_size(BACKLOG)?;
     let address = libc::sockaddr_ll {
@@ -211,11 +280,20 @@ fn plug(cable: &Socket, interface: u32) -> io::Result<()> {
         sll_addr: [0; 8],
     };
     // SAFETY: the kernel reads an address of this size.
-    checked(unsafe { libc::bind(cable.as_raw_fd(), (&raw const address).cast(), size_of_val(&address) as u32) })
+    checked(unsafe {
+        libc::bind(
+            cable.as_raw_fd(),
+            (&raw const address).cast(),
+            size_of_val(&address) as u32,
+        )
+    })
 }
 
 fn enter(namespace: &File) -> io::Result<()> {
-    Ok(rustix::thread::move_into_link_name_space(namespace.as_fd(), None)?)
+    Ok(rustix::thread::move_into_link_name_space(
+        namespace.as_fd(),
+        None,
+    )?)
 }
 
 fn unshare(namespace: c_int) -> io::Result<()> {
@@ -224,5 +302,9 @@ fn unshare(namespace: c_int) -> io::Result<()> {
 }
 
 fn checked(result: c_int) -> io::Result<()> {
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    if result == 0 {
+        Ok(())
+    } else {
+        Err(io::Error::last_os_error())
+    }
 }

@@ -45,9 +45,17 @@ pub fn redirect_thread() -> io::Result<()> {
     let (sender, installed) = mpsc::channel();
     // Start the thread that answers the intercepted system calls before installing the filter, so that this new thread
     // does not inherit the filter. The thread exits after the last filtered thread has exited.
-    threads::spawn("peer-sockets", move || installed.into_iter().for_each(|listener| serve(&listener)))?;
+    threads::spawn("peer-sockets", move || {
+        installed.into_iter().for_each(|listener| serve(&listener))
+    })?;
     let filter = Filter::new(&RULES).except_tagged(tag());
-    sender.send(filter.install().map_err(|error| refusal::of_filter(&error))?).map_err(io::Error::other)
+    sender
+        .send(
+            filter
+                .install()
+                .map_err(|error| refusal::of_filter(&error))?,
+        )
+        .map_err(io::Error::other)
 }
 
 /// Returns a number that identifies the filters of this process. As a descriptor, it is negative and so invalid.
@@ -71,7 +79,9 @@ pub(super) fn is_installed() -> bool {
 pub(super) fn exempt(fd: RawFd) -> Option<usize> {
     // SAFETY: this operation has no arguments, and changes nothing.
     let is_filtered = unsafe { libc::prctl(libc::PR_GET_SECCOMP) } > 0;
-    usize::try_from((u64::from(tag()) << 32) | u64::from(fd as u32)).ok().filter(|_| is_filtered)
+    usize::try_from((u64::from(tag()) << 32) | u64::from(fd as u32))
+        .ok()
+        .filter(|_| is_filtered)
 }
 
 fn serve(listener: &Listener) {
@@ -86,7 +96,10 @@ fn serve(listener: &Listener) {
             }
             _ => route_of(&call, &memories)
                 .and_then(|route| route.map_or(Ok(()), |route| moves.take(&route, listener, &call)))
-                .map_or_else(|error| Answer::Error(redirect::errno(&error)), |()| Answer::Continue),
+                .map_or_else(
+                    |error| Answer::Error(redirect::errno(&error)),
+                    |()| Answer::Continue,
+                ),
         };
         listener.answer(&call, answer);
     }
@@ -95,7 +108,9 @@ fn serve(listener: &Listener) {
 /// Returns the test network that a call addresses, if any. Fails if that is unknown, because the call might then send
 /// packets for a node through the machine's own network.
 fn route_of(call: &Notification, memories: &Memories) -> io::Result<Option<Route>> {
-    let Some(number) = call.call else { return Ok(None) };
+    let Some(number) = call.call else {
+        return Ok(None);
+    };
     let is_denied = Cell::new(false);
     let read = |at, bytes: &mut [u8]| {
         memories.read(call.tid, at, bytes).unwrap_or_else(|| {
@@ -104,7 +119,8 @@ fn route_of(call: &Notification, memories: &Memories) -> io::Result<Option<Route
         })
     };
     let route = destination::find(number, call.args, read, Route::to);
-    if is_denied.get() && redirect::has_network() && destination::may_send_to_ip(number, call.args) {
+    if is_denied.get() && redirect::has_network() && destination::may_send_to_ip(number, call.args)
+    {
         Err(Errno::PERM.into())
     } else {
         Ok(route)

@@ -18,7 +18,8 @@ impl Memories {
     /// Opens the memory of a process that is about to clear `PR_SET_DUMPABLE`, as `ssh-agent` does. Its addresses then
     /// stay readable, so that it can still use those outside the test networks.
     pub(super) fn keep(&mut self, tid: u32) {
-        self.0.retain(|_, memory| read_file(memory, 0, &mut [0]).is_some());
+        self.0
+            .retain(|_, memory| read_file(memory, 0, &mut [0]).is_some());
         if let (Ok(table), Ok(memory)) = (Table::of(tid), Proc::Id(tid).memory()) {
             self.0.insert(table.pid, memory);
         }
@@ -26,10 +27,25 @@ impl Memories {
 
     /// Fills `bytes`, and returns whether the address is valid. Returns `None` if the kernel denies the access.
     pub(super) fn read(&self, tid: u32, at: u64, bytes: &mut [u8]) -> Option<bool> {
-        let here = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
-        let there = libc::iovec { iov_base: at as *mut c_void, iov_len: bytes.len() };
+        let here = libc::iovec {
+            iov_base: bytes.as_mut_ptr().cast(),
+            iov_len: bytes.len(),
+        };
+        let there = libc::iovec {
+            iov_base: at as *mut c_void,
+            iov_len: bytes.len(),
+        };
         // SAFETY: the kernel writes at most `bytes.len()` bytes into `bytes`, and validates the remote address.
-        let read = unsafe { libc::process_vm_readv(tid as libc::pid_t, &raw const here, 1, &raw const there, 1, 0) };
+        let read = unsafe {
+            libc::process_vm_readv(
+                tid as libc::pid_t,
+                &raw const here,
+                1,
+                &raw const there,
+                1,
+                0,
+            )
+        };
         if read >= 0 || io::Error::last_os_error().raw_os_error() == Some(libc::EFAULT) {
             return Some(usize::try_from(read) == Ok(bytes.len()));
         }

@@ -27,14 +27,18 @@ pub(super) fn add_names(names: &str) -> io::Result<()> {
 fn cover(name: &str, edit: impl FnOnce(&str) -> String) -> io::Result<()> {
     let (original, copy) = (format!("/etc/{name}"), format!("/dev/{name}"));
     // A minimal container may lack the file. Numeric addresses still work without it.
-    let Ok(bytes) = fs::read(&original) else { return Ok(()) };
+    let Ok(bytes) = fs::read(&original) else {
+        return Ok(());
+    };
     fs::write(&copy, edit(&String::from_utf8_lossy(&bytes)))?;
     Ok(mount_bind(copy, original)?)
 }
 
 fn with_hosts_file_first(nsswitch: &str) -> String {
     let edit = |line: &str| match line.trim_start().strip_prefix("hosts:") {
-        Some(services) if !services.trim_start().starts_with("files") => format!("hosts: files {services}\n"),
+        Some(services) if !services.trim_start().starts_with("files") => {
+            format!("hosts: files {services}\n")
+        }
         _ => format!("{line}\n"),
     };
     nsswitch.lines().map(edit).collect()
@@ -45,7 +49,10 @@ fn with_hosts_file_first(nsswitch: &str) -> String {
 pub(super) fn show_interfaces() -> io::Result<()> {
     // The kernel refuses a new sysfs in a container that hides parts of `/sys`. The network works without it.
     if mount("peer", "/sys/class/net", "sysfs", MountFlags::RDONLY, None).is_ok() {
-        mount_bind("/sys/class/net/devices/virtual/net", "/sys/devices/virtual/net")?;
+        mount_bind(
+            "/sys/class/net/devices/virtual/net",
+            "/sys/devices/virtual/net",
+        )?;
         mount_bind("/sys/class/net/class/net", "/sys/class/net")?;
     }
     Ok(())

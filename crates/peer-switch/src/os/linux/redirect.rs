@@ -39,8 +39,17 @@ struct Router {
 static ROUTER: OnceLock<Router> = OnceLock::new();
 
 /// Redirects the socket calls that any thread of this process makes through the C library.
-pub(crate) fn redirect_process(has_network: fn() -> bool, mark_of: MarkOf, socket_in: SocketIn) -> io::Result<()> {
-    ROUTER.get_or_init(|| Router { pid: std::process::id(), has_network, mark_of, socket_in });
+pub(crate) fn redirect_process(
+    has_network: fn() -> bool,
+    mark_of: MarkOf,
+    socket_in: SocketIn,
+) -> io::Result<()> {
+    ROUTER.get_or_init(|| Router {
+        pid: std::process::id(),
+        has_network,
+        mark_of,
+        socket_in,
+    });
     Ok(())
 }
 
@@ -69,7 +78,11 @@ pub(super) struct Route {
 impl Route {
     pub(super) fn to(ip: Ipv4Addr) -> Option<Self> {
         let router = ROUTER.get()?;
-        Some(Self { ip, mark: (router.mark_of)(ip)?, socket_in: router.socket_in })
+        Some(Self {
+            ip,
+            mark: (router.mark_of)(ip)?,
+            socket_in: router.socket_in,
+        })
     }
 
     /// Whether a socket is already in this network.
@@ -87,11 +100,19 @@ impl Route {
         }
         // A socket that is bound to a specific address, or was already moved to another network, is in use elsewhere
         // and must not be moved.
-        if old.mark()? != 0 || old.local_addr()?.as_socket().is_some_and(|local| !local.ip().is_unspecified()) {
+        if old.mark()? != 0
+            || old
+                .local_addr()?
+                .as_socket()
+                .is_some_and(|local| !local.ip().is_unspecified())
+        {
             return Err(Errno::NETUNREACH.into());
         }
         let protocol = old.protocol()?.map_or(0, c_int::from);
-        let new = Socket::from((self.socket_in)(self.ip, [domain.into(), kind.into(), protocol])?);
+        let new = Socket::from((self.socket_in)(
+            self.ip,
+            [domain.into(), kind.into(), protocol],
+        )?);
         move_socket::imitate(old, &new).map(|()| Some(new))
     }
 
@@ -100,6 +121,7 @@ impl Route {
         /// Serializes the moves, since two threads may send the first datagram on the same socket at once.
         static MOVING: Mutex<()> = Mutex::new(());
         let _moving = MOVING.lock();
-        self.replacement(old)?.map_or(Ok(()), |new| move_socket::replace_own(old, &new))
+        self.replacement(old)?
+            .map_or(Ok(()), |new| move_socket::replace_own(old, &new))
     }
 }

@@ -19,7 +19,9 @@ const NO_FILTER: &str = "set PEER_NET_FILTER=off to run without the filter";
 pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Error {
     move |error| {
         let is = |name, value| sysctl(&format!("kernel/{name}")).is_ok_and(|it| it == value);
-        let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|mark| Path::new(mark).exists());
+        let is_container = ["/.dockerenv", "/run/.containerenv"]
+            .iter()
+            .any(|mark| Path::new(mark).exists());
         let fix = match Errno::from_io_error(&error) {
             Some(Errno::PERM | Errno::ACCESS | Errno::NOSYS) => {
                 match is("apparmor_restrict_unprivileged_userns", "1") {
@@ -42,7 +44,10 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
             }
             _ => return io::Error::other(format!("cannot {step}: {error}")),
         };
-        io::Error::new(io::ErrorKind::Unsupported, format!("cannot {step}: {error}\nhelp: {fix}"))
+        io::Error::new(
+            io::ErrorKind::Unsupported,
+            format!("cannot {step}: {error}\nhelp: {fix}"),
+        )
     }
 }
 
@@ -63,7 +68,9 @@ pub(super) fn of_id_map() -> impl Fn(io::Error) -> io::Error {
 /// Describes a failure to install the seccomp filter, and suggests a fix.
 pub(super) fn of_filter(error: &io::Error) -> io::Error {
     let fix = match Errno::from_io_error(error) {
-        Some(Errno::BUSY) => "another program supervises this process, as WSL does with `networkingMode=mirrored`;",
+        Some(Errno::BUSY) => {
+            "another program supervises this process, as WSL does with `networkingMode=mirrored`;"
+        }
         _ => &format!("in Docker, {DOCKER}; or"),
     };
     io::Error::other(format!(

@@ -42,7 +42,11 @@ impl Search {
     pub(super) fn own(table: Table) -> Self {
         let all = || (0..table.size).collect();
         let (sockets, epolls) = own_candidates(table.size).unwrap_or_else(|| (all(), all()));
-        Self { table, sockets, epolls }
+        Self {
+            table,
+            sockets,
+            epolls,
+        }
     }
 
     /// Returns the descriptors of the socket with this inode number, other than `fd`.
@@ -57,8 +61,13 @@ impl Search {
     }
 
     pub(super) fn registrations(&self, fd: RawFd, inode: u64) -> Vec<Registration> {
-        let epolls = self.epolls.iter().filter(|epoll| self.table.may_watch(**epoll, fd));
-        epolls.filter_map(|epoll| Registration::find(*epoll, self.table.tid, fd, inode)).collect()
+        let epolls = self
+            .epolls
+            .iter()
+            .filter(|epoll| self.table.may_watch(**epoll, fd));
+        epolls
+            .filter_map(|epoll| Registration::find(*epoll, self.table.tid, fd, inode))
+            .collect()
     }
 }
 
@@ -72,17 +81,31 @@ pub(super) struct KnownEpolls(VecDeque<(Table, Vec<RawFd>)>);
 impl KnownEpolls {
     /// Prepares a search for the socket `fd` of a child.
     pub(super) fn search(&mut self, table: Table, fd: RawFd) -> Search {
-        let known = self.0.iter().position(|(it, _)| (it.pid, it.size) == (table.pid, table.size));
+        let known = self
+            .0
+            .iter()
+            .position(|(it, _)| (it.pid, it.size) == (table.pid, table.size));
         let candidates: BTreeSet<_> = match known.and_then(|at| self.0.remove(at)) {
-            Some((_, epolls)) => (0..NEAR).chain((fd - NEAR).max(0)..=fd + NEAR).chain(epolls).collect(),
+            Some((_, epolls)) => (0..NEAR)
+                .chain((fd - NEAR).max(0)..=fd + NEAR)
+                .chain(epolls)
+                .collect(),
             None => (0..table.size).collect(),
         };
-        let epolls: Vec<_> = candidates.iter().copied().filter(|it| table.may_be_epoll(*it, fd)).collect();
+        let epolls: Vec<_> = candidates
+            .iter()
+            .copied()
+            .filter(|it| table.may_be_epoll(*it, fd))
+            .collect();
         if table.size > SMALL_TABLE {
             self.0.push_front((table, epolls.clone()));
             self.0.truncate(REMEMBERED);
         }
-        Search { table, sockets: candidates.into_iter().collect(), epolls }
+        Search {
+            table,
+            sockets: candidates.into_iter().collect(),
+            epolls,
+        }
     }
 }
 
@@ -91,7 +114,11 @@ impl KnownEpolls {
 fn own_candidates(size: RawFd) -> Option<(Vec<RawFd>, Vec<RawFd>)> {
     let (mut sockets, mut epolls) = (Vec::new(), Vec::new());
     let events = libc::POLLOUT | libc::POLLWRBAND;
-    let mut polls: [_; POLLED] = std::array::from_fn(|fd| libc::pollfd { fd: fd as RawFd, events, revents: 0 });
+    let mut polls: [_; POLLED] = std::array::from_fn(|fd| libc::pollfd {
+        fd: fd as RawFd,
+        events,
+        revents: 0,
+    });
     while polls[0].fd < size {
         // SAFETY: the kernel writes only into `polls`, and accepts numbers that are not open.
         if unsafe { libc::poll(polls.as_mut_ptr(), POLLED as libc::nfds_t, 0) } < 0 {

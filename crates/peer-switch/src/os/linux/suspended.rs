@@ -34,20 +34,41 @@ struct Move {
 
 impl Moves {
     /// Moves the socket of a suspended system call into the network of `route`.
-    pub(super) fn take(&mut self, route: &Route, listener: &Listener, call: &Notification) -> io::Result<()> {
+    pub(super) fn take(
+        &mut self,
+        route: &Route,
+        listener: &Listener,
+        call: &Notification,
+    ) -> io::Result<()> {
         let (table, fd) = (Table::of(call.tid)?, call.args[0] as RawFd);
         let old = Socket::from(copy_descriptor(table.pid, fd)?);
         let inode = rustix::fs::fstat(&old)?.st_ino;
-        let begun = self.interrupted.iter().position(|it| it.inode == inode && route.has(&it.new));
+        let begun = self
+            .interrupted
+            .iter()
+            .position(|it| it.inode == inode && route.has(&it.new));
         let mut current = match begun.and_then(|at| self.interrupted.remove(at)) {
             Some(begun) => begun,
             None => {
-                let Some(new) = route.replacement(&old)? else { return Ok(()) };
-                let search = if table.is_own { Search::own(table) } else { self.epolls.search(table, fd) };
+                let Some(new) = route.replacement(&old)? else {
+                    return Ok(());
+                };
+                let search = if table.is_own {
+                    Search::own(table)
+                } else {
+                    self.epolls.search(table, fd)
+                };
                 let mut numbers = search.duplicates(fd, inode);
                 numbers.retain(|number| !table.is_own || *number != old.as_raw_fd());
-                let remaining = numbers.into_iter().chain([fd]).map(|it| (it, search.registrations(it, inode)));
-                Move { inode, new, remaining: remaining.collect() }
+                let remaining = numbers
+                    .into_iter()
+                    .chain([fd])
+                    .map(|it| (it, search.registrations(it, inode)));
+                Move {
+                    inode,
+                    new,
+                    remaining: remaining.collect(),
+                }
             }
         };
         let replaced = current.replace(&old, &table, listener, call);
@@ -60,11 +81,22 @@ impl Moves {
 }
 
 impl Move {
-    fn replace(&mut self, old: &Socket, table: &Table, listener: &Listener, call: &Notification) -> io::Result<()> {
+    fn replace(
+        &mut self,
+        old: &Socket,
+        table: &Table,
+        listener: &Listener,
+        call: &Notification,
+    ) -> io::Result<()> {
         while let Some(&(number, ref registrations)) = self.remaining.front() {
             // The process may have closed a duplicate since the search.
             if number == call.args[0] as RawFd || table.is_socket(number, self.inode) {
-                listener.replace_descriptor(call, number, &self.new, table.is_closed_on_exec(number)?)?;
+                listener.replace_descriptor(
+                    call,
+                    number,
+                    &self.new,
+                    table.is_closed_on_exec(number)?,
+                )?;
                 epoll::transfer_in(table.pid, number, registrations, old, &self.new)?;
             }
             self.remaining.pop_front();

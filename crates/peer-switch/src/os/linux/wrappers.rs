@@ -99,13 +99,19 @@ struct Original {
 impl Original {
     /// Looks up a name that ends with NUL.
     fn find(name: &str) -> Self {
-        let name = CStr::from_bytes_with_nul(name.as_bytes()).unwrap_or_default().as_ptr();
+        let name = CStr::from_bytes_with_nul(name.as_bytes())
+            .unwrap_or_default()
+            .as_ptr();
         // SAFETY: both names are C strings. With `RTLD_NOLOAD`, `dlopen` only finds a library that is already loaded.
         unsafe {
             let address = libc::dlsym(libc::RTLD_NEXT, name);
-            let c_library = || libc::dlopen(c"libc.so.6".as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD);
+            let c_library =
+                || libc::dlopen(c"libc.so.6".as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD);
             let is_preloaded = !address.is_null() && address != libc::dlsym(c_library(), name);
-            Self { address: address as usize, is_preloaded }
+            Self {
+                address: address as usize,
+                is_preloaded,
+            }
         }
     }
 }
@@ -117,19 +123,28 @@ impl Original {
 /// # Safety
 /// No other thread may unmap or write what the arguments point to.
 unsafe fn prepare(call: c_long, given: &[u64]) -> Result<Option<usize>, Errno> {
-    let Some(owner) = redirect::owner() else { return Ok(None) };
-    let (fd, args) = (given[0] as c_int, std::array::from_fn(|at| given.get(at).copied().unwrap_or(0)));
+    let Some(owner) = redirect::owner() else {
+        return Ok(None);
+    };
+    let (fd, args) = (
+        given[0] as c_int,
+        std::array::from_fn(|at| given.get(at).copied().unwrap_or(0)),
+    );
     // SAFETY: `errno` belongs to this thread. The caller guarantees that the memory behind the arguments stays mapped
     // and unchanged. The descriptor stays open, because its owner is in a call that uses it.
     unsafe {
-        let (errno, read) = (libc::__errno_location(), |at, bytes: &mut [u8]| destination::read_own(at, bytes));
+        let (errno, read) = (libc::__errno_location(), |at, bytes: &mut [u8]| {
+            destination::read_own(at, bytes)
+        });
         let (before, socket) = (*errno, (fd >= 0).then(|| BorrowedFd::borrow_raw(fd)));
-        let found = destination::find(call, args, read, Route::to).zip(socket.as_ref().map(SockRef::from));
+        let found =
+            destination::find(call, args, read, Route::to).zip(socket.as_ref().map(SockRef::from));
         let prepared = match found.filter(|(route, socket)| !route.has(socket)) {
             None => Ok(filter::exempt(fd)),
-            Some((route, socket)) if owner == std::process::id() => {
-                route.take_own(&socket).map(|()| filter::exempt(fd)).map_err(|error| redirect::errno(&error))
-            }
+            Some((route, socket)) if owner == std::process::id() => route
+                .take_own(&socket)
+                .map(|()| filter::exempt(fd))
+                .map_err(|error| redirect::errno(&error)),
             // This is a forked child. Only the filter can move its socket.
             Some(_) if filter::is_installed() => Ok(None),
             Some(_) => Err(Errno::NETUNREACH),

@@ -39,7 +39,12 @@ pub(super) struct Parts<'a, 'de> {
 impl<'a, 'de> Parts<'a, 'de> {
     pub(super) fn new(reader: &'a mut Reader<'de>, layout: Layout<'de>, count: usize) -> Self {
         reader.is_json_key = false;
-        Self { reader, layout, count, position: 0 }
+        Self {
+            reader,
+            layout,
+            count,
+            position: 0,
+        }
     }
 
     pub(super) fn visit<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
@@ -49,7 +54,9 @@ impl<'a, 'de> Parts<'a, 'de> {
 
         self.reader.depth += 1;
         let result = match self.layout {
-            Layout::Items | Layout::Bytes(_) | Layout::FieldValues(_) => visitor.visit_seq(&mut self),
+            Layout::Items | Layout::Bytes(_) | Layout::FieldValues(_) => {
+                visitor.visit_seq(&mut self)
+            }
             _ => visitor.visit_map(&mut self),
         };
         self.reader.depth -= 1;
@@ -64,7 +71,10 @@ impl<'a, 'de> Parts<'a, 'de> {
     fn refuse_rest(&mut self) -> Result<()> {
         let expected = self.position;
         match self.advance()? {
-            Some(()) => Err(ValueError::invalid_length(self.count, &format!("a length of {expected}").as_str())),
+            Some(()) => Err(ValueError::invalid_length(
+                self.count,
+                &format!("a length of {expected}").as_str(),
+            )),
             None => Ok(()),
         }
     }
@@ -77,14 +87,21 @@ impl<'a, 'de> Parts<'a, 'de> {
 
             self.reader.pending = match self.layout {
                 Layout::Items | Layout::Entries => None,
-                Layout::Bytes(bytes) => Some(Token::Unsigned { value: bytes[position].into(), tag: tag::U8 }),
+                Layout::Bytes(bytes) => Some(Token::Unsigned {
+                    value: bytes[position].into(),
+                    tag: tag::U8,
+                }),
                 Layout::Variant(name) => Some(Token::Str(name)),
                 Layout::Fields => {
-                    let Some(name) = self.reader.input.field()? else { continue };
+                    let Some(name) = self.reader.input.field()? else {
+                        continue;
+                    };
                     Some(Token::Str(name))
                 }
                 Layout::RenamedFields(fields) => {
-                    let Some(name) = self.reader.input.field()? else { continue };
+                    let Some(name) = self.reader.input.field()? else {
+                        continue;
+                    };
                     Some(self.renamed(name, position, fields))
                 }
                 Layout::FieldValues(fields) => {
@@ -107,7 +124,10 @@ impl<'a, 'de> Parts<'a, 'de> {
         }
         // The names include aliases. Without those, another count means that one side skips a field.
         self.reader.doubts.may_be_shifted |= self.count != fields.len();
-        Token::Unsigned { value: position as u128, tag: tag::U64 }
+        Token::Unsigned {
+            value: position as u128,
+            tag: tag::U64,
+        }
     }
 }
 
@@ -120,7 +140,9 @@ impl<'de> SeqAccess<'de> for Parts<'_, 'de> {
     type Error = ValueError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        let Some(()) = self.advance()? else { return Ok(None) };
+        let Some(()) = self.advance()? else {
+            return Ok(None);
+        };
         seed.deserialize(&mut *self.reader).map(Some)
     }
 
@@ -133,7 +155,9 @@ impl<'de> MapAccess<'de> for Parts<'_, 'de> {
     type Error = ValueError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
-        let Some(()) = self.advance()? else { return Ok(None) };
+        let Some(()) = self.advance()? else {
+            return Ok(None);
+        };
         self.reader.is_json_key = self.reader.is_json();
         let key = seed.deserialize(&mut *self.reader);
         self.reader.is_json_key = false;
@@ -157,18 +181,37 @@ pub(super) struct Variant<'a, 'de> {
 
 impl<'a, 'de> Variant<'a, 'de> {
     /// Returns `None` if `token` cannot begin a variant. As in JSON, a string and a map with one entry can.
-    pub(super) fn begin(reader: &'a mut Reader<'de>, token: Token<'de>, variants: Names) -> Result<Option<Self>> {
+    pub(super) fn begin(
+        reader: &'a mut Reader<'de>,
+        token: Token<'de>,
+        variants: Names,
+    ) -> Result<Option<Self>> {
         let (identifier, has_value) = match token {
-            Token::Variant { index, name, has_value } if reader.is_by_position() => {
+            Token::Variant {
+                index,
+                name,
+                has_value,
+            } if reader.is_by_position() => {
                 let at_index = variants.get(index as usize);
                 if at_index != Some(&name) && variants.contains(&name) {
                     (Token::Str(name), has_value)
                 } else {
-                    reader.doubts.may_be_shifted |= !at_index.is_some_and(|other| is_similar(other, name));
-                    (Token::Unsigned { value: index.into(), tag: tag::U32 }, has_value)
+                    reader.doubts.may_be_shifted |=
+                        !at_index.is_some_and(|other| is_similar(other, name));
+                    (
+                        Token::Unsigned {
+                            value: index.into(),
+                            tag: tag::U32,
+                        },
+                        has_value,
+                    )
                 }
             }
-            Token::Variant { index, name, has_value } => {
+            Token::Variant {
+                index,
+                name,
+                has_value,
+            } => {
                 let index = index as usize;
                 reader.doubts.has_unknown_name |= if variants.get(index) == Some(&name) {
                     // `rename_all` can give two variants the same name.
@@ -180,9 +223,10 @@ impl<'a, 'de> Variant<'a, 'de> {
             }
             Token::Str(_) | Token::Char(_) | Token::Unsigned { .. } => (token, false),
             Token::Map(1) => (reader.next()?, true),
-            Token::Struct { count: 1, has_skips: false } => {
-                (Token::Str(reader.input.field()?.ok_or_else(damaged)?), true)
-            }
+            Token::Struct {
+                count: 1,
+                has_skips: false,
+            } => (Token::Str(reader.input.field()?.ok_or_else(damaged)?), true),
             _ => return Ok(None),
         };
 
@@ -193,7 +237,9 @@ impl<'a, 'de> Variant<'a, 'de> {
 
     fn value<T>(self, read: impl FnOnce(&mut Reader<'de>) -> Result<T>) -> Result<T> {
         if !self.has_value {
-            return Err(ValueError::new("invalid type: unit variant, expected a variant with a value"));
+            return Err(ValueError::new(
+                "invalid type: unit variant, expected a variant with a value",
+            ));
         }
         self.reader.nested(read)
     }
@@ -205,7 +251,9 @@ fn is_similar(name: &str, other: &str) -> bool {
 }
 
 fn letters(name: &str) -> impl Iterator<Item = char> {
-    name.chars().filter(|letter| letter.is_alphanumeric()).map(|letter| letter.to_ascii_lowercase())
+    name.chars()
+        .filter(|letter| letter.is_alphanumeric())
+        .map(|letter| letter.to_ascii_lowercase())
 }
 
 impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
@@ -221,7 +269,11 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     type Error = ValueError;
 
     fn unit_variant(self) -> Result<()> {
-        if self.has_value { <()>::deserialize(self.reader) } else { Ok(()) }
+        if self.has_value {
+            <()>::deserialize(self.reader)
+        } else {
+            Ok(())
+        }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {

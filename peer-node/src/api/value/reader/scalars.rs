@@ -11,34 +11,69 @@ pub(super) fn visit<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Resu
         Token::Unit => visitor.visit_unit(),
         Token::None => visitor.visit_none(),
         Token::Bool(value) => visitor.visit_bool(value),
-        Token::Unsigned { value, tag: tag::U8 } => visitor.visit_u8(narrow(value)?),
-        Token::Unsigned { value, tag: tag::U16 } => visitor.visit_u16(narrow(value)?),
-        Token::Unsigned { value, tag: tag::U32 } => visitor.visit_u32(narrow(value)?),
-        Token::Unsigned { value, tag: tag::U64 } => visitor.visit_u64(narrow(value)?),
+        Token::Unsigned {
+            value,
+            tag: tag::U8,
+        } => visitor.visit_u8(narrow(value)?),
+        Token::Unsigned {
+            value,
+            tag: tag::U16,
+        } => visitor.visit_u16(narrow(value)?),
+        Token::Unsigned {
+            value,
+            tag: tag::U32,
+        } => visitor.visit_u32(narrow(value)?),
+        Token::Unsigned {
+            value,
+            tag: tag::U64,
+        } => visitor.visit_u64(narrow(value)?),
         Token::Unsigned { value, .. } => visitor.visit_u128(value),
-        Token::Signed { value, tag: tag::I8 } => visitor.visit_i8(narrow(value)?),
-        Token::Signed { value, tag: tag::I16 } => visitor.visit_i16(narrow(value)?),
-        Token::Signed { value, tag: tag::I32 } => visitor.visit_i32(narrow(value)?),
-        Token::Signed { value, tag: tag::I64 } => visitor.visit_i64(narrow(value)?),
+        Token::Signed {
+            value,
+            tag: tag::I8,
+        } => visitor.visit_i8(narrow(value)?),
+        Token::Signed {
+            value,
+            tag: tag::I16,
+        } => visitor.visit_i16(narrow(value)?),
+        Token::Signed {
+            value,
+            tag: tag::I32,
+        } => visitor.visit_i32(narrow(value)?),
+        Token::Signed {
+            value,
+            tag: tag::I64,
+        } => visitor.visit_i64(narrow(value)?),
         Token::Signed { value, .. } => visitor.visit_i128(value),
         Token::F32(value) => visitor.visit_f32(value),
         Token::F64(value) => visitor.visit_f64(value),
         Token::Char(value) => visitor.visit_char(value),
         Token::Str(text) | Token::Variant { name: text, .. } => visitor.visit_borrowed_str(text),
         Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-        Token::Some | Token::ByteList(_) | Token::Seq(_) | Token::Map(_) | Token::Struct { .. } => Err(damaged()),
+        Token::Some | Token::ByteList(_) | Token::Seq(_) | Token::Map(_) | Token::Struct { .. } => {
+            Err(damaged())
+        }
     }
 }
 
 /// Presents the scalar with the type that serde_json would give it, if that loses nothing.
-pub(super) fn visit_as_json<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value> {
+pub(super) fn visit_as_json<'de, V: Visitor<'de>>(
+    token: Token<'de>,
+    visitor: V,
+) -> Result<V::Value> {
     const MIN: i128 = i64::MIN as i128;
     const MAX: i128 = u64::MAX as i128;
     match token {
         Token::None => visitor.visit_unit(),
         Token::Unsigned { value, .. } if value <= MAX as u128 => visitor.visit_u64(value as u64),
-        Token::Signed { value: value @ 0..=MAX, .. } => visitor.visit_u64(value as u64),
-        Token::Signed { value: value @ MIN..0, .. } => visitor.visit_i64(value as i64),
+        Token::Signed {
+            value: value @ 0..=MAX,
+            ..
+        } => visitor.visit_u64(value as u64),
+        Token::Signed {
+            value: value @ MIN..0,
+            ..
+        } => visitor.visit_i64(value as i64),
         Token::Char(value) => visitor.visit_str(value.encode_utf8(&mut [0; 4])),
         _ => visit(token, visitor),
     }

@@ -31,7 +31,10 @@ impl Framing {
                 let checksum = crc32fast::hash(term).to_be_bytes();
                 buffers::reserve(out, 2 * term.len() + 16);
                 for part in [&length[..], term, &checksum] {
-                    out.extend(part.iter().flat_map(|byte| [0xc3 | byte >> 4 << 2, 0xc3 | (byte & 15) << 2]));
+                    out.extend(
+                        part.iter()
+                            .flat_map(|byte| [0xc3 | byte >> 4 << 2, 0xc3 | (byte & 15) << 2]),
+                    );
                 }
             }
         }
@@ -96,13 +99,18 @@ impl Decode for Decoder {
         self.start == self.halves.len()
     }
 
-    fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong> {
+    fn next<'a>(
+        &'a mut self,
+        bytes: &'a [u8],
+        limit: usize,
+    ) -> Result<(usize, Option<Item<'a>>), TooLong> {
         buffers::clear(&mut self.item);
         match self.framing {
             Framing::Length => {
                 let skipped = self.skipped.min(bytes.len());
                 self.skipped -= skipped;
-                self.next_by_length(&bytes[skipped..], limit).map(|(used, item)| (skipped + used, item))
+                self.next_by_length(&bytes[skipped..], limit)
+                    .map(|(used, item)| (skipped + used, item))
             }
             Framing::Characters => Ok(self.next_by_characters(bytes, limit)),
         }
@@ -110,7 +118,10 @@ impl Decode for Decoder {
 }
 
 impl Decoder {
-    pub fn new(framing: Framing, translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>) -> Self {
+    pub fn new(
+        framing: Framing,
+        translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>,
+    ) -> Self {
         Self {
             framing,
             translate,
@@ -125,22 +136,37 @@ impl Decoder {
 
     /// Makes the decoder skip oversized terms without buffering them, and emit the message from `substitute` instead.
     pub fn substituting(self, substitute: Substitute) -> Self {
-        Self { substitute: Some(substitute), ..self }
+        Self {
+            substitute: Some(substitute),
+            ..self
+        }
     }
 
-    fn next_by_length<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong> {
-        let Some((length, rest)) = bytes.split_first_chunk() else { return Ok((0, None)) };
+    fn next_by_length<'a>(
+        &'a mut self,
+        bytes: &'a [u8],
+        limit: usize,
+    ) -> Result<(usize, Option<Item<'a>>), TooLong> {
+        let Some((length, rest)) = bytes.split_first_chunk() else {
+            return Ok((0, None));
+        };
         let length = u32::from_be_bytes(*length) as usize;
         if length > limit {
             if self.substitute.is_some() {
-                let Some(head) = rest.get(..HEAD) else { return Ok((0, None)) };
+                let Some(head) = rest.get(..HEAD) else {
+                    return Ok((0, None));
+                };
                 if let Some(message) = self.substitute(head, length, limit) {
                     (self.item, self.skipped) = (message, length);
                     return Ok((4, Some(Item::Frame(&self.item))));
                 }
             }
             let start = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]).into_owned();
-            return Err(TooLong { length, limit, start });
+            return Err(TooLong {
+                length,
+                limit,
+                start,
+            });
         }
         match rest.get(..length) {
             Some(term) => {
@@ -151,7 +177,11 @@ impl Decoder {
         }
     }
 
-    fn next_by_characters<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> (usize, Option<Item<'a>>) {
+    fn next_by_characters<'a>(
+        &'a mut self,
+        bytes: &'a [u8],
+        limit: usize,
+    ) -> (usize, Option<Item<'a>>) {
         if self.is_unsettled {
             let found = self.settle(limit);
             if found != Found::Nothing {
@@ -169,7 +199,9 @@ impl Decoder {
                     return (at, Some(Item::Console(&self.item)));
                 }
                 // Return the text up to the next byte that may belong to a term.
-                let is_end = |at: &usize| is_special(bytes[*at]) && !matches!(bytes.get(at + 1), Some(0x80..0xc0));
+                let is_end = |at: &usize| {
+                    is_special(bytes[*at]) && !matches!(bytes.get(at + 1), Some(0x80..0xc0))
+                };
                 let end = (at + 1..bytes.len()).find(is_end).unwrap_or(bytes.len());
                 return (end, Some(Item::Console(&bytes[at..end])));
             }
@@ -182,7 +214,10 @@ impl Decoder {
             }
             buffers::reserve(&mut self.halves, 1);
             self.halves.push(byte >> 2 & 15);
-            if self.wanted(limit).is_none_or(|wanted| self.halves.len() - self.start < wanted) {
+            if self
+                .wanted(limit)
+                .is_none_or(|wanted| self.halves.len() - self.start < wanted)
+            {
                 if next.is_none() {
                     // Wait for more input: the last byte may begin a UTF-8 character, even in the middle of a term.
                     self.halves.pop();
@@ -199,22 +234,38 @@ impl Decoder {
     }
 
     fn found(&self, found: Found) -> Item<'_> {
-        if found == Found::Message { Item::Frame(&self.item) } else { Item::Console(&self.item) }
+        if found == Found::Message {
+            Item::Frame(&self.item)
+        } else {
+            Item::Console(&self.item)
+        }
     }
 
     /// Returns the number of nibbles needed to process the term at `start`, including its length and checksum. Returns
     /// `None` if the term's header is incomplete, and 0 if the nibbles cannot be a term.
     fn wanted(&self, limit: usize) -> Option<usize> {
-        let (length, version) = self.halves.get(self.start..self.start + START)?.split_at(AROUND);
+        let (length, version) = self
+            .halves
+            .get(self.start..self.start + START)?
+            .split_at(AROUND);
         if version != VERSION {
             return Some(0);
         }
-        let length = length.iter().fold(0, |length, half| length << 4 | usize::from(*half));
+        let length = length
+            .iter()
+            .fold(0, |length, half| length << 4 | usize::from(*half));
         if length > limit && self.substitute.is_some() {
-            let is_message = self.halves.get(self.start + START..self.start + START + 2)? == TUPLE;
+            let is_message = self
+                .halves
+                .get(self.start + START..self.start + START + 2)?
+                == TUPLE;
             return Some(if is_message { AROUND + 2 * HEAD } else { 0 });
         }
-        Some(if (1..=limit).contains(&length) { 2 * length + 2 * AROUND } else { 0 })
+        Some(if (1..=limit).contains(&length) {
+            2 * length + 2 * AROUND
+        } else {
+            0
+        })
     }
 
     /// Extracts a complete term, or the text before it, from the buffered nibbles. If the length or the checksum is
@@ -225,12 +276,27 @@ impl Decoder {
         self.is_unsettled = false;
         let mut tries = 0;
         while let Some(wanted) = self.wanted(limit) {
-            let Some(halves) = self.halves.get(self.start..self.start + wanted) else { break };
-            let bytes: Vec<u8> = halves.as_chunks().0.iter().map(|[first, second]| first << 4 | second).collect();
+            let Some(halves) = self.halves.get(self.start..self.start + wanted) else {
+                break;
+            };
+            let bytes: Vec<u8> = halves
+                .as_chunks()
+                .0
+                .iter()
+                .map(|[first, second]| first << 4 | second)
+                .collect();
             let end = bytes.len().saturating_sub(4);
-            let length = bytes.first_chunk().map_or(0, |length| u32::from_be_bytes(*length) as usize);
-            let substitute = if length > limit { self.substitute(&bytes[4..], length, limit) } else { None };
-            if substitute.is_some() || wanted > 0 && crc32fast::hash(&bytes[4..end]).to_be_bytes() == bytes[end..] {
+            let length = bytes
+                .first_chunk()
+                .map_or(0, |length| u32::from_be_bytes(*length) as usize);
+            let substitute = if length > limit {
+                self.substitute(&bytes[4..], length, limit)
+            } else {
+                None
+            };
+            if substitute.is_some()
+                || wanted > 0 && crc32fast::hash(&bytes[4..end]).to_be_bytes() == bytes[end..]
+            {
                 self.is_unsettled = true;
                 if !self.item.is_empty() {
                     return Found::Text;
@@ -248,13 +314,21 @@ impl Decoder {
             tries += usize::from(wanted > 0);
             self.drop_halves(if tries < TRIES { 1 } else { usize::MAX });
         }
-        if self.item.is_empty() { Found::Nothing } else { Found::Text }
+        if self.item.is_empty() {
+            Found::Nothing
+        } else {
+            Found::Text
+        }
     }
 
     /// Converts the first `count` buffered nibbles back into the text bytes that they came from.
     fn drop_halves(&mut self, count: usize) {
         let end = self.halves.len().min(self.start.saturating_add(count));
-        self.item.extend(self.halves[self.start..end].iter().map(|half| 0xc3 | half << 2));
+        self.item.extend(
+            self.halves[self.start..end]
+                .iter()
+                .map(|half| 0xc3 | half << 2),
+        );
         self.start = end;
         self.forget();
     }
@@ -268,7 +342,9 @@ impl Decoder {
 
     fn substitute(&self, head: &[u8], length: usize, limit: usize) -> Option<Vec<u8>> {
         let mut message = Vec::new();
-        self.substitute?(head, length, limit, &mut message).ok().map(|()| message)
+        self.substitute?(head, length, limit, &mut message)
+            .ok()
+            .map(|()| message)
     }
 
     /// Translates `term` into a message in `self.item`. A term that is not a valid message is copied unchanged, and is
@@ -293,7 +369,8 @@ mod tests {
 
     /// Decodes `stream` in chunks of `piece` bytes, and returns the text and the terms in it.
     fn decoded(framing: Framing, stream: &[u8], piece: usize) -> (Vec<u8>, Vec<Vec<u8>>) {
-        let mut decoder = Decoder::new(framing, copy).substituting(|_, _, _, out| copy(b"large", out));
+        let mut decoder =
+            Decoder::new(framing, copy).substituting(|_, _, _, out| copy(b"large", out));
         let (mut text, mut terms, mut waiting) = (Vec::new(), Vec::new(), Vec::new());
         for piece in stream.chunks(piece) {
             waiting.extend_from_slice(piece);
@@ -316,13 +393,22 @@ mod tests {
 
     #[test]
     fn a_term_beyond_the_limit_is_replaced() {
-        let (small, large) = (&b"\x83a\x05"[..], [&[tag::VERSION, tag::SMALL_TUPLE][..], &[7; 9000]].concat());
+        let (small, large) = (
+            &b"\x83a\x05"[..],
+            [&[tag::VERSION, tag::SMALL_TUPLE][..], &[7; 9000]].concat(),
+        );
         for framing in [Framing::Length, Framing::Characters] {
             let mut stream = Vec::new();
-            [small, &large, &large, small].iter().for_each(|term| framing.append(term, &mut stream));
+            [small, &large, &large, small]
+                .iter()
+                .for_each(|term| framing.append(term, &mut stream));
             for piece in [1, 2, 7, 4096, stream.len()] {
                 let (text, terms) = decoded(framing, &stream, piece);
-                assert_eq!(terms, [small, b"large", b"large", small], "{framing:?} in pieces of {piece}");
+                assert_eq!(
+                    terms,
+                    [small, b"large", b"large", small],
+                    "{framing:?} in pieces of {piece}"
+                );
                 assert!(text.is_empty());
             }
         }
@@ -353,7 +439,11 @@ mod tests {
             for piece in [1, 2, 7, 4096, stream.len()] {
                 let (shown, found) = decoded(Framing::Characters, &stream, piece);
                 assert_eq!(found, terms, "behind {text:x?} in pieces of {piece}");
-                assert_eq!(shown, [&text.repeat(3)[..], b"\n"].concat(), "{text:x?} in pieces of {piece}");
+                assert_eq!(
+                    shown,
+                    [&text.repeat(3)[..], b"\n"].concat(),
+                    "{text:x?} in pieces of {piece}"
+                );
             }
         }
     }

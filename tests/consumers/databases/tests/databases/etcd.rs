@@ -15,7 +15,10 @@ use crate::{DEADLINE, SECOND, installed};
 
 /// Only the first start founds a cluster. With the strict check, etcd would refuse most changes during a partition.
 fn script(node: &peer::Member) -> String {
-    let members: Vec<_> = node.all().map(|member| format!("{}=http://{}", member.ip(), member.addr(2380))).collect();
+    let members: Vec<_> = node
+        .all()
+        .map(|member| format!("{}=http://{}", member.ip(), member.addr(2380)))
+        .collect();
     let (etcd, ip, members) = (installed("/usr/bin/etcd"), node.ip(), members.join(","));
     format!(
         "mkdir founded && state=new || state=existing; exec {etcd:?} --name={ip} --data-dir=data \
@@ -32,8 +35,11 @@ fn script(node: &peer::Member) -> String {
 async fn membership_changes_in_partitions_are_linearizable(nodes: Nodes) -> peer::Result {
     let missed = Arc::new(AtomicUsize::new(0));
     let (count, members, same_members) = (Arc::clone(&missed), nodes.to_vec(), nodes.to_vec());
-    let leave =
-        async move |node| client::remove(&members, &node).await.map(|it| _ = count.fetch_add(it.into(), SeqCst));
+    let leave = async move |node| {
+        client::remove(&members, &node)
+            .await
+            .map(|it| _ = count.fetch_add(it.into(), SeqCst))
+    };
     let join = async move |node: Peer| {
         node.gone().await; // A member exits when it learns of its removal.
         std::fs::remove_dir_all(node.priv_dir()?.join("data"))?;
@@ -43,17 +49,35 @@ async fn membership_changes_in_partitions_are_linearizable(nodes: Nodes) -> peer
     let clients = history.clients(nodes.len(), async |client| {
         let (node, key, value) = (&nodes[client.rank()], client.key(), client.unique());
         client.read(&key, client::get(node, &key)).await;
-        client.write(&key, value, client::put(node, &key, value)).await;
+        client
+            .write(&key, value, client::put(node, &key, value))
+            .await;
     });
     let enough = eventually(peer::UNLIMITED, async || missed.load(SeqCst) >= 2);
     let workload = async {
         select! { ran = clients => ran, reached = enough => Ok(reached?) }
     };
     // A new member exits if it reaches no other. Each of these gaps is long enough for one of its attempts.
-    let nemesis = Nemesis::new(&nodes).gaps(2 * SECOND..3 * SECOND).lasting(Duration::ZERO..SECOND / 10);
-    let nemesis = nemesis.recovery(DEADLINE).faults([Fault::partition().lasting(6 * SECOND..8 * SECOND)]);
-    nemesis.beside([Fault::custom("leave", leave, join).stops_node()]).run(300 * SECOND, workload).await?;
-    assert!(missed.load(SeqCst) >= 2, "too few removals happened during a partition");
-    history.finally(5, async |client, key| client.read(key, client::get(&nodes[client.rank()], key)).await).await?;
+    let nemesis = Nemesis::new(&nodes)
+        .gaps(2 * SECOND..3 * SECOND)
+        .lasting(Duration::ZERO..SECOND / 10);
+    let nemesis = nemesis
+        .recovery(DEADLINE)
+        .faults([Fault::partition().lasting(6 * SECOND..8 * SECOND)]);
+    nemesis
+        .beside([Fault::custom("leave", leave, join).stops_node()])
+        .run(300 * SECOND, workload)
+        .await?;
+    assert!(
+        missed.load(SeqCst) >= 2,
+        "too few removals happened during a partition"
+    );
+    history
+        .finally(5, async |client, key| {
+            client
+                .read(key, client::get(&nodes[client.rank()], key))
+                .await
+        })
+        .await?;
     history.check().await
 }

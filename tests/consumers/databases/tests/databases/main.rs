@@ -30,11 +30,17 @@ fn installed(program: impl Into<PathBuf>) -> PathBuf {
 /// Returns a path in the folder where `.ci/run` installs the versions that Debian's own release lacks.
 fn cached(path: &str) -> PathBuf {
     let home = env::var_os("HOME").unwrap_or("/tmp".into());
-    env::var_os("XDG_CACHE_HOME").map_or(Path::new(&home).join(".cache"), PathBuf::from).join(path)
+    env::var_os("XDG_CACHE_HOME")
+        .map_or(Path::new(&home).join(".cache"), PathBuf::from)
+        .join(path)
 }
 
 /// Repeats `run` until the check reports the anomaly. The time limit of the test bounds the search.
-async fn find<C: Checker>(anomaly: &str, history: &History<C>, run: impl AsyncFn() -> peer::Result) -> peer::Result {
+async fn find<C: Checker>(
+    anomaly: &str,
+    history: &History<C>,
+    run: impl AsyncFn() -> peer::Result,
+) -> peer::Result {
     while !matches!(history.verdict(), Verdict::Invalid(report) if report.contains(anomaly)) {
         run().await?;
     }
@@ -45,7 +51,9 @@ async fn find<C: Checker>(anomaly: &str, history: &History<C>, run: impl AsyncFn
 #[track_caller]
 fn assert_reports<C: Checker>(history: &History<C>, anomaly: &str) {
     let verdict = history.verdict();
-    let Verdict::Invalid(report) = verdict else { panic!("the history is not invalid: {verdict:?}") };
+    let Verdict::Invalid(report) = verdict else {
+        panic!("the history is not invalid: {verdict:?}")
+    };
     println!("{report}");
     assert!(report.contains(anomaly), "no `{anomaly}` in the report");
 }

@@ -12,11 +12,23 @@ const STREAM: &str = "events";
 const ALWAYS: &str = "sync_interval: always";
 
 fn server(node: &peer::Member, setting: &str) -> peer::Result<(std::path::PathBuf, [String; 2])> {
-    let routes: Vec<_> = node.all().map(|member| format!("nats://{}", member.addr(6222))).collect();
-    let (rank, cluster) = (node.rank(), format!("cluster {{ name: c, port: 6222, routes: {routes:?} }}"));
+    let routes: Vec<_> = node
+        .all()
+        .map(|member| format!("nats://{}", member.addr(6222)))
+        .collect();
+    let (rank, cluster) = (
+        node.rank(),
+        format!("cluster {{ name: c, port: 6222, routes: {routes:?} }}"),
+    );
     let file = priv_dir()?.join(format!("{rank}.conf"));
-    std::fs::write(&file, format!("server_name: n{rank}, {cluster}, jetstream {{ store_dir: '.', {setting} }}"))?;
-    Ok((installed(cached("peer-nats-2.10.27/usr/sbin/nats-server")), ["-c".into(), file.display().to_string()]))
+    std::fs::write(
+        &file,
+        format!("server_name: n{rank}, {cluster}, jetstream {{ store_dir: '.', {setting} }}"),
+    )?;
+    Ok((
+        installed(cached("peer-nats-2.10.27/usr/sbin/nats-server")),
+        ["-c".into(), file.display().to_string()],
+    ))
 }
 
 /// Appends through all nodes before and after one fault, and then reads each replica.
@@ -35,10 +47,26 @@ async fn run(nodes: &Nodes, fault: Fault) -> peer::Result<History<Log<u64>>> {
     let history = History::<Log<u64>>::new().timeout(5 * SECOND);
     let workload = history.clients(3, async |client| {
         let value = client.unique();
-        client.append(STREAM, value, client::append(&nodes[client.rank()], STREAM, value)).await;
+        client
+            .append(
+                STREAM,
+                value,
+                client::append(&nodes[client.rank()], STREAM, value),
+            )
+            .await;
     });
-    Nemesis::new(nodes).faults([fault]).recovery(DEADLINE).run(SECOND, workload).await?;
-    history.finally(3, async |client, key| client.read(key, client::read(&nodes[client.rank()], key)).await).await?;
+    Nemesis::new(nodes)
+        .faults([fault])
+        .recovery(DEADLINE)
+        .run(SECOND, workload)
+        .await?;
+    history
+        .finally(3, async |client, key| {
+            client
+                .read(key, client::read(&nodes[client.rank()], key))
+                .await
+        })
+        .await?;
     Ok(history)
 }
 
@@ -50,13 +78,19 @@ async fn a_power_loss_loses_acknowledged_writes(nodes: Nodes) -> peer::Result {
 
 #[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?, timetrap = "5m")]
 async fn synced_writes_survive_a_power_loss(nodes: Nodes) -> peer::Result {
-    run(&nodes, Fault::power_off().of_all()).await?.check().await
+    run(&nodes, Fault::power_off().of_all())
+        .await?
+        .check()
+        .await
 }
 
 /// The flip hits the oldest file of the stream. A server recovers from a flip in the newest file.
 #[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?, timetrap = "5m")]
 async fn replicas_diverge_after_a_bit_flip(nodes: Nodes) -> peer::Result {
-    assert_reports(&run(&nodes, Fault::flip_bit("**/streams/events/msgs/1.blk")).await?, "the replicas of clients");
+    assert_reports(
+        &run(&nodes, Fault::flip_bit("**/streams/events/msgs/1.blk")).await?,
+        "the replicas of clients",
+    );
     Ok(())
 }
 

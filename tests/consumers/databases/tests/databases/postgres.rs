@@ -12,8 +12,14 @@ use crate::{DEADLINE, SECOND, cached, find, installed};
 
 /// Debian installs each version in a folder of its own, outside of `PATH`.
 fn debian() -> PathBuf {
-    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-    let newest = versions.map(|version| version.path().join("bin/postgres")).filter(|path| path.is_file()).max();
+    let versions = std::fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten()
+        .flatten();
+    let newest = versions
+        .map(|version| version.path().join("bin/postgres"))
+        .filter(|path| path.is_file())
+        .max();
     installed(newest.unwrap_or("/usr/lib/postgresql/*/bin/postgres".into()))
 }
 
@@ -22,8 +28,14 @@ async fn start(postgres: PathBuf, level: &str) -> peer::Result<Peer> {
     let script = r#"[ -d data ] || "${0%/*}/initdb" --no-sync -U postgres --locale=C -A trust data || exit
         echo 'host all all all trust' >data/pg_hba.conf
         exec "$0" -D data -h '*' -k '' --dynamic_shared_memory_type=mmap --default_transaction_isolation="$1""#;
-    let options = StartOptions::new().program(("sh", ["-c", script])).arg(postgres).arg(level).disk(true);
-    let options = options.ready(Ready::Line("ready to accept")).wait_boot(WaitBoot::For(DEADLINE));
+    let options = StartOptions::new()
+        .program(("sh", ["-c", script]))
+        .arg(postgres)
+        .arg(level)
+        .disk(true);
+    let options = options
+        .ready(Ready::Line("ready to accept"))
+        .wait_boot(WaitBoot::For(DEADLINE));
     let server = ct_peer!(options.shutdown(Shutdown::Signal(Signal::Int, DEADLINE))).await?;
     client::create_table(&server).await?;
     server.disk().sync().await?;
@@ -31,10 +43,18 @@ async fn start(postgres: PathBuf, level: &str) -> peer::Result<Peer> {
 }
 
 /// A quarter of the transactions are slow, so that several others begin and commit during each.
-fn workload(history: &History<Lists>, server: &Peer) -> Workload<Lists, impl Future<Output = peer::Result>> {
+fn workload(
+    history: &History<Lists>,
+    server: &Peer,
+) -> Workload<Lists, impl Future<Output = peer::Result>> {
     let round = async move |client: Client<Lists>, idle: &mut _| {
-        let (steps, pause) = (client.steps(2..=4), Duration::from_millis([0, 0, 0, 10][client.random(4)]));
-        client.transact(&steps, client::transact(server, idle, &steps, pause)).await;
+        let (steps, pause) = (
+            client.steps(2..=4),
+            Duration::from_millis([0, 0, 0, 10][client.random(4)]),
+        );
+        client
+            .transact(&steps, client::transact(server, idle, &steps, pause))
+            .await;
     };
     history.clients_with(16, |_| None, round)
 }
@@ -43,7 +63,10 @@ fn workload(history: &History<Lists>, server: &Peer) -> Workload<Lists, impl Fut
 async fn repeatable_read_allows_write_skew() -> peer::Result {
     let server = start(debian(), "repeatable read").await?;
     let history = History::<Lists>::new().isolation(Isolation::Serializable);
-    find("G2-item", &history, async || workload(&history, &server).lasting(SECOND).await).await?;
+    find("G2-item", &history, async || {
+        workload(&history, &server).lasting(SECOND).await
+    })
+    .await?;
     history.isolation(Isolation::Snapshot).check().await
 }
 
@@ -57,14 +80,24 @@ async fn serializable_prevents_write_skew() -> peer::Result {
 
 /// The bug needs a row that one transaction inserts and a second updates, while a third cannot see it yet.
 fn fresh_keys() -> History<Lists> {
-    History::new().isolation(Isolation::Serializable).successes_per_key(1).interval(Duration::ZERO)
+    History::new()
+        .isolation(Isolation::Serializable)
+        .successes_per_key(1)
+        .interval(Duration::ZERO)
 }
 
 #[peer_test(network, timetrap = "10m")]
 async fn version_12_3_is_not_serializable() -> peer::Result {
-    let server = start(installed(cached("peer-postgresql-12.3/bin/postgres")), "serializable").await?;
+    let server = start(
+        installed(cached("peer-postgresql-12.3/bin/postgres")),
+        "serializable",
+    )
+    .await?;
     let history = fresh_keys();
-    find("G2-item", &history, async || workload(&history, &server).lasting(SECOND).await).await
+    find("G2-item", &history, async || {
+        workload(&history, &server).lasting(SECOND).await
+    })
+    .await
 }
 
 #[peer_test(network, timetrap = "5m")]
@@ -85,7 +118,12 @@ async fn faults_leave_it_serializable() -> peer::Result {
         .await?;
     let read = async |client: Client<Lists>, key: &str, idle: &mut _| {
         let steps = [Step::Read(key.to_owned())];
-        client.transact(&steps, client::transact(&server, idle, &steps, Duration::ZERO)).await
+        client
+            .transact(
+                &steps,
+                client::transact(&server, idle, &steps, Duration::ZERO),
+            )
+            .await
     };
     history.finally_with(1, |_| None, read).await?;
     println!("{} transactions", history.operations().len());

@@ -14,7 +14,11 @@ async fn a_follower_catches_up(nodes: Nodes) -> peer::Result {
     eventually(PATIENCE, || has_keys(&nodes[2], 1)).await?;
     nodes[2].kill().await?;
     for photo in 0..30 {
-        ask(db(&nodes[0]), &format!("set photo-{photo} {}", "x".repeat(1000))).await?;
+        ask(
+            db(&nodes[0]),
+            &format!("set photo-{photo} {}", "x".repeat(1000)),
+        )
+        .await?;
     }
     nodes[2].restart().await?;
     eventually(PATIENCE, || has_keys(&nodes[2], 31)).await?;

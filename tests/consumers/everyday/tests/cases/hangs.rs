@@ -25,9 +25,15 @@ async fn a_write_succeeds_during_a_scan(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 3, exec = TALLY, own_dirs, ports = ["db"], args = |node| tally(node), env = bug("pipe"))]
 async fn a_backup_has_all_data(nodes: Nodes) -> peer::Result {
     for document in 0..40 {
-        ask(db(&nodes[0]), &format!("set document-{document} {}", "x".repeat(2000))).await?;
+        ask(
+            db(&nodes[0]),
+            &format!("set document-{document} {}", "x".repeat(2000)),
+        )
+        .await?;
     }
-    let bytes: usize = timeout(PATIENCE, ask(db(&nodes[0]), "backup")).await??.parse()?;
+    let bytes: usize = timeout(PATIENCE, ask(db(&nodes[0]), "backup"))
+        .await??
+        .parse()?;
     assert!(bytes > 80_000);
     Ok(())
 }
@@ -50,7 +56,10 @@ async fn a_purge_removes_its_keys(nodes: Nodes) -> peer::Result {
     for key in ["cart-1", "cart-2", "cart-3", "cart-4", "cart-5", "user-1"] {
         ask(db(&nodes[0]), &format!("put {key} open")).await?;
     }
-    assert_eq!(timeout(PATIENCE, ask(db(&nodes[0]), "purge cart-")).await??, "5");
+    assert_eq!(
+        timeout(PATIENCE, ask(db(&nodes[0]), "purge cart-")).await??,
+        "5"
+    );
     has_keys(&nodes[0], 1).await?;
     Ok(())
 }

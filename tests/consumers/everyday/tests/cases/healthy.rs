@@ -6,7 +6,9 @@ use everyday::tally::ask;
 use peer::prelude::*;
 use tokio::time::{sleep, timeout};
 
-use crate::clusters::{NATS_READY, PATIENCE, REDIS_READY, TALLY, db, has_keys, has_replicas, nats, redis, tally};
+use crate::clusters::{
+    NATS_READY, PATIENCE, REDIS_READY, TALLY, db, has_keys, has_replicas, nats, redis, tally,
+};
 
 /// The test counts a key that it has only overwritten.
 #[peer_test(nodes = 3, exec = TALLY, own_dirs, ports = ["db"], args = |node| tally(node))]
@@ -26,7 +28,11 @@ async fn a_wrong_expectation(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 3, exec = TALLY, own_dirs, ports = ["db"], args = |node| tally(node), env = [("TALLY_LINGER_MS", "1500")])]
 async fn too_short_a_time_out(nodes: Nodes) -> peer::Result {
     ask(db(&nodes[0]), "set first 1").await?;
-    timeout(Duration::from_millis(600), ask(db(&nodes[0]), "set second 2")).await??;
+    timeout(
+        Duration::from_millis(600),
+        ask(db(&nodes[0]), "set second 2"),
+    )
+    .await??;
     Ok(())
 }
 
@@ -45,7 +51,10 @@ async fn a_forgotten_restart(nodes: Nodes) -> peer::Result {
 async fn a_wait_for_the_wrong_line(nodes: Nodes) -> peer::Result {
     ask(db(&nodes[0]), "set colour red").await?;
     nodes[0].restart().await?;
-    nodes[0].wait_for_line("recovery complete").timeout(Duration::from_secs(3)).await?;
+    nodes[0]
+        .wait_for_line("recovery complete")
+        .timeout(Duration::from_secs(3))
+        .await?;
     Ok(())
 }
 
@@ -59,7 +68,10 @@ async fn a_write_to_the_wrong_node(nodes: Nodes) -> peer::Result {
     sleep(Duration::from_millis(500)).await;
     nodes[0].restart().await?;
     eventually(PATIENCE, is_complete).await?;
-    Redis::connect(db(&nodes[1])).await?.run(&["SET", "colour", "red"]).await?;
+    Redis::connect(db(&nodes[1]))
+        .await?
+        .run(&["SET", "colour", "red"])
+        .await?;
     Ok(())
 }
 
@@ -69,11 +81,17 @@ async fn a_write_to_the_wrong_node(nodes: Nodes) -> peer::Result {
 async fn a_subscription_after_the_message(nodes: Nodes) -> peer::Result {
     sleep(Duration::from_secs(1)).await;
     nodes[2].kill().await?;
-    Nats::connect(db(&nodes[0])).await?.publish("orders", "one book").await?;
+    Nats::connect(db(&nodes[0]))
+        .await?
+        .publish("orders", "one book")
+        .await?;
     sleep(Duration::from_millis(1200)).await;
     nodes[2].restart().await?;
     let mut subscriber = Nats::connect(db(&nodes[2])).await?;
     subscriber.subscribe("orders").await?;
-    assert_eq!(timeout(Duration::from_secs(2), subscriber.receive()).await??, "one book");
+    assert_eq!(
+        timeout(Duration::from_secs(2), subscriber.receive()).await??,
+        "one book"
+    );
     Ok(())
 }

@@ -14,7 +14,10 @@ const PASSWORD: &str = "sesame";
 fn with_passwords(node: &Member) -> Vec<String> {
     match node.rank() {
         0 if HAS_BUGS => redis(node, &format!("--requirepass {PASSWORD}")), // planted: password
-        _ => redis(node, &format!("--requirepass {PASSWORD} --masterauth {PASSWORD}")),
+        _ => redis(
+            node,
+            &format!("--requirepass {PASSWORD} --masterauth {PASSWORD}"),
+        ),
     }
 }
 
@@ -24,22 +27,37 @@ fn with_passwords(node: &Member) -> Vec<String> {
     args = |node| with_passwords(node))]
 async fn the_old_primary_rejoins(nodes: Nodes) -> peer::Result {
     let client = |rank: usize| Redis::log_in(db(&nodes[rank]), PASSWORD);
-    eventually(PATIENCE, || async { has_replicas(client(0).await?, 2).await }).await?;
+    eventually(PATIENCE, || async {
+        has_replicas(client(0).await?, 2).await
+    })
+    .await?;
     nodes[0].kill().await?;
     sleep(Duration::from_millis(500)).await;
 
     let port = db(&nodes[1]).to_string();
     client(1).await?.run(&["REPLICAOF", "NO", "ONE"]).await?;
-    client(2).await?.run(&["REPLICAOF", "127.0.0.1", &port]).await?;
+    client(2)
+        .await?
+        .run(&["REPLICAOF", "127.0.0.1", &port])
+        .await?;
     nodes[0].restart().await?;
-    client(0).await?.run(&["REPLICAOF", "127.0.0.1", &port]).await?;
-    eventually(PATIENCE, || async { has_replicas(client(1).await?, 2).await }).await?;
+    client(0)
+        .await?
+        .run(&["REPLICAOF", "127.0.0.1", &port])
+        .await?;
+    eventually(PATIENCE, || async {
+        has_replicas(client(1).await?, 2).await
+    })
+    .await?;
     Ok(())
 }
 
 fn with_buffer_limit(node: &Member) -> Vec<String> {
     let limit = if HAS_BUGS { "256kb" } else { "32mb" }; // planted: buffer
-    redis(node, &format!("--client-output-buffer-limit pubsub {limit} 0 0"))
+    redis(
+        node,
+        &format!("--client-output-buffer-limit pubsub {limit} 0 0"),
+    )
 }
 
 /// The output buffer of a subscriber is too small, so Redis disconnects it.
@@ -47,11 +65,19 @@ fn with_buffer_limit(node: &Member) -> Vec<String> {
 #[peer_test(nodes = 3, program = "redis-server", own_dirs, ports = ["db"], ready = Ready::Line(REDIS_READY),
     args = |node| with_buffer_limit(node))]
 async fn a_subscriber_gets_every_frame(nodes: Nodes) -> peer::Result {
-    eventually(PATIENCE, || async { has_replicas(Redis::connect(db(&nodes[0])).await?, 2).await }).await?;
-    let (mut camera, mut viewer) = (Redis::connect(db(&nodes[0])).await?, Redis::connect(db(&nodes[2])).await?);
+    eventually(PATIENCE, || async {
+        has_replicas(Redis::connect(db(&nodes[0])).await?, 2).await
+    })
+    .await?;
+    let (mut camera, mut viewer) = (
+        Redis::connect(db(&nodes[0])).await?,
+        Redis::connect(db(&nodes[2])).await?,
+    );
     viewer.run(&["SUBSCRIBE", "video"]).await?;
     for bytes in [2_000, 3_000, 600_000, 2_000] {
-        camera.run(&["PUBLISH", "video", &"x".repeat(bytes)]).await?;
+        camera
+            .run(&["PUBLISH", "video", &"x".repeat(bytes)])
+            .await?;
         assert_eq!(viewer.receive().await?.len(), bytes);
         sleep(Duration::from_millis(200)).await;
     }
@@ -59,8 +85,15 @@ async fn a_subscriber_gets_every_frame(nodes: Nodes) -> peer::Result {
 }
 
 fn with_memory_limit(node: &Member) -> Vec<String> {
-    let policy = if HAS_BUGS { "allkeys-lru" } else { "volatile-lru" }; // planted: eviction
-    redis(node, &format!("--maxmemory 4mb --maxmemory-policy {policy}"))
+    let policy = if HAS_BUGS {
+        "allkeys-lru"
+    } else {
+        "volatile-lru"
+    }; // planted: eviction
+    redis(
+        node,
+        &format!("--maxmemory 4mb --maxmemory-policy {policy}"),
+    )
 }
 
 /// A queue shares its server with a cache, and the policy evicts any key. Nothing is logged.
@@ -69,18 +102,29 @@ fn with_memory_limit(node: &Member) -> Vec<String> {
     args = |node| with_memory_limit(node))]
 async fn jobs_outlast_a_full_cache(nodes: Nodes) -> peer::Result {
     let mut client = Redis::connect(db(&nodes[0])).await?;
-    client.run(&["RPUSH", "jobs", "mail", "invoice", "export"]).await?;
+    client
+        .run(&["RPUSH", "jobs", "mail", "invoice", "export"])
+        .await?;
     sleep(Duration::from_millis(2100)).await;
     let page = "x".repeat(10_000);
     for number in 0..2000 {
-        client.run(&["SET", &format!("page-{number}"), &page, "EX", "600"]).await?;
+        client
+            .run(&["SET", &format!("page-{number}"), &page, "EX", "600"])
+            .await?;
     }
     assert_eq!(client.run(&["LLEN", "jobs"]).await?, "3");
     Ok(())
 }
 
 fn with_cluster_name(node: &Member) -> Vec<String> {
-    nats(node, if HAS_BUGS && node.rank() == 2 { "shop-eu" } else { "shop" }) // planted: name
+    nats(
+        node,
+        if HAS_BUGS && node.rank() == 2 {
+            "shop-eu"
+        } else {
+            "shop"
+        },
+    ) // planted: name
 }
 
 /// One server has another cluster name, so it gets no routes.
@@ -90,7 +134,10 @@ fn with_cluster_name(node: &Member) -> Vec<String> {
 async fn a_message_reaches_every_server(nodes: Nodes) -> peer::Result {
     for node in &nodes {
         eventually(PATIENCE, || async {
-            let (mut publisher, mut subscriber) = (Nats::connect(db(&nodes[0])).await?, Nats::connect(db(node)).await?);
+            let (mut publisher, mut subscriber) = (
+                Nats::connect(db(&nodes[0])).await?,
+                Nats::connect(db(node)).await?,
+            );
             subscriber.subscribe("orders").await?;
             sleep(Duration::from_millis(100)).await;
             publisher.publish("orders", "one book").await?;

@@ -17,20 +17,59 @@ pub struct Case {
 }
 
 pub const CASES: [Case; 20] = [
-    faulty("bugs::a_follower_catches_up", Bug, "frame", &["oversized frame"]),
+    faulty(
+        "bugs::a_follower_catches_up",
+        Bug,
+        "frame",
+        &["oversized frame"],
+    ),
     faulty("bugs::a_deleted_key_stays_deleted", Bug, "tombstone", &[]),
-    faulty("bugs::many_short_connections_are_served", Bug, "leak", &["Too many open files"]),
-    faulty("bugs::an_increment_counts_once", Bug, "resend", &["sending the request again"]),
-    faulty("bugs::all_keys_survive_a_restart", Bug, "order", &["loading snapshot-8"]),
-    faulty("bugs::a_rolling_restart_keeps_the_values", Bug, "length", &["malformed record"]),
-    faulty("settings::the_old_primary_rejoins", Bug, "password", &["NOAUTH"]),
-    faulty("settings::a_subscriber_gets_every_frame", Bug, "buffer", &["output buffer limits"]),
+    faulty(
+        "bugs::many_short_connections_are_served",
+        Bug,
+        "leak",
+        &["Too many open files"],
+    ),
+    faulty(
+        "bugs::an_increment_counts_once",
+        Bug,
+        "resend",
+        &["sending the request again"],
+    ),
+    faulty(
+        "bugs::all_keys_survive_a_restart",
+        Bug,
+        "order",
+        &["loading snapshot-8"],
+    ),
+    faulty(
+        "bugs::a_rolling_restart_keeps_the_values",
+        Bug,
+        "length",
+        &["malformed record"],
+    ),
+    faulty(
+        "settings::the_old_primary_rejoins",
+        Bug,
+        "password",
+        &["NOAUTH"],
+    ),
+    faulty(
+        "settings::a_subscriber_gets_every_frame",
+        Bug,
+        "buffer",
+        &["output buffer limits"],
+    ),
     faulty("settings::jobs_outlast_a_full_cache", Bug, "eviction", &[]),
     faulty(
         "settings::a_message_reaches_every_server",
         Bug,
         "name",
-        &["Rejecting connection, cluster name", "Cluster Name Conflict", "cluster name from remote server conflicts"],
+        &[
+            "Rejecting connection, cluster name",
+            "Cluster Name Conflict",
+            "cluster name from remote server conflicts",
+        ],
     ),
     faulty("hangs::a_write_succeeds_during_a_scan", Hang, "reread", &[]),
     faulty("hangs::a_backup_has_all_data", Hang, "pipe", &[]),
@@ -44,17 +83,35 @@ pub const CASES: [Case; 20] = [
     healthy("healthy::a_subscription_after_the_message"),
 ];
 
-const fn faulty(name: &'static str, kind: Kind, marker: &'static str, messages: &'static [&'static str]) -> Case {
-    Case { name, kind, marker: Some(marker), messages }
+const fn faulty(
+    name: &'static str,
+    kind: Kind,
+    marker: &'static str,
+    messages: &'static [&'static str],
+) -> Case {
+    Case {
+        name,
+        kind,
+        marker: Some(marker),
+        messages,
+    }
 }
 
 const fn healthy(name: &'static str) -> Case {
-    Case { name, kind: Healthy, marker: None, messages: &[] }
+    Case {
+        name,
+        kind: Healthy,
+        marker: None,
+        messages: &[],
+    }
 }
 
 impl Case {
     pub fn labels(&self) -> Labels {
-        Labels { places: self.marker.map(places).unwrap_or_default(), messages: self.messages }
+        Labels {
+            places: self.marker.map(places).unwrap_or_default(),
+            messages: self.messages,
+        }
     }
 }
 

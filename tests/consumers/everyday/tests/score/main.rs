@@ -41,30 +41,56 @@ fn no_report_accuses_the_innocent() {
     println!("the reports are in {}", folder.display());
     let rows = CASES.iter().zip(&runs).map(|(case, ran)| {
         assert!(ran.has_failed, "{} did not fail", case.name);
-        let section = rule::section(&ran.output, case.name).unwrap_or_else(|| panic!("{} has no report", case.name));
+        let section = rule::section(&ran.output, case.name)
+            .unwrap_or_else(|| panic!("{} has no report", case.name));
         let score = rule::score(case.kind, &case.labels(), &section);
-        Row { name: case.name, kind: case.kind, score, lines: section.len() }
+        Row {
+            name: case.name,
+            kind: case.kind,
+            score,
+            lines: section.len(),
+        }
     });
     let rows: Vec<_> = rows.collect();
     print(&rows);
 
     let (right, wrong) = (names(&rows, Score::Right), names(&rows, Score::Wrong));
     assert!(wrong.is_empty(), "these reports are wrong: {wrong:?}");
-    let unexplained: Vec<_> = EXPLAINED.iter().filter(|name| !right.contains(name)).collect();
-    assert!(unexplained.is_empty(), "these reports are not right: {unexplained:?}");
+    let unexplained: Vec<_> = EXPLAINED
+        .iter()
+        .filter(|name| !right.contains(name))
+        .collect();
+    assert!(
+        unexplained.is_empty(),
+        "these reports are not right: {unexplained:?}"
+    );
 }
 
 fn names(rows: &[Row], score: Score) -> Vec<&'static str> {
-    rows.iter().filter(|row| row.score == score).map(|row| row.name).collect()
+    rows.iter()
+        .filter(|row| row.score == score)
+        .map(|row| row.name)
+        .collect()
 }
 
 fn print(rows: &[Row]) {
-    println!("{:<44} {:<8} {:<7} lines", "case (model-labelled)", "kind", "score");
-    for Row { name, kind, score, lines } in rows {
-        let [kind, score] = [format!("{kind:?}"), format!("{score:?}")].map(|word| word.to_lowercase());
+    println!(
+        "{:<44} {:<8} {:<7} lines",
+        "case (model-labelled)", "kind", "score"
+    );
+    for Row {
+        name,
+        kind,
+        score,
+        lines,
+    } in rows
+    {
+        let [kind, score] =
+            [format!("{kind:?}"), format!("{score:?}")].map(|word| word.to_lowercase());
         println!("{name:<44} {kind:<8} {score:<7} {lines:>5}");
     }
-    let [right, silent, wrong] = [Score::Right, Score::Silent, Score::Wrong].map(|score| names(rows, score).len());
+    let [right, silent, wrong] =
+        [Score::Right, Score::Silent, Score::Wrong].map(|score| names(rows, score).len());
     println!("{right} right, {silent} silent, {wrong} wrong");
     let mut lines: Vec<_> = rows.iter().map(|row| row.lines).collect();
     lines.sort_unstable();

@@ -23,21 +23,36 @@ pub struct Labels {
 /// The report after the last heading of this test, up to and including the line `rerun:`.
 pub fn section<'a>(output: &'a str, name: &str) -> Option<Vec<&'a str>> {
     // The first heading is that of peer's harness, and the second that of libtest.
-    let headings = [format!("---- {name} ----"), format!("---- {name} stdout ----")];
+    let headings = [
+        format!("---- {name} ----"),
+        format!("---- {name} stdout ----"),
+    ];
     let lines: Vec<_> = output.lines().collect();
-    let lines = &lines[lines.iter().rposition(|line| headings.iter().any(|heading| heading == line))? + 1..];
-    let end = lines.iter().position(|line| line.trim_start().starts_with("rerun:"))?;
+    let lines = &lines[lines
+        .iter()
+        .rposition(|line| headings.iter().any(|heading| heading == line))?
+        + 1..];
+    let end = lines
+        .iter()
+        .position(|line| line.trim_start().starts_with("rerun:"))?;
     // The standard library prints the test's own panic before the report, and ends it with a note about backtraces.
     let is_note = |line: &&str| line.starts_with("note: ") && line.contains("RUST_BACKTRACE");
-    let start = lines[..end].iter().rposition(is_note).map_or(0, |note| note + 1);
+    let start = lines[..end]
+        .iter()
+        .rposition(is_note)
+        .map_or(0, |note| note + 1);
     Some(lines[start..=end].to_vec())
 }
 
 /// Rates the first block of a section: its lines up to the first empty one. An accusation without a label is wrong.
 pub fn score(kind: Kind, labels: &Labels, section: &[&str]) -> Score {
-    let block: Vec<_> = section.iter().take_while(|line| !line.trim().is_empty()).collect();
+    let block: Vec<_> = section
+        .iter()
+        .take_while(|line| !line.trim().is_empty())
+        .collect();
     let has_label = block.iter().any(|line| {
-        labels.places.iter().any(|place| has_place(line, place)) || labels.messages.iter().any(|it| line.contains(it))
+        labels.places.iter().any(|place| has_place(line, place))
+            || labels.messages.iter().any(|it| line.contains(it))
     });
     match (kind, block.first().is_some_and(|line| accuses(line))) {
         (Kind::Healthy, false) => Score::Right,
@@ -66,19 +81,47 @@ fn accuses(line: &str) -> bool {
 
 #[test]
 fn the_first_block_decides() {
-    let labels = Labels { places: vec!["wal.rs:12".to_owned()], messages: &["disk is full"] };
+    let labels = Labels {
+        places: vec!["wal.rs:12".to_owned()],
+        messages: &["disk is full"],
+    };
     for (text, of_bug, of_healthy) in [
-        ("`nodes[1]` waits at src/wal.rs:12:5", Score::Right, Score::Wrong),
-        ("the cause is unknown\n  `nodes[0]` logged: the disk is full", Score::Right, Score::Right),
-        ("`nodes[1]` waits at src/wal.rs:120:5", Score::Wrong, Score::Wrong),
-        ("a deadlock at src/old_wal.rs:12", Score::Wrong, Score::Wrong),
+        (
+            "`nodes[1]` waits at src/wal.rs:12:5",
+            Score::Right,
+            Score::Wrong,
+        ),
+        (
+            "the cause is unknown\n  `nodes[0]` logged: the disk is full",
+            Score::Right,
+            Score::Right,
+        ),
+        (
+            "`nodes[1]` waits at src/wal.rs:120:5",
+            Score::Wrong,
+            Score::Wrong,
+        ),
+        (
+            "a deadlock at src/old_wal.rs:12",
+            Score::Wrong,
+            Score::Wrong,
+        ),
         ("deadlock in `nodes[0]`", Score::Wrong, Score::Wrong),
         ("`nodes[1]` still runs `load`", Score::Silent, Score::Right),
-        ("a request to `nodes[1]` has no reply", Score::Silent, Score::Right),
-        ("peer test `a` failed\n\n`nodes[1]` logged: the disk is full", Score::Silent, Score::Right),
+        (
+            "a request to `nodes[1]` has no reply",
+            Score::Silent,
+            Score::Right,
+        ),
+        (
+            "peer test `a` failed\n\n`nodes[1]` logged: the disk is full",
+            Score::Silent,
+            Score::Right,
+        ),
     ] {
         let section: Vec<_> = text.lines().collect();
-        let scores = [Kind::Bug, Kind::Hang, Kind::Healthy].map(|kind| score(kind, &labels, &section));
+        let scores =
+            [Kind::Bug, Kind::Hang, Kind::Healthy].map(|kind| score(kind, &labels, &section));
         assert_eq!(scores, [of_bug, of_bug, of_healthy], "{text}");
     }
 }

@@ -33,9 +33,20 @@ pub fn all(names: &[&str], folder: &Path) -> Vec<Ran> {
 }
 
 fn build() -> PathBuf {
-    let arguments = ["test", "-p", "everyday", "--test", "cases", "--no-run", "--color", "never"];
-    let text = String::from_utf8(Command::new(env!("CARGO")).args(arguments).output().unwrap().stderr).unwrap();
-    let path = text.split_once("Executable tests/cases/main.rs (").and_then(|(_, rest)| rest.split_once(")\n"));
+    let arguments = [
+        "test", "-p", "everyday", "--test", "cases", "--no-run", "--color", "never",
+    ];
+    let text = String::from_utf8(
+        Command::new(env!("CARGO"))
+            .args(arguments)
+            .output()
+            .unwrap()
+            .stderr,
+    )
+    .unwrap();
+    let path = text
+        .split_once("Executable tests/cases/main.rs (")
+        .and_then(|(_, rest)| rest.split_once(")\n"));
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path.expect(&text).0)
 }
 
@@ -56,8 +67,13 @@ fn one(executable: &Path, name: &str, folder: &Path) -> Ran {
         .unwrap();
     let output = String::from_utf8_lossy(&fs::read(report).unwrap()).into_owned();
     // A failed test keeps its directory.
-    let kept = output.lines().filter_map(|line| Some(line.split_once(" directory: ")?.1));
+    let kept = output
+        .lines()
+        .filter_map(|line| Some(line.split_once(" directory: ")?.1));
     kept.filter(|directory| Path::new(directory).parent() == folder.parent())
         .for_each(|directory| drop(fs::remove_dir_all(directory)));
-    Ran { has_failed: !status.success(), output }
+    Ran {
+        has_failed: !status.success(),
+        output,
+    }
 }

@@ -18,12 +18,22 @@ async fn login() {
 }
 
 async fn account() -> StatusCode {
-    if IS_LOGGED_IN.load(SeqCst) { StatusCode::OK } else { StatusCode::UNAUTHORIZED }
+    if IS_LOGGED_IN.load(SeqCst) {
+        StatusCode::OK
+    } else {
+        StatusCode::UNAUTHORIZED
+    }
 }
 
 #[tokio::main]
 async fn main() -> std::io::Result<()> {
     let port = std::env::args().nth(1).expect("the argument is a port");
     let listener = tokio::net::TcpListener::bind(format!("127.0.0.1:{port}")).await?;
-    axum::serve(listener, axum::Router::new().route("/login", get(login)).route("/account", get(account))).await
+    axum::serve(
+        listener,
+        axum::Router::new()
+            .route("/login", get(login))
+            .route("/account", get(account)),
+    )
+    .await
 }

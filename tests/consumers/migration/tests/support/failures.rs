@@ -26,25 +26,49 @@ pub fn changed_copy(change: &str) -> PathBuf {
     let own = std::env::current_exe().unwrap();
     let copy = priv_dir().unwrap().join(own.file_name().unwrap());
     let script = format!(r#"strip --strip-debug -o "$1" "$0" && {change}"#);
-    assert!(Command::new("sh").args(["-c", &script]).args([&own, &copy]).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", &script])
+            .args([&own, &copy])
+            .status()
+            .unwrap()
+            .success()
+    );
     copy
 }
 
 pub fn run_executable(executable: &Path, arguments: &[&str]) -> Ran {
     let bundles = priv_dir().unwrap().join(peer::random_name(None));
     let mut command = Command::new(executable);
-    for variable in ["NEXTEST", "RUST_TEST_NOCAPTURE", "GITHUB_STEP_SUMMARY", "PEER_KEEP_DIRS"] {
+    for variable in [
+        "NEXTEST",
+        "RUST_TEST_NOCAPTURE",
+        "GITHUB_STEP_SUMMARY",
+        "PEER_KEEP_DIRS",
+    ] {
         command.env_remove(variable);
     }
-    command.env("PEER_DUMP_DIR", &bundles).args(["--ignored", "--test-threads=1", "--show-output"]).args(arguments);
+    command
+        .env("PEER_DUMP_DIR", &bundles)
+        .args(["--ignored", "--test-threads=1", "--show-output"])
+        .args(arguments);
     let (code, text) = finish(&mut command);
-    Ran { code, text, bundles }
+    Ran {
+        code,
+        text,
+        bundles,
+    }
 }
 
 /// Returns the exit code and the output. A plain test has no timetrap, so this has a deadline of its own.
 fn finish(command: &mut Command) -> (Option<i32>, String) {
     const DEADLINE: Duration = Duration::from_secs(120);
-    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let child = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let (pid, (sender, ended)) = (child.id(), mpsc::channel());
     std::thread::spawn(move || {
         let output = child.wait_with_output().unwrap();
@@ -52,7 +76,10 @@ fn finish(command: &mut Command) -> (Option<i32>, String) {
         sender.send((output.status.code(), text))
     });
     ended.recv_timeout(DEADLINE).unwrap_or_else(|_| {
-        Command::new("sh").args(["-c", &format!("kill -KILL {pid}")]).status().unwrap();
+        Command::new("sh")
+            .args(["-c", &format!("kill -KILL {pid}")])
+            .status()
+            .unwrap();
         let (_, text) = ended.recv_timeout(DEADLINE).unwrap_or_default();
         panic!("{command:?} did not end within {DEADLINE:?}:\n{text}")
     })
@@ -61,7 +88,10 @@ fn finish(command: &mut Command) -> (Option<i32>, String) {
 impl Ran {
     /// The directories that the tests have announced, and that still exist.
     pub fn directories(&self) -> Vec<PathBuf> {
-        let announced = self.text.lines().filter_map(|line| Some(PathBuf::from(line.split_once("DIRECTORY ")?.1)));
+        let announced = self
+            .text
+            .lines()
+            .filter_map(|line| Some(PathBuf::from(line.split_once("DIRECTORY ")?.1)));
         announced.filter(|directory| directory.exists()).collect()
     }
 
@@ -72,20 +102,38 @@ impl Ran {
     /// The `summary.json` of the test with this full name. It is empty if the test has no bundle.
     pub fn summary(&self, test: &str) -> String {
         let name = format!(r#""name":"{test}""#);
-        bundle_files(&self.bundles, "summary.json").into_iter().find(|it| it.contains(&name)).unwrap_or_default()
+        bundle_files(&self.bundles, "summary.json")
+            .into_iter()
+            .find(|it| it.contains(&name))
+            .unwrap_or_default()
     }
 
     /// The lines from the report in the last section about this test on, without the output of its servers.
     fn section(&self, test: &str) -> impl Iterator<Item = &str> {
-        let section = self.text.rsplit_once(&format!("---- failures::{test} ")).expect(&self.text).1;
-        let section = section.split_once("======== report ").map_or(section, |(_, report)| report);
-        section.lines().skip(1).filter(|line| !line.starts_with("DIRECTORY") && !line.contains(" | "))
+        let section = self
+            .text
+            .rsplit_once(&format!("---- failures::{test} "))
+            .expect(&self.text)
+            .1;
+        let section = section
+            .split_once("======== report ")
+            .map_or(section, |(_, report)| report);
+        section
+            .lines()
+            .skip(1)
+            .filter(|line| !line.starts_with("DIRECTORY") && !line.contains(" | "))
     }
 
     /// The line in which the report names the test's failure, if there is a report that blames no node.
     fn own_failure(&self, test: &str) -> Option<&str> {
-        let (summary, name) = (self.summary(&format!("failures::{test}")), format!("`failures::{test}`"));
-        let line = self.section(test).take_while(|line| !names_the_crash(line)).find(|line| line.contains(&name));
+        let (summary, name) = (
+            self.summary(&format!("failures::{test}")),
+            format!("`failures::{test}`"),
+        );
+        let line = self
+            .section(test)
+            .take_while(|line| !names_the_crash(line))
+            .find(|line| line.contains(&name));
         line.filter(|line| summary.contains(line) && !has_proof(&summary))
     }
 
@@ -100,14 +148,22 @@ impl Ran {
     fn is_headed_by_the_crash(&self, test: &str) {
         let head = self.section(test).next().unwrap();
         assert!(names_the_crash(head), "{}", self.text);
-        assert!(self.reports().iter().any(|report| report.contains(head)), "{}", self.text);
+        assert!(
+            self.reports().iter().any(|report| report.contains(head)),
+            "{}",
+            self.text
+        );
     }
 }
 
 impl Drop for Ran {
     fn drop(&mut self) {
-        let kept = self.text.lines().filter_map(|line| Some(PathBuf::from(line.split_once("kept directory: ")?.1)));
-        kept.chain(self.directories()).for_each(|directory| drop(std::fs::remove_dir_all(directory)));
+        let kept = self
+            .text
+            .lines()
+            .filter_map(|line| Some(PathBuf::from(line.split_once("kept directory: ")?.1)));
+        kept.chain(self.directories())
+            .for_each(|directory| drop(std::fs::remove_dir_all(directory)));
     }
 }
 
@@ -157,9 +213,16 @@ fn panics_as_expected_after_a_crash() {
 
 #[test]
 fn a_crash_heads_the_report_and_fails_the_run() {
-    for test in ["panics", "returns_a_failure", "returns_another_error", "passes"] {
+    for test in [
+        "panics",
+        "returns_a_failure",
+        "returns_another_error",
+        "passes",
+    ] {
         let test = format!("{test}_after_a_crash");
-        run(&[&format!("failures::{test}")]).has(101, 1, 1).is_headed_by_the_crash(&test);
+        run(&[&format!("failures::{test}")])
+            .has(101, 1, 1)
+            .is_headed_by_the_crash(&test);
     }
     run(&["panics_as_expected_after_a_crash"])
         .has(101, 1, 2)
@@ -196,29 +259,63 @@ fn wrong_by_error() -> Result<(), &'static str> {
 #[test]
 fn a_run_that_passes_leaves_no_directory_and_no_bundle() {
     let ran = run(&["healthy_"]);
-    assert_eq!(std::fs::read_dir(&ran.has(0, 0, 0).bundles).into_iter().flatten().count(), 0);
+    assert_eq!(
+        std::fs::read_dir(&ran.has(0, 0, 0).bundles)
+            .into_iter()
+            .flatten()
+            .count(),
+        0
+    );
 }
 
 #[test]
 fn all_tests_of_a_failed_run_keep_their_directories() {
     let ran = run(&["healthy_passes", "wrong_by_panic"]);
-    let failure = ran.has(101, 2, 1).own_failure("wrong_by_panic").expect(&ran.text);
-    assert!(failure.starts_with("test `failures::wrong_by_panic` panicked at"), "{}", ran.text);
-    let is_named =
-        |directory: &&PathBuf| ran.section("wrong_by_panic").any(|line| line.ends_with(directory.to_str().unwrap()));
-    assert_eq!(ran.directories().iter().filter(is_named).count(), 1, "{}", ran.text);
+    let failure = ran
+        .has(101, 2, 1)
+        .own_failure("wrong_by_panic")
+        .expect(&ran.text);
+    assert!(
+        failure.starts_with("test `failures::wrong_by_panic` panicked at"),
+        "{}",
+        ran.text
+    );
+    let is_named = |directory: &&PathBuf| {
+        ran.section("wrong_by_panic")
+            .any(|line| line.ends_with(directory.to_str().unwrap()))
+    };
+    assert_eq!(
+        ran.directories().iter().filter(is_named).count(),
+        1,
+        "{}",
+        ran.text
+    );
     // With `--show-output`, each test's section has the output of its own server.
     let (passed, failed) = ran.text.split_once("\nfailures:\n").unwrap();
     let failed = failed.split_once("======== report ").unwrap().0;
-    assert_eq!([passed, failed].map(|it| it.matches("Ready to accept").count()), [1, 1], "{}", ran.text);
+    assert_eq!(
+        [passed, failed].map(|it| it.matches("Ready to accept").count()),
+        [1, 1],
+        "{}",
+        ran.text
+    );
 }
 
 #[test]
 fn a_test_that_returns_an_error_of_its_own_has_a_report_if_it_runs_alone() {
     run(&["--exact", "failures::wrong_by_error"]).has(101, 1, 1);
     let ran = run(&["wrong_by_error", "healthy_passes"]);
-    let parent = ran.has(101, 2, 0).directories()[0].parent().unwrap().display().to_string();
-    assert!(ran.text.contains(&format!("keep their directories in {parent}\n")), "{}", ran.text);
+    let parent = ran.has(101, 2, 0).directories()[0]
+        .parent()
+        .unwrap()
+        .display()
+        .to_string();
+    assert!(
+        ran.text
+            .contains(&format!("keep their directories in {parent}\n")),
+        "{}",
+        ran.text
+    );
     run(&["wrong_by_error", "wrong_by_panic"]).has(101, 2, 1);
 }
 
@@ -233,7 +330,11 @@ fn mistaken_by_failure() -> peer::Result {
 fn a_test_that_returns_a_failure_has_a_report() {
     let ran = run(&["mistaken_by_failure", "healthy_passes"]);
     let failure = ran.has(101, 2, 1).own_failure("mistaken_by_failure");
-    assert!(failure.is_some_and(|line| line.contains("support/failures.rs:")), "{}", ran.text);
+    assert!(
+        failure.is_some_and(|line| line.contains("support/failures.rs:")),
+        "{}",
+        ran.text
+    );
 }
 
 static PID: Mutex<u32> = Mutex::new(0);
@@ -272,7 +373,13 @@ fn give_up() {
 #[test]
 fn peer_down_crash_ends_the_waits_of_a_plain_test_and_fails_the_run() {
     let ran = run(&["waits_for_ever_after"]);
-    assert!(ran.has(101, 0, 1).text.contains("a linked peer went down, so the run fails"), "{}", ran.text);
+    assert!(
+        ran.has(101, 0, 1)
+            .text
+            .contains("a linked peer went down, so the run fails"),
+        "{}",
+        ran.text
+    );
 }
 
 #[test]
@@ -283,7 +390,9 @@ fn a_thread_loses_its_server() {
 
 #[test]
 fn the_crash_of_a_server_of_a_thread_fails_the_run() {
-    run(&["a_thread_loses_its_server"]).has(101, 0, 1).is_headed_by_the_crash("a_thread_loses_its_server");
+    run(&["a_thread_loses_its_server"])
+        .has(101, 0, 1)
+        .is_headed_by_the_crash("a_thread_loses_its_server");
 }
 
 #[test]
@@ -293,20 +402,38 @@ fn a_libtest_with_other_function_names_hides_no_crash() {
         objcopy --redefine-syms="$1.names" "$1""#,
     );
     let ran = run_executable(&copy, &["failures::passes_after_a_crash", "healthy_passes"]);
-    ran.has(101, 2, 1).is_headed_by_the_crash("passes_after_a_crash");
+    ran.has(101, 2, 1)
+        .is_headed_by_the_crash("passes_after_a_crash");
     let ran = run_executable(&copy, &["a_thread_loses_its_server"]);
-    assert!(ran.code == Some(101) && ran.text.contains("did not expect this, so the run fails"), "{}", ran.text);
+    assert!(
+        ran.code == Some(101) && ran.text.contains("did not expect this, so the run fails"),
+        "{}",
+        ran.text
+    );
 }
 
 #[test]
 fn a_stripped_and_renamed_executable_hides_no_crash() {
-    let copy = changed_copy(r#"strip "$1" && cp "$1" "$(dirname "$1")/renamed""#).with_file_name("renamed");
-    for test in ["failures::passes_after_a_crash", "a_thread_loses_its_server"] {
+    let copy = changed_copy(r#"strip "$1" && cp "$1" "$(dirname "$1")/renamed""#)
+        .with_file_name("renamed");
+    for test in [
+        "failures::passes_after_a_crash",
+        "a_thread_loses_its_server",
+    ] {
         let ran = run_executable(&copy, &[test]);
-        assert!(ran.code == Some(101) && names_the_crash(&ran.text), "{}", ran.text);
+        assert!(
+            ran.code == Some(101) && names_the_crash(&ran.text),
+            "{}",
+            ran.text
+        );
     }
     for tests in ["healthy_", "order_"] {
-        assert!(run_executable(&copy, &[tests]).has(0, 0, 0).text.contains("2 passed"));
+        assert!(
+            run_executable(&copy, &[tests])
+                .has(0, 0, 0)
+                .text
+                .contains("2 passed")
+        );
     }
 }
 
@@ -347,18 +474,32 @@ fn static_4_knows_only_its_port() {
 
 #[test]
 fn a_static_server_keeps_its_directory_until_the_executable_exits() {
-    assert!(run(&["static_1", "static_2"]).has(0, 0, 0).text.contains("2 passed"));
+    assert!(
+        run(&["static_1", "static_2"])
+            .has(0, 0, 0)
+            .text
+            .contains("2 passed")
+    );
 }
 
 #[test]
 fn a_test_that_fails_after_the_crash_of_a_static_server_reports_it() {
     let ran = run(&["static_1", "static_3", "static_4"]);
-    ran.has(101, 1, 1).is_headed_by_the_crash("static_4_knows_only_its_port");
-    assert!(ran.text.contains(" shared with other tests:"), "{}", ran.text);
+    ran.has(101, 1, 1)
+        .is_headed_by_the_crash("static_4_knows_only_its_port");
+    assert!(
+        ran.text.contains(" shared with other tests:"),
+        "{}",
+        ran.text
+    );
     // This test has a healthy server of its own, and its failure is not about a connection.
     let ran = run(&["static_1", "static_3", "wrong_by_panic"]);
     assert!(ran.own_failure("wrong_by_panic").is_some(), "{}", ran.text);
-    assert!(ran.reports()[0].contains("perhaps unrelated: `redis-server#2`"), "{}", ran.text);
+    assert!(
+        ran.reports()[0].contains("perhaps unrelated: `redis-server#2`"),
+        "{}",
+        ran.text
+    );
     let ran = run(&["static_1", "static_3"]);
     assert!(names_the_crash(&ran.has(0, 0, 0).text), "{}", ran.text);
 }
@@ -387,11 +528,18 @@ fn linked_3_crashes_it() {
 fn a_linked_server_in_a_static_outlives_its_plain_test() {
     let ran = run(&["linked_1", "linked_2"]);
     assert!(
-        ran.has(0, 0, 0).text.contains("if several tests share this server, start it with `peer::start`"),
+        ran.has(0, 0, 0)
+            .text
+            .contains("if several tests share this server, start it with `peer::start`"),
         "{}",
         ran.text
     );
-    assert!(run(&["linked_1", "linked_3"]).has(101, 1, 0).text.contains("no test expected this, so the run fails"));
+    assert!(
+        run(&["linked_1", "linked_3"])
+            .has(101, 1, 0)
+            .text
+            .contains("no test expected this, so the run fails")
+    );
 }
 
 #[test]
@@ -406,14 +554,22 @@ fn logs_a_handled_failure() {
 #[test]
 fn a_failure_that_a_test_only_logs_is_not_reported() {
     let ran = run(&["logs_a_handled_failure", "wrong_by_panic"]);
-    assert!(ran.has(101, 2, 1).reports()[0].contains("wrong_by_panic"), "{}", ran.text);
+    assert!(
+        ran.has(101, 2, 1).reports()[0].contains("wrong_by_panic"),
+        "{}",
+        ran.text
+    );
 }
 
 #[test]
 #[ignore = "run by the test below"]
 fn passes_on_a_panic() {
     let _redis = announced(Redis::new());
-    std::panic::resume_unwind(std::thread::spawn(|| panic!("in a thread")).join().unwrap_err());
+    std::panic::resume_unwind(
+        std::thread::spawn(|| panic!("in a thread"))
+            .join()
+            .unwrap_err(),
+    );
 }
 
 #[test]
@@ -431,7 +587,10 @@ fn static_5_restarts_it() {
 fn a_restart_does_not_hide_the_crash_of_a_static_server() {
     let ran = run(&["static_1", "static_3", "static_5"]);
     assert!(
-        ran.has(0, 0, 0).text.contains(&format!("{}; it is not linked to a test", Reason::Killed(11))),
+        ran.has(0, 0, 0).text.contains(&format!(
+            "{}; it is not linked to a test",
+            Reason::Killed(11)
+        )),
         "{}",
         ran.text
     );
@@ -442,9 +601,15 @@ static TOOL: OnceLock<Peer> = OnceLock::new();
 #[test]
 #[ignore = "run by the test below"]
 fn tool_1_reads_its_result() {
-    let tool = block_on(peer::start(StartOptions::new().program(("sh", ["-c", "echo no match; exit 1"])))).unwrap();
+    let tool = block_on(peer::start(
+        StartOptions::new().program(("sh", ["-c", "echo no match; exit 1"])),
+    ))
+    .unwrap();
     block_on(tool.wait_for_line("no match")).unwrap();
-    block_on(eventually(Duration::from_secs(60), async || format!("{tool:?}").contains("Down"))).unwrap();
+    block_on(eventually(Duration::from_secs(60), async || {
+        format!("{tool:?}").contains("Down")
+    }))
+    .unwrap();
     TOOL.get_or_init(|| tool);
 }
 
@@ -458,9 +623,18 @@ fn tool_2_is_wrong() {
 fn the_exit_status_of_a_tool_is_not_blamed() {
     let ran = run(&["tool_1", "tool_2"]);
     // Only the list of nodes and the warning at the exit mention it.
-    assert!(ran.code == Some(101) && ran.text.matches(&Reason::Exited(1).to_string()).count() == 2, "{}", ran.text);
+    assert!(
+        ran.code == Some(101) && ran.text.matches(&Reason::Exited(1).to_string()).count() == 2,
+        "{}",
+        ran.text
+    );
     assert!(ran.own_failure("tool_2_is_wrong").is_some(), "{}", ran.text);
-    assert!(ran.text.contains("no match; the test neither requested nor read this exit"), "{}", ran.text);
+    assert!(
+        ran.text
+            .contains("no match; the test neither requested nor read this exit"),
+        "{}",
+        ran.text
+    );
 }
 
 #[test]
@@ -478,7 +652,10 @@ fn live_output_does_not_block_the_peers() {
 
 #[test]
 #[ignore = "run by the test below"]
-#[expect(clippy::disallowed_methods, reason = "the call of `exit` is what this tests")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the call of `exit` is what this tests"
+)]
 fn exits_while_a_server_is_down() {
     let _redis = crashed();
     // The thread of the test still runs.
@@ -493,7 +670,10 @@ fn an_exit_does_not_hide_the_crash_in_a_running_test() {
 
 #[test]
 #[ignore = "run by the test below"]
-#[expect(clippy::disallowed_methods, reason = "the call of `exit` is what this tests")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the call of `exit` is what this tests"
+)]
 fn forks() {
     unsafe extern "C" {
         fn fork() -> i32;
@@ -512,7 +692,16 @@ fn forks() {
 #[ignore = "run by the test below"]
 fn keeps_its_server_in_a_thread_local() {
     thread_local!(static SERVER: std::cell::OnceCell<Killing> = const { std::cell::OnceCell::new() });
-    SERVER.with(|server| assert_eq!(server.get_or_init(|| Killing(Redis::new())).0.ask("PING").unwrap(), "+PONG"));
+    SERVER.with(|server| {
+        assert_eq!(
+            server
+                .get_or_init(|| Killing(Redis::new()))
+                .0
+                .ask("PING")
+                .unwrap(),
+            "+PONG"
+        )
+    });
 }
 
 #[test]

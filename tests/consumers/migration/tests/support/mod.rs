@@ -23,7 +23,9 @@ pub fn bundle_files(path: &Path, name: &str) -> Vec<String> {
         return vec![std::fs::read_to_string(path).unwrap()];
     }
     let entries = std::fs::read_dir(path).into_iter().flatten();
-    entries.flat_map(|entry| bundle_files(&entry.unwrap().path(), name)).collect()
+    entries
+        .flat_map(|entry| bundle_files(&entry.unwrap().path(), name))
+        .collect()
 }
 
 /// Whether a `summary.json` has a proven first cause.
@@ -51,7 +53,12 @@ impl Redis {
         let port = free_port().unwrap();
         let mut command = Command::new("redis-server");
         command.args(["--save", "", "--port", &port.to_string()]);
-        let peer = block_on(start(StartOptions::from(command).own_dir(true).ready(Ready::Tcp(port)))).unwrap();
+        let peer = block_on(start(
+            StartOptions::from(command)
+                .own_dir(true)
+                .ready(Ready::Tcp(port)),
+        ))
+        .unwrap();
         // Redis listens before it logs that it is ready, but it answers only after that.
         assert_eq!(ask(port, "PING").unwrap(), "+PONG");
         Self { peer, port }
@@ -67,10 +74,21 @@ impl Redis {
         assert_eq!(self.ask("CONFIG SET crash-log-enabled no").unwrap(), "+OK");
         let mut connection = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         let kill = format!("kill -SEGV {}", self.peer.os_pid().unwrap());
-        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
-        connection.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        assert!(
+            Command::new("sh")
+                .args(["-c", &kill])
+                .status()
+                .unwrap()
+                .success()
+        );
+        connection
+            .set_read_timeout(Some(Duration::from_secs(60)))
+            .unwrap();
         let closed = io::copy(&mut connection, &mut io::sink());
-        assert!(!closed.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock), "redis has survived SIGSEGV");
+        assert!(
+            !closed.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock),
+            "redis has survived SIGSEGV"
+        );
     }
 }
 
@@ -100,7 +118,12 @@ pub struct Client {
 
 impl Client {
     pub fn new(port: u16) -> Self {
-        Self { runtime: tokio::runtime::Builder::new_current_thread().build().unwrap(), port }
+        Self {
+            runtime: tokio::runtime::Builder::new_current_thread()
+                .build()
+                .unwrap(),
+            port,
+        }
     }
 
     pub fn ask(&self, command: &str) -> io::Result<String> {

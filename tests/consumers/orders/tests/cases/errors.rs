@@ -10,7 +10,8 @@ use crate::shop::{Shop, bug, either, postgres, redis};
 #[tokio::test]
 async fn a_migrated_customer_can_order() -> peer::Result {
     let (shop, _db) = Shop::start(&[bug("9")]).await?;
-    shop.ok("POST /customers/ada/history", "[[3, 800], [4, 1200]]").await?;
+    shop.ok("POST /customers/ada/history", "[[3, 800], [4, 1200]]")
+        .await?;
     for item in ["tea", "mug", "pot"] {
         shop.buy("ada", item).await?;
     }
@@ -22,10 +23,16 @@ async fn a_migrated_customer_can_order() -> peer::Result {
 #[peer_test]
 async fn two_customers_order_at_once() -> peer::Result {
     let (shop, db) = Shop::start(&[bug("4"), ("WAREHOUSE_MS", "800")]).await?;
-    let (first, second) =
-        tokio::join!(shop.order(json!({ "items": "tea,mug" })), shop.order(json!({ "items": "mug,tea" })));
+    let (first, second) = tokio::join!(
+        shop.order(json!({ "items": "tea,mug" })),
+        shop.order(json!({ "items": "mug,tea" }))
+    );
     assert_ne!(first?, second?);
-    assert_eq!(db.sql("SELECT stock FROM products WHERE sku = 'tea'").await?, "48");
+    assert_eq!(
+        db.sql("SELECT stock FROM products WHERE sku = 'tea'")
+            .await?,
+        "48"
+    );
     Ok(())
 }
 
@@ -45,7 +52,10 @@ async fn the_shop_stays_open_during_a_migration() -> peer::Result {
 /// <https://github.com/msolli/proletarian/issues/26>
 #[tokio::test]
 async fn an_order_ships_with_a_slow_carrier() -> peer::Result {
-    let db = postgres().setting("idle_in_transaction_session_timeout", either("1s", "1min")).start().await?;
+    let db = postgres()
+        .setting("idle_in_transaction_session_timeout", either("1s", "1min"))
+        .start()
+        .await?;
     let shop = Shop::on(db.url(), &redis(&[]).await?, &[("CARRIER_MS", "2000")]).await?;
     let id = shop.buy("ada", "mug").await?;
     shop.ok(&format!("POST /orders/{id}/ship"), "").await?;
@@ -59,7 +69,12 @@ async fn each_customer_has_a_total() {
     let (shop, _db) = Shop::start(&[bug("8")]).await.unwrap();
     shop.buy("ada", "tea,mug").await.unwrap();
     for (customer, total) in [("ada", "1300"), ("bob", "0")] {
-        assert_eq!(shop.ok(&format!("GET /customers/{customer}/total"), "").await.unwrap(), total);
+        assert_eq!(
+            shop.ok(&format!("GET /customers/{customer}/total"), "")
+                .await
+                .unwrap(),
+            total
+        );
     }
 }
 
@@ -68,7 +83,9 @@ async fn each_customer_has_a_total() {
 #[tokio::test]
 async fn a_gift_is_shipped() -> peer::Result {
     let (shop, _db) = Shop::start(&[bug("12")]).await?;
-    let id = shop.order(json!({ "items": "pot", "note": "Alles Gute, liebe Käthe!" })).await?;
+    let id = shop
+        .order(json!({ "items": "pot", "note": "Alles Gute, liebe Käthe!" }))
+        .await?;
     shop.ok(&format!("POST /orders/{id}/ship"), "").await?;
     shop.expect(&format!("GET /orders/{id}"), "shipped").await
 }

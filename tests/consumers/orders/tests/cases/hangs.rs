@@ -12,7 +12,10 @@ use crate::shop::{PATIENCE, Shop, bug, postgres, redis};
 async fn an_order_ships_after_a_late_cancellation() -> peer::Result {
     let (shop, _db) = Shop::start(&[bug("5")]).await?;
     let id = shop.buy("ada", "tea").await?;
-    assert_eq!(shop.send(&format!("POST /orders/{id}/cancel"), "").await?.0, 409);
+    assert_eq!(
+        shop.send(&format!("POST /orders/{id}/cancel"), "").await?.0,
+        409
+    );
     shop.ok(&format!("POST /orders/{id}/ship"), "").await?;
     shop.expect(&format!("GET /orders/{id}"), "shipped").await
 }
@@ -22,7 +25,12 @@ async fn an_order_ships_after_a_late_cancellation() -> peer::Result {
 #[tokio::test]
 async fn a_small_instance_refunds() -> peer::Result {
     let db = postgres().start().await?;
-    let shop = Shop::on(db.url(), &redis(&[]).await?, &[bug("6"), ("POOL_SIZE", "1")]).await?;
+    let shop = Shop::on(
+        db.url(),
+        &redis(&[]).await?,
+        &[bug("6"), ("POOL_SIZE", "1")],
+    )
+    .await?;
     let id = shop.buy("ada", "mug").await?;
     timeout(PATIENCE, shop.ok(&format!("POST /orders/{id}/refund"), "")).await??;
     assert_eq!(db.sql("SELECT action FROM audit").await?, "refund");
@@ -35,7 +43,9 @@ async fn a_small_instance_refunds() -> peer::Result {
 async fn an_order_from_abroad_is_paid() -> peer::Result {
     let (shop, db) = Shop::start(&[bug("13")]).await?;
     shop.buy("ada", "tea").await?;
-    let id = shop.order(json!({ "items": "tea", "country": "DK" })).await?;
+    let id = shop
+        .order(json!({ "items": "tea", "country": "DK" }))
+        .await?;
     while shop.ok(&format!("GET /orders/{id}"), "").await? != "paid" {
         sleep(Duration::from_millis(200)).await;
     }

@@ -31,7 +31,8 @@ async fn a_parcel_leaves() -> peer::Result {
     let (shop, _db) = Shop::start(&[]).await?;
     let id = shop.buy("ada", "mug").await?;
     shop.ok(&format!("POST /orders/{id}/ship"), "").await?;
-    shop.expect(&format!("GET /orders/{id}"), "dispatched").await
+    shop.expect(&format!("GET /orders/{id}"), "dispatched")
+        .await
 }
 
 /// The test counts an order that was rightly refused.
@@ -40,7 +41,12 @@ async fn the_last_item_is_sold_once() -> peer::Result {
     let db = postgres().start().await?;
     let shop = Shop::on(db.url(), &redis(&[]).await?, &[]).await?;
     shop.buy("ada", "pot").await?;
-    assert_eq!(shop.send("POST /orders", &json!({ "items": "pot" }).to_string()).await?.0, 409);
+    assert_eq!(
+        shop.send("POST /orders", &json!({ "items": "pot" }).to_string())
+            .await?
+            .0,
+        409
+    );
     shop.buy("bob", "mug").await?;
     assert_eq!(db.sql("SELECT count(*) FROM orders").await?, "3");
     Ok(())
@@ -53,7 +59,10 @@ async fn a_total_covers_all_orders() {
     for item in ["tea", "mug", "tea"] {
         shop.buy("ada", item).await.unwrap();
     }
-    assert_eq!(shop.ok("GET /customer/ada/total", "").await.unwrap(), "1700");
+    assert_eq!(
+        shop.ok("GET /customer/ada/total", "").await.unwrap(),
+        "1700"
+    );
 }
 
 /// The test reads a channel to its end while it still holds the sender.

@@ -20,11 +20,19 @@ async fn a_screened_order_is_paid() -> peer::Result {
 #[tokio::test]
 async fn refunds_are_stored() -> peer::Result {
     let (shop, db) = Shop::start(&[bug("7")]).await?;
-    for customer in ["ada@example.com", "accounts.payable@wholesale.example.com", "bob@example.com"] {
+    for customer in [
+        "ada@example.com",
+        "accounts.payable@wholesale.example.com",
+        "bob@example.com",
+    ] {
         let id = shop.buy(customer, "tea").await?;
         shop.ok(&format!("POST /orders/{id}/refund"), "").await?;
     }
-    assert_eq!(db.sql("SELECT count(*) FROM orders WHERE status = 'refunded'").await?, "3");
+    assert_eq!(
+        db.sql("SELECT count(*) FROM orders WHERE status = 'refunded'")
+            .await?,
+        "3"
+    );
     Ok(())
 }
 
@@ -32,7 +40,10 @@ async fn refunds_are_stored() -> peer::Result {
 /// <https://github.com/jaredwray/cacheable/issues/709>
 #[tokio::test]
 async fn a_new_price_is_shown() -> peer::Result {
-    let (db, cache) = (postgres().database().await?, peer::servers::redis().database().await?);
+    let (db, cache) = (
+        postgres().database().await?,
+        peer::servers::redis().database().await?,
+    );
     let shop = Shop::on(db.url(), cache.url(), &[bug("2")]).await?;
     assert_eq!(shop.ok("GET /products/tea", "").await?, "400");
     shop.ok("PUT /products/tea", "450").await?;
@@ -59,10 +70,21 @@ async fn the_ledger_matches_the_order() -> peer::Result {
 #[tokio::test]
 async fn an_order_is_paid_beside_cached_pages() -> peer::Result {
     let db = postgres().database().await?;
-    let url = redis(&["--maxmemory", "4mb", "--maxmemory-policy", either("noeviction", "allkeys-lru")]).await?;
+    let url = redis(&[
+        "--maxmemory",
+        "4mb",
+        "--maxmemory-policy",
+        either("noeviction", "allkeys-lru"),
+    ])
+    .await?;
     let shop = Shop::on(db.url(), &url, &[]).await?;
     shop.buy("ada", "tea").await?;
-    Redis::connect(&url).await.unwrap().command(&["SETRANGE", "shop:pages", "5000000", "."]).await.unwrap();
+    Redis::connect(&url)
+        .await
+        .unwrap()
+        .command(&["SETRANGE", "shop:pages", "5000000", "."])
+        .await
+        .unwrap();
     shop.buy("bob", "mug").await?;
     Ok(())
 }
@@ -72,12 +94,24 @@ async fn an_order_is_paid_beside_cached_pages() -> peer::Result {
 #[peer_test]
 async fn a_feed_adds_its_products() -> peer::Result {
     let db = postgres().database().await?;
-    let url = redis(&["--client-output-buffer-limit", "pubsub", either("64kb", "32mb"), "0", "0"]).await?;
+    let url = redis(&[
+        "--client-output-buffer-limit",
+        "pubsub",
+        either("64kb", "32mb"),
+        "0",
+        "0",
+    ])
+    .await?;
     let shop = Shop::on(db.url(), &url, &[]).await?;
     for (supplier, count) in [("assam", 3), ("yunnan", 400)] {
         let product = |n| json!({ "sku": format!("{supplier}-{n}"), "cents": 700, "text": "leaf ".repeat(100) });
-        shop.ok("POST /products", &(0..count).map(product).collect::<Value>().to_string()).await?;
-        shop.expect(&format!("GET /products/{supplier}-2"), "700").await?;
+        shop.ok(
+            "POST /products",
+            &(0..count).map(product).collect::<Value>().to_string(),
+        )
+        .await?;
+        shop.expect(&format!("GET /products/{supplier}-2"), "700")
+            .await?;
     }
     Ok(())
 }

@@ -27,7 +27,11 @@ pub fn postgres() -> Postgres {
 /// Starts Redis, and returns its URL.
 pub async fn redis(settings: &[&str]) -> peer::Result<String> {
     let port = free_port()?.to_string();
-    let args = [&["--bind", "127.0.0.1", "--port", &port, "--save", ""], settings].concat();
+    let args = [
+        &["--bind", "127.0.0.1", "--port", &port, "--save", ""],
+        settings,
+    ]
+    .concat();
     ct_peer!({ program: "redis-server", args: args, own_dir: true, ready: Ready::Line("Ready to accept") }).await?;
     Ok(format!("redis://127.0.0.1:{port}"))
 }
@@ -46,8 +50,17 @@ impl Shop {
     pub async fn on(database: &str, redis: &str, variables: &[Variable]) -> peer::Result<Self> {
         let port = free_port()?;
         let text = port.to_string();
-        let env = [&[("DATABASE_URL", database), ("REDIS_URL", redis), ("PORT", &text)], variables].concat();
-        ct_peer!({ program: env!("CARGO_BIN_EXE_api"), env: env.clone(), ready: Ready::Tcp(port) }).await?;
+        let env = [
+            &[
+                ("DATABASE_URL", database),
+                ("REDIS_URL", redis),
+                ("PORT", &text),
+            ],
+            variables,
+        ]
+        .concat();
+        ct_peer!({ program: env!("CARGO_BIN_EXE_api"), env: env.clone(), ready: Ready::Tcp(port) })
+            .await?;
         ct_peer!({ program: env!("CARGO_BIN_EXE_worker"), env: env, ready: Ready::Line("worker ready") }).await?;
         Ok(Self { port })
     }
@@ -71,7 +84,9 @@ impl Shop {
 
     /// Places an order, and waits for its payment.
     pub async fn buy(&self, customer: &str, items: &str) -> peer::Result<String> {
-        let id = self.order(json!({ "customer": customer, "items": items })).await?;
+        let id = self
+            .order(json!({ "customer": customer, "items": items }))
+            .await?;
         self.expect(&format!("GET /orders/{id}"), "paid").await?;
         Ok(id)
     }
@@ -84,7 +99,10 @@ impl Shop {
             if body == expected {
                 return Ok(());
             }
-            assert!(start.elapsed() < PATIENCE, "{request} still returns {body:?}, not {expected:?}");
+            assert!(
+                start.elapsed() < PATIENCE,
+                "{request} still returns {body:?}, not {expected:?}"
+            );
             tokio::time::sleep(Duration::from_millis(150)).await;
         }
     }

@@ -14,7 +14,11 @@ pub const BUGS: [Bug; 16] = [
         programs: &["api", "worker"],
         decisive: &["order no longer exists"],
     },
-    Bug { test: "quiet::refunds_are_stored", programs: &["api", "postgres"], decisive: &["value too long"] },
+    Bug {
+        test: "quiet::refunds_are_stored",
+        programs: &["api", "postgres"],
+        decisive: &["value too long"],
+    },
     Bug {
         test: "quiet::a_new_price_is_shown",
         programs: &["api"],
@@ -68,15 +72,33 @@ pub const BUGS: [Bug; 16] = [
     Bug {
         test: "hangs::an_order_ships_after_a_late_cancellation",
         programs: &["api", "worker", "postgres"],
-        decisive: &["idle in transaction", "waiting for ShareLock", "SET status = 'shipped'", "shipping.rs"],
+        decisive: &[
+            "idle in transaction",
+            "waiting for ShareLock",
+            "SET status = 'shipped'",
+            "shipping.rs",
+        ],
     },
     Bug {
         test: "hangs::a_small_instance_refunds",
         programs: &["api", "postgres"],
-        decisive: &["available=0", "pool.rs", "lifecycle.rs", "idle in transaction"],
+        decisive: &[
+            "available=0",
+            "pool.rs",
+            "lifecycle.rs",
+            "idle in transaction",
+        ],
     },
-    Bug { test: "hangs::an_order_from_abroad_is_paid", programs: &["worker"], decisive: &["tax.rs"] },
-    Bug { test: "hangs::a_staging_shop_takes_payments", programs: &["worker"], decisive: &["\"db0\"", "=db0"] },
+    Bug {
+        test: "hangs::an_order_from_abroad_is_paid",
+        programs: &["worker"],
+        decisive: &["tax.rs"],
+    },
+    Bug {
+        test: "hangs::a_staging_shop_takes_payments",
+        programs: &["worker"],
+        decisive: &["\"db0\"", "=db0"],
+    },
 ];
 
 /// The service is healthy in these tests.

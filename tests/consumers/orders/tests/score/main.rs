@@ -13,8 +13,11 @@ use labels::{BUGS, Bug, WRONG_TESTS};
 use serde_json::Value;
 
 /// The bugs whose decisive fact is no warning or error. The first block must have that of every other bug.
-const UNEXPLAINED: [&str; 3] =
-    ["quiet::a_screened_order_is_paid", "quiet::a_new_price_is_shown", "hangs::a_staging_shop_takes_payments"];
+const UNEXPLAINED: [&str; 3] = [
+    "quiet::a_screened_order_is_paid",
+    "quiet::a_new_price_is_shown",
+    "hangs::a_staging_shop_takes_payments",
+];
 
 struct Report {
     summary: Value,
@@ -29,7 +32,10 @@ impl Report {
 
     /// The number of the first line of the cause that has the decisive fact.
     fn position(&self, bug: &Bug) -> Option<usize> {
-        self.cause().lines().position(|line| bug.decisive.iter().any(|fact| line.contains(fact))).map(|at| at + 1)
+        self.cause()
+            .lines()
+            .position(|line| bug.decisive.iter().any(|fact| line.contains(fact)))
+            .map(|at| at + 1)
     }
 
     fn accuses_other_than(&self, programs: &[&str]) -> bool {
@@ -41,7 +47,11 @@ impl Report {
 fn summaries(folder: &Path) -> Vec<(PathBuf, Value)> {
     match fs::read(folder.join("summary.json")) {
         Ok(text) => vec![(folder.to_owned(), serde_json::from_slice(&text).unwrap())],
-        Err(_) => fs::read_dir(folder).into_iter().flatten().flat_map(|it| summaries(&it.unwrap().path())).collect(),
+        Err(_) => fs::read_dir(folder)
+            .into_iter()
+            .flatten()
+            .flat_map(|it| summaries(&it.unwrap().path()))
+            .collect(),
     }
 }
 
@@ -50,17 +60,35 @@ fn run(runner: &[&str]) -> Vec<Report> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("orders-{}", runner[0]));
     drop(fs::remove_dir_all(&folder));
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(runner).args(["-p", "orders", "--test", "cases", "--no-fail-fast"]).env("PEER_DUMP_DIR", &folder);
-    cargo.envs([("RUST_TEST_THREADS", "4"), ("NEXTEST_TEST_THREADS", "4"), ("RUST_BACKTRACE", "1")]);
-    let output = cargo.env_remove("RUST_TEST_NOCAPTURE").env_remove("GITHUB_STEP_SUMMARY").output().unwrap();
+    cargo
+        .args(runner)
+        .args(["-p", "orders", "--test", "cases", "--no-fail-fast"])
+        .env("PEER_DUMP_DIR", &folder);
+    cargo.envs([
+        ("RUST_TEST_THREADS", "4"),
+        ("NEXTEST_TEST_THREADS", "4"),
+        ("RUST_BACKTRACE", "1"),
+    ]);
+    let output = cargo
+        .env_remove("RUST_TEST_NOCAPTURE")
+        .env_remove("GITHUB_STEP_SUMMARY")
+        .output()
+        .unwrap();
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     fs::write(folder.with_extension("txt"), &text).unwrap();
     let report = |(bundle, summary): (PathBuf, Value)| {
-        summary["directory"].as_str().inspect(|kept| drop(fs::remove_dir_all(kept)));
-        let before = &text[..text.find(&format!("its bundle: {}/", bundle.display())).unwrap()];
+        summary["directory"]
+            .as_str()
+            .inspect(|kept| drop(fs::remove_dir_all(kept)));
+        let before = &text[..text
+            .find(&format!("its bundle: {}/", bundle.display()))
+            .unwrap()];
         let first = summary["cause"].as_str().unwrap().lines().next().unwrap();
         // The last two lines have the bundle and the command.
-        Report { lines: before[before.rfind(first).unwrap()..].matches('\n').count() + 2, summary }
+        Report {
+            lines: before[before.rfind(first).unwrap()..].matches('\n').count() + 2,
+            summary,
+        }
     };
     summaries(&folder).into_iter().map(report).collect()
 }
@@ -72,8 +100,16 @@ fn score(reports: &[Report]) -> Vec<String> {
     for bug in &BUGS {
         let position = of(bug.test).map(|report| report.position(bug));
         first += usize::from(position == Some(Some(1)));
-        let place = position.map(|it| it.map_or("not in the first block".to_owned(), |line| format!("line {line}")));
-        println!("{:<64} {}", bug.test, place.as_deref().unwrap_or("no report"));
+        let place = position.map(|it| {
+            it.map_or("not in the first block".to_owned(), |line| {
+                format!("line {line}")
+            })
+        });
+        println!(
+            "{:<64} {}",
+            bug.test,
+            place.as_deref().unwrap_or("no report")
+        );
         let is_lost = position.flatten().is_none() && !UNEXPLAINED.contains(&bug.test);
         missed.extend(is_lost.then(|| format!("{} lacks its fact", bug.test)));
         let is_wrong = of(bug.test).is_some_and(|report| report.accuses_other_than(bug.programs));
@@ -82,13 +118,28 @@ fn score(reports: &[Report]) -> Vec<String> {
     for test in WRONG_TESTS {
         let is_fact = |line: &&str| line.contains("` logged ") || line.contains("` warned ");
         let report = of(test).expect(test);
-        let head = if report.cause().starts_with("unproven") { "a harmless fact" } else { "the failure" };
-        println!("{test:<64} begins with {head}; logged facts: {}", report.cause().lines().filter(is_fact).count());
-        missed.extend(report.accuses_other_than(&[]).then(|| format!("{test} accuses a healthy program")));
+        let head = if report.cause().starts_with("unproven") {
+            "a harmless fact"
+        } else {
+            "the failure"
+        };
+        println!(
+            "{test:<64} begins with {head}; logged facts: {}",
+            report.cause().lines().filter(is_fact).count()
+        );
+        missed.extend(
+            report
+                .accuses_other_than(&[])
+                .then(|| format!("{test} accuses a healthy program")),
+        );
     }
     let mut lines = Vec::from_iter(reports.iter().map(|report| report.lines));
     lines.sort_unstable();
-    println!("the fact is first for {first} of {} bugs; median of {} lines", BUGS.len(), lines[lines.len() / 2]);
+    println!(
+        "the fact is first for {first} of {} bugs; median of {} lines",
+        BUGS.len(),
+        lines[lines.len() / 2]
+    );
     missed
 }
 

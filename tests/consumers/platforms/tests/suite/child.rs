@@ -5,11 +5,15 @@ use std::process::Command;
 pub const SERVER: &str = env!("CARGO_BIN_EXE_server");
 
 pub fn is_portable() -> bool {
-    !cfg!(all(target_os = "linux", target_env = "gnu")) || option_env!("PEER_BUILD_PORTABLE") == Some("1")
+    !cfg!(all(target_os = "linux", target_env = "gnu"))
+        || option_env!("PEER_BUILD_PORTABLE") == Some("1")
 }
 
 pub fn command(test: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", test]).env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
+    command
+        .args(["--ignored", "--exact", test])
+        .env_remove("GITHUB_ACTIONS")
+        .env_remove("GITHUB_STEP_SUMMARY");
     command
 }

@@ -26,11 +26,20 @@ async fn constructors_run_in_a_node_with_each_connection() -> peer::Result {
 async fn a_node_is_paused_killed_and_restarted() -> peer::Result {
     let node = ct_peer!().await?;
     node.pause().await?;
-    assert!(node.call(registered, ()).timeout(Duration::from_millis(50)).await.unwrap_err().is_timeout());
+    assert!(
+        node.call(registered, ())
+            .timeout(Duration::from_millis(50))
+            .await
+            .unwrap_err()
+            .is_timeout()
+    );
     node.resume().await?;
     assert_eq!(node.call(registered, ()).await?, 1);
     node.kill().await?;
-    assert_eq!(node.call(registered, ()).await.unwrap_err().down_reason(), Some(&Reason::Killed(9)));
+    assert_eq!(
+        node.call(registered, ()).await.unwrap_err().down_reason(),
+        Some(&Reason::Killed(9))
+    );
     node.restart().await?;
     assert_eq!(node.call(registered, ()).await?, 1);
     Ok(())
@@ -41,8 +50,13 @@ async fn a_server_sees_its_arguments_and_stops_in_order() -> peer::Result {
     let server = ct_peer!({ exec: SERVER, args: ["a"], shutdown: Shutdown::Graceful(Duration::from_secs(30)) }).await?;
     server.wait_for_line(r#"arguments: ["a"]"#).await?;
     let replies = mailbox::<String>("replies");
-    let result: u16 = server.apply("server", "describe", (replies.address(),)).await?;
-    assert_eq!((result, &*replies.recv().await?), (7, r#"true ["a"] 127.0.0.1"#));
+    let result: u16 = server
+        .apply("server", "describe", (replies.address(),))
+        .await?;
+    assert_eq!(
+        (result, &*replies.recv().await?),
+        (7, r#"true ["a"] 127.0.0.1"#)
+    );
     server.stop().await?;
     server.wait_for_line("stops").await?;
     Ok(())
@@ -50,7 +64,8 @@ async fn a_server_sees_its_arguments_and_stops_in_order() -> peer::Result {
 
 #[peer_test]
 async fn a_program_gets_a_signal() -> peer::Result {
-    let program = ct_peer!({ program: "sleep", args: ["1000"], peer_down: PeerDown::Continue }).await?;
+    let program =
+        ct_peer!({ program: "sleep", args: ["1000"], peer_down: PeerDown::Continue }).await?;
     program.signal(Signal::Usr1)?;
     assert!(program.gone().await.to_string().ends_with("(SIGUSR1)"));
     Ok(())

@@ -12,16 +12,28 @@ const MAIN: (&str, &str) = ("main.rs", include_str!("../../src/main.rs"));
 
 /// The source location of the line that ends with this comment.
 fn line((file, source): (&str, &str), comment: &str) -> String {
-    format!("{file}:{}:", source.lines().position(|line| line.ends_with(comment)).unwrap() + 1)
+    format!(
+        "{file}:{}:",
+        source
+            .lines()
+            .position(|line| line.ends_with(comment))
+            .unwrap()
+            + 1
+    )
 }
 
 /// Runs a test that must fail and leave a bundle. Returns its output and its `summary.json`.
 fn report(test: &str) -> peer::Result<(String, String)> {
     let mut command = child::command(&format!("reports::{test}"));
-    let output = command.env("PEER_DUMP_DIR", priv_dir()?).env("XDG_RUNTIME_DIR", priv_dir()?).output()?;
+    let output = command
+        .env("PEER_DUMP_DIR", priv_dir()?)
+        .env("XDG_RUNTIME_DIR", priv_dir()?)
+        .output()?;
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-    let page =
-        text.lines().filter(|line| line.ends_with("/index.html")).find_map(|line| Some(&line[line.find('/')?..]));
+    let page = text
+        .lines()
+        .filter(|line| line.ends_with("/index.html"))
+        .find_map(|line| Some(&line[line.find('/')?..]));
     let page = Path::new(page.expect(&text));
     assert!(!output.status.success() && page.exists(), "{text}");
     let summary = std::fs::read_to_string(page.with_file_name("summary.json"))?;
@@ -39,8 +51,15 @@ async fn a_panic_has_its_line() -> peer::Result {
 async fn a_crash_has_its_signal_and_with_glibc_its_line() -> peer::Result {
     for (test, source) in [("crashing_node", OWN), ("crashing_server", MAIN)] {
         let (text, _) = report(test)?;
-        assert!(text.contains(&Reason::Killed(libc::SIGSEGV).to_string()), "{text}");
-        assert_eq!(text.contains(&line(source, "// the crash")), !is_portable(), "{text}");
+        assert!(
+            text.contains(&Reason::Killed(libc::SIGSEGV).to_string()),
+            "{text}"
+        );
+        assert_eq!(
+            text.contains(&line(source, "// the crash")),
+            !is_portable(),
+            "{text}"
+        );
     }
     Ok(())
 }
@@ -48,24 +67,38 @@ async fn a_crash_has_its_signal_and_with_glibc_its_line() -> peer::Result {
 #[peer_test]
 async fn a_deadlock_times_out_and_with_glibc_has_its_line() -> peer::Result {
     let (text, summary) = report("deadlocking")?;
-    let is_explained = summary.contains(r#""class":"proof""#) && text.contains(&line(OWN, "// the deadlock"));
-    assert!(text.contains("take_a_lock") && is_explained != is_portable(), "{text}");
+    let is_explained =
+        summary.contains(r#""class":"proof""#) && text.contains(&line(OWN, "// the deadlock"));
+    assert!(
+        text.contains("take_a_lock") && is_explained != is_portable(),
+        "{text}"
+    );
     Ok(())
 }
 
 #[test]
 fn a_thread_belongs_to_its_test_or_the_run_warns() {
     // With a single test, every thread would belong to that test.
-    let output = child::command("reports::on_a_thread").args(["another_test", "--nocapture"]).output().unwrap();
+    let output = child::command("reports::on_a_thread")
+        .args(["another_test", "--nocapture"])
+        .output()
+        .unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.success(), "{text}");
-    assert_eq!(text.contains("a thread does not belong to the test that has started it"), is_portable(), "{text}");
+    assert_eq!(
+        text.contains("a thread does not belong to the test that has started it"),
+        is_portable(),
+        "{text}"
+    );
 }
 
 #[peer_test]
 #[ignore = "runs for another test"]
 fn on_a_thread() -> peer::Result {
-    assert_eq!(std::thread::spawn(priv_dir).join().unwrap()? == priv_dir()?, !is_portable());
+    assert_eq!(
+        std::thread::spawn(priv_dir).join().unwrap()? == priv_dir()?,
+        !is_portable()
+    );
     Ok(())
 }
 
@@ -115,12 +148,18 @@ async fn crashing_node(nodes: Nodes) -> peer::Result {
 #[peer_test]
 #[ignore = "fails for another test"]
 async fn crashing_server() -> peer::Result {
-    Ok(ct_peer!({ exec: SERVER }).await?.apply("server", "crash", ()).await?)
+    Ok(ct_peer!({ exec: SERVER })
+        .await?
+        .apply("server", "crash", ())
+        .await?)
 }
 
 #[peer_test(nodes = 1)]
 #[ignore = "fails for another test"]
 async fn deadlocking(nodes: Nodes) -> peer::Result {
     nodes[0].call(lock_crosswise, ()).await?;
-    Ok(nodes[0].call(take_a_lock, ()).timeout(Duration::from_secs(1)).await?)
+    Ok(nodes[0]
+        .call(take_a_lock, ())
+        .timeout(Duration::from_secs(1))
+        .await?)
 }

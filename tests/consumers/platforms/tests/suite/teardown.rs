@@ -33,13 +33,25 @@ async fn nothing_survives_sigkill() -> peer::Result {
         let mut command = child::command("teardown::origin");
         if round % 5 == 1 {
             command = Command::new(&cargo);
-            command.args(child::command("teardown::runner").get_args()).env("ORIGIN", env::current_exe()?);
+            command
+                .args(child::command("teardown::runner").get_args())
+                .env("ORIGIN", env::current_exe()?);
         }
-        let mut victim =
-            command.env("SOCKET", &socket).env("XDG_RUNTIME_DIR", priv_dir()?).stdout(Stdio::null()).spawn()?;
+        let mut victim = command
+            .env("SOCKET", &socket)
+            .env("XDG_RUNTIME_DIR", priv_dir()?)
+            .stdout(Stdio::null())
+            .spawn()?;
         // Later rounds kill while processes start. A lifeline that arrives late is checked in the next round.
-        let count = if round < 2 { LIFELINES } else { 2 + round % (LIFELINES - 1) };
-        let mut lifelines = listener.incoming().take(count).collect::<io::Result<Vec<_>>>()?;
+        let count = if round < 2 {
+            LIFELINES
+        } else {
+            2 + round % (LIFELINES - 1)
+        };
+        let mut lifelines = listener
+            .incoming()
+            .take(count)
+            .collect::<io::Result<Vec<_>>>()?;
         victim.kill()?;
         victim.wait()?;
         listener.set_nonblocking(true)?;
@@ -53,7 +65,11 @@ async fn nothing_survives_sigkill() -> peer::Result {
 
 /// A file that this process writes could still be open in the child of another thread, and could not be executed.
 fn copy_executable(to: &std::path::Path) -> io::Result<()> {
-    Command::new("cp").arg(env::current_exe()?).arg(to).status().map(drop)
+    Command::new("cp")
+        .arg(env::current_exe()?)
+        .arg(to)
+        .status()
+        .map(drop)
 }
 
 fn await_end(lifeline: UnixStream) -> peer::Result {
@@ -62,7 +78,9 @@ fn await_end(lifeline: UnixStream) -> peer::Result {
     let _ = lifeline.set_read_timeout(Some(PATIENCE));
     let (mut reader, mut name) = (BufReader::new(lifeline), String::new());
     reader.read_line(&mut name)?;
-    reader.read_to_end(&mut Vec::new()).map_err(|_| format!("the {} has survived", name.trim()))?;
+    reader
+        .read_to_end(&mut Vec::new())
+        .map_err(|_| format!("the {} has survived", name.trim()))?;
     Ok(())
 }
 
@@ -102,7 +120,11 @@ fn start_descendants() -> peer::Result {
                 Ok(())
             });
         }
-        command.env("SOCKET", env::var("SOCKET")?).env("NAME", name).stdout(Stdio::null()).spawn()?;
+        command
+            .env("SOCKET", env::var("SOCKET")?)
+            .env("NAME", name)
+            .stdout(Stdio::null())
+            .spawn()?;
     }
     Ok(())
 }
@@ -116,7 +138,10 @@ fn descendant() -> peer::Result {
 #[test]
 #[ignore = "killed by another test"]
 fn runner() -> peer::Result {
-    Ok(Command::new(env::var("ORIGIN")?).args(child::command("teardown::origin").get_args()).status().map(drop)?)
+    Ok(Command::new(env::var("ORIGIN")?)
+        .args(child::command("teardown::origin").get_args())
+        .status()
+        .map(drop)?)
 }
 
 #[peer_test(nodes = 2)]

@@ -31,11 +31,16 @@ static BOOKS: std::sync::Mutex<u64> = std::sync::Mutex::new(0);
 static INDEX: RwLock<u64> = RwLock::new(0);
 static RENEWAL: Mutex<Option<tokio::task::JoinHandle<()>>> = Mutex::const_new(None);
 static POOL: Semaphore = Semaphore::const_new(2);
-static KEYS: LazyLock<watch::Sender<String>> = LazyLock::new(|| watch::Sender::new("colour".to_owned()));
+static KEYS: LazyLock<watch::Sender<String>> =
+    LazyLock::new(|| watch::Sender::new("colour".to_owned()));
 
 /// The arguments are the number of this node, and the ports of all nodes.
 fn address(node: usize, protocol: Protocol) -> std::net::SocketAddr {
-    ([127, 0, 0, 1], arguments()[1 + node * DEPOT_PORTS + protocol as usize]).into()
+    (
+        [127, 0, 0, 1],
+        arguments()[1 + node * DEPOT_PORTS + protocol as usize],
+    )
+        .into()
 }
 
 #[tokio::main(worker_threads = 2)]
@@ -46,11 +51,22 @@ async fn main() -> Result {
     tokio::spawn(compact(queued));
     *RENEWAL.lock().await = Some(tokio::spawn(renew_leases(KEYS.subscribe())));
     let listener = std::net::TcpListener::bind(own(Protocol::Threads))?;
-    thread::spawn(move || listener.incoming().flatten().for_each(|client| _ = thread::spawn(|| talk_blocking(client))));
+    thread::spawn(move || {
+        listener
+            .incoming()
+            .flatten()
+            .for_each(|client| _ = thread::spawn(|| talk_blocking(client)))
+    });
     tokio::spawn(accept(TcpListener::bind(own(Protocol::Lines)).await?));
     let incoming = TcpIncoming::bind(own(Protocol::Grpc))?;
-    tokio::spawn(tonic::transport::Server::builder().serve_with_incoming(QueueServer::new(Grpc), incoming));
-    let handle = async |Path(request): Path<String>| run(&request, Protocol::Http).await.map_err(|it| it.to_string());
+    tokio::spawn(
+        tonic::transport::Server::builder().serve_with_incoming(QueueServer::new(Grpc), incoming),
+    );
+    let handle = async |Path(request): Path<String>| {
+        run(&request, Protocol::Http)
+            .await
+            .map_err(|it| it.to_string())
+    };
     let routes = axum::Router::new().route("/{request}", axum::routing::get(handle));
     Ok(axum::serve(TcpListener::bind(own(Protocol::Http)).await?, routes).await?)
 }
@@ -92,13 +108,28 @@ async fn transfer(route: &str, protocol: Protocol) -> Result {
 
 /// Sends an operation to the first node of a route.
 async fn ask(route: &str, operation: &str, protocol: Protocol) -> Result {
-    let Some((next, rest)) = route.split_at_checked(1) else { return Ok(()) };
-    let (address, request) = (address(next.parse()?, protocol), format!("{operation}-{rest}"));
+    let Some((next, rest)) = route.split_at_checked(1) else {
+        return Ok(());
+    };
+    let (address, request) = (
+        address(next.parse()?, protocol),
+        format!("{operation}-{rest}"),
+    );
     match protocol {
         Protocol::Http => drop(
-            reqwest::Client::builder().no_proxy().build()?.get(format!("http://{address}/{request}")).send().await?,
+            reqwest::Client::builder()
+                .no_proxy()
+                .build()?
+                .get(format!("http://{address}/{request}"))
+                .send()
+                .await?,
         ),
-        Protocol::Grpc => drop(QueueClient::connect(format!("http://{address}")).await?.run(request).await?),
+        Protocol::Grpc => drop(
+            QueueClient::connect(format!("http://{address}"))
+                .await?
+                .run(request)
+                .await?,
+        ),
         Protocol::Lines | Protocol::Threads => {
             let mut next = BufReader::new(TcpStream::connect(address).await?);
             next.write_all(format!("{request}\n").as_bytes()).await?;
@@ -142,7 +173,10 @@ async fn reserve(route: String) -> Result {
 
 enum Order {
     Count,
-    Reserve { route: String, done: oneshot::Sender<()> },
+    Reserve {
+        route: String,
+        done: oneshot::Sender<()>,
+    },
 }
 
 async fn take_orders(mut orders: mpsc::Receiver<Order>) -> Result {
@@ -165,13 +199,18 @@ async fn index(queue: (mpsc::Sender<Order>, mpsc::Receiver<Order>)) -> Result {
         }
     });
     pool.send(Order::Count).await?;
-    pool.send(Order::Reserve { route: String::new(), done }).await?;
+    pool.send(Order::Reserve {
+        route: String::new(),
+        done,
+    })
+    .await?;
     Ok(reply.await?) // <- asks_pool
 }
 
 /// Reads the ledger twice. In between, a client takes a lease on it, whose guard lies in a list.
 async fn audit() {
-    static LEASES: std::sync::Mutex<Vec<MutexGuard<'static, u64>>> = std::sync::Mutex::new(Vec::new());
+    static LEASES: std::sync::Mutex<Vec<MutexGuard<'static, u64>>> =
+        std::sync::Mutex::new(Vec::new());
     let ledger = LEDGER.lock().await;
     let before = *ledger;
     drop(ledger);
@@ -182,7 +221,11 @@ async fn audit() {
 /// Spawns a task that is in its loop already, so that no sample finds it before that.
 fn start_catching_up() {
     let mut task = Box::pin(catch_up());
-    if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+    if task
+        .as_mut()
+        .poll(&mut Context::from_waker(Waker::noop()))
+        .is_pending()
+    {
         tokio::spawn(task);
     }
 }
@@ -203,7 +246,9 @@ struct Grpc;
 #[tonic::async_trait]
 impl Queue for Grpc {
     async fn run(&self, request: Request<String>) -> std::result::Result<Response<String>, Status> {
-        run(request.get_ref(), Protocol::Grpc).await.map_err(Status::from_error)?;
+        run(request.get_ref(), Protocol::Grpc)
+            .await
+            .map_err(Status::from_error)?;
         Ok(Response::new("ok".to_owned()))
     }
 }
@@ -240,7 +285,9 @@ fn talk_blocking(mut client: std::net::TcpStream) -> Result {
 fn transfer_blocking(route: &str) -> Result {
     let books = BOOKS.lock().unwrap(); // <- takes_books
     let _books = bug("holds_ledger").then_some(books);
-    let Some((next, rest)) = route.split_at_checked(1) else { return Ok(()) };
+    let Some((next, rest)) = route.split_at_checked(1) else {
+        return Ok(());
+    };
     let mut next = std::net::TcpStream::connect(address(next.parse()?, Protocol::Threads))?;
     next.write_all(format!("transfer-{rest}\n").as_bytes())?;
     std::io::BufReader::new(next).read_line(&mut String::new())?; // <- asks_next_blocking

@@ -16,7 +16,9 @@ static BLOBS: LazyLock<DashMap<String, usize>> = LazyLock::new(DashMap::new);
 #[tokio::main(worker_threads = 2)]
 async fn main() -> anyhow::Result<()> {
     tracing_subscriber::fmt().init();
-    let [port, ref followers @ ..] = arguments()[..] else { anyhow::bail!("usage: ledger PORT FOLLOWER..") };
+    let [port, ref followers @ ..] = arguments()[..] else {
+        anyhow::bail!("usage: ledger PORT FOLLOWER..")
+    };
     if bug("no_journal") {
         std::fs::read("journal").context("cannot open the journal")?; // <- no_journal
     }
@@ -24,7 +26,10 @@ async fn main() -> anyhow::Result<()> {
     let listener = TcpListener::bind(("127.0.0.1", port)).await?;
     peer_node::enter();
     let flusher = tokio::task::spawn_blocking(flush);
-    followers.iter().filter(|it| **it != port).for_each(|follower| drop(tokio::spawn(beat(*follower))));
+    followers
+        .iter()
+        .filter(|it| **it != port)
+        .for_each(|follower| drop(tokio::spawn(beat(*follower))));
     loop {
         tokio::select! {
             client = listener.accept() => drop(tokio::spawn(talk(client?.0))),
@@ -48,7 +53,12 @@ async fn beat(port: u16) -> io::Result<()> {
         }
     };
     info!(port, "linked");
-    while link.write_all(b"beat\n").await.is_ok() && link.read_line(&mut String::new()).await.is_ok_and(|it| it > 0) {
+    while link.write_all(b"beat\n").await.is_ok()
+        && link
+            .read_line(&mut String::new())
+            .await
+            .is_ok_and(|it| it > 0)
+    {
         warn!(port, "the heartbeat is slow");
         work(20).await;
     }
@@ -63,14 +73,20 @@ async fn talk(client: TcpStream) -> io::Result<()> {
         info!(line, "request");
         let reply = match line.split_once(' ').unwrap_or((&line, "")) {
             ("put", key) if bug("lost_blob") => {
-                warn!(key, "failed to persist blob: {}", io::Error::from_raw_os_error(2));
+                warn!(
+                    key,
+                    "failed to persist blob: {}",
+                    io::Error::from_raw_os_error(2)
+                );
                 "ok"
             }
             ("put", key) => BLOBS.insert(key.to_owned(), 0).map_or("ok", |_| "replaced"),
             ("get", key) if !BLOBS.contains_key(key) => "missing",
             ("touch", key) => touch(key),
             ("forward", _) => forward().await,
-            ("metrics", _) => tokio::spawn(async { panic!("no metrics") }).await.map_or("ok", |()| "ok"), // <- no_metrics
+            ("metrics", _) => tokio::spawn(async { panic!("no metrics") })
+                .await
+                .map_or("ok", |()| "ok"), // <- no_metrics
             _ => "ok",
         };
         writer.write_all(format!("{reply}\n").as_bytes()).await?;

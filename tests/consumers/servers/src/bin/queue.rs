@@ -28,10 +28,17 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     for _ in 0..4 {
         tokio::spawn(run_jobs(jobs.clone()));
     }
-    let jobs = Jobs { settings: RwLock::new(1), connections: Semaphore::new(2), scheduler, workers };
+    let jobs = Jobs {
+        settings: RwLock::new(1),
+        connections: Semaphore::new(2),
+        scheduler,
+        workers,
+    };
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], arguments()[0]).into())?;
     node.started();
-    Ok(Server::builder().serve_with_incoming(QueueServer::new(jobs), incoming).await?)
+    Ok(Server::builder()
+        .serve_with_incoming(QueueServer::new(jobs), incoming)
+        .await?)
 }
 
 #[tonic::async_trait]
@@ -79,7 +86,10 @@ async fn ask(actor: &mpsc::Sender<oneshot::Sender<()>>) {
     answer.await.expect("the actor answers");
 }
 
-async fn schedule(mut requests: mpsc::Receiver<oneshot::Sender<()>>, own: mpsc::Sender<oneshot::Sender<()>>) {
+async fn schedule(
+    mut requests: mpsc::Receiver<oneshot::Sender<()>>,
+    own: mpsc::Sender<oneshot::Sender<()>>,
+) {
     while let Some(reply) = requests.recv().await {
         if bug("actor_asks_itself") {
             ask(&own).await; // <- actor_asks_itself
@@ -90,7 +100,9 @@ async fn schedule(mut requests: mpsc::Receiver<oneshot::Sender<()>>, own: mpsc::
 
 async fn run_jobs(jobs: Arc<Mutex<mpsc::Receiver<oneshot::Sender<()>>>>) {
     loop {
-        let Some(reply) = jobs.lock().await.recv().await else { return };
+        let Some(reply) = jobs.lock().await.recv().await else {
+            return;
+        };
         let _ = reply.send(()); // The client may be gone.
     }
 }
@@ -112,7 +124,9 @@ async fn checksum() {
     // The metrics are optional, and nothing misses them.
     let _ = tokio::spawn(async { assert!(!bug("abort_after_panic"), "no metrics") }).await;
     if bug("abort_after_panic") {
-        std::thread::spawn(|| verify(3)).join().expect("the check ends");
+        std::thread::spawn(|| verify(3))
+            .join()
+            .expect("the check ends");
     }
 }
 
@@ -162,7 +176,14 @@ async fn batch() {
 async fn fan_out() {
     let (epoch, mut shards) = (watch::Sender::new(0), tokio::task::JoinSet::new());
     for shard in 0..3 {
-        let (mut epoch, wanted) = (epoch.subscribe(), if bug("stuck_child") && shard == 2 { 2 } else { 1 });
+        let (mut epoch, wanted) = (
+            epoch.subscribe(),
+            if bug("stuck_child") && shard == 2 {
+                2
+            } else {
+                1
+            },
+        );
         shards.spawn(async move { epoch.wait_for(|now| *now == wanted).await.is_ok() }); // <- stuck_child
     }
     epoch.send_replace(1);

@@ -35,7 +35,15 @@ async fn main() -> std::io::Result<()> {
     std::panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
     let ((mails, outbox), (images, jobs)) = (mpsc::channel(1), std_mpsc::channel());
     let (stock, orders, restock, restocked) = Default::default();
-    let shop = Arc::new(Shop { stock, orders, both: Barrier::new(2), mails, restock, restocked, images });
+    let shop = Arc::new(Shop {
+        stock,
+        orders,
+        both: Barrier::new(2),
+        mails,
+        restock,
+        restocked,
+        images,
+    });
     tokio::spawn(send_mails(outbox));
     tokio::spawn(supply(shop.clone()));
     let jobs = Arc::new(std::sync::Mutex::new(jobs));
@@ -53,9 +61,16 @@ async fn main() -> std::io::Result<()> {
         .route("/price", get(price))
         .route("/invoice", get(invoice))
         .route("/category", get(async || depth(5).to_string()))
-        .route("/basket", get(basket).layer(middleware::from_fn(count_visit)))
+        .route(
+            "/basket",
+            get(basket).layer(middleware::from_fn(count_visit)),
+        )
         .route("/cache", get(cache));
-    axum::serve(TcpListener::bind(("127.0.0.1", arguments()[0])).await?, routes.with_state(shop)).await
+    axum::serve(
+        TcpListener::bind(("127.0.0.1", arguments()[0])).await?,
+        routes.with_state(shop),
+    )
+    .await
 }
 
 async fn order(State(shop): Shared) {
@@ -105,7 +120,9 @@ async fn slow() -> StatusCode {
 }
 
 async fn rate(Path(port): Path<u16>) {
-    let mut bank = TcpStream::connect(("127.0.0.1", port)).await.expect("the bank listens");
+    let mut bank = TcpStream::connect(("127.0.0.1", port))
+        .await
+        .expect("the bank listens");
     bank.read_u8().await.expect("the bank answers"); // <- asks_bank
 }
 
@@ -123,7 +140,9 @@ async fn image(State(shop): Shared) -> String {
 
 fn scale_images(jobs: &std::sync::Mutex<std_mpsc::Receiver<oneshot::Sender<u64>>>) {
     loop {
-        let Ok(reply) = jobs.lock().unwrap().recv() else { return };
+        let Ok(reply) = jobs.lock().unwrap().recv() else {
+            return;
+        };
         let _ = reply.send(64); // The client may be gone.
     }
 }
@@ -148,7 +167,9 @@ async fn cache() {
 }
 
 async fn invoice() {
-    tokio::task::spawn_blocking(print_invoice).await.expect("an invoice");
+    tokio::task::spawn_blocking(print_invoice)
+        .await
+        .expect("an invoice");
 }
 
 fn print_invoice() {
@@ -169,7 +190,11 @@ fn depth(category: u64) -> u64 {
     if category == 0 {
         return 0;
     }
-    let parent = if bug("endless_recursion") { category } else { category - 1 };
+    let parent = if bug("endless_recursion") {
+        category
+    } else {
+        category - 1
+    };
     depth(parent) + 1 // <- endless_recursion
 }
 

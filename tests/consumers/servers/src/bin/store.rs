@@ -15,8 +15,13 @@ static SHUTDOWN: Notify = Notify::const_new();
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let [port, id, ref members @ ..] = arguments()[..] else { return Err("usage: store PORT ID PORT..".into()) };
-    let members: Vec<_> = members.iter().map(|port| ([127, 0, 0, 1], *port).into()).collect();
+    let [port, id, ref members @ ..] = arguments()[..] else {
+        return Err("usage: store PORT ID PORT..".into());
+    };
+    let members: Vec<_> = members
+        .iter()
+        .map(|port| ([127, 0, 0, 1], *port).into())
+        .collect();
     let member = Member::start(id.into(), &members).await?;
     let listener = TcpListener::bind(("127.0.0.1", port)).await?;
     let serve = async {
@@ -33,7 +38,10 @@ async fn talk(client: TcpStream, member: Member) -> io::Result<()> {
     while let Some(line) = lines.next_line().await? {
         match line.as_str() {
             "form" => member.initialize(3).await.map_err(io::Error::other)?,
-            "write" => member.write("colour", "blue").await.map_err(io::Error::other)?,
+            "write" => member
+                .write("colour", "blue")
+                .await
+                .map_err(io::Error::other)?,
             "session" => session(&member).await,
             "compact" => spawn_blocking(compact).await?,
             "sync" => sync(&member).await,
@@ -58,7 +66,11 @@ async fn session(member: &Member) {
 }
 
 fn compact() {
-    let (log, index, both) = (parking_lot::Mutex::new(0), parking_lot::Mutex::new(0), Barrier::new(2));
+    let (log, index, both) = (
+        parking_lot::Mutex::new(0),
+        parking_lot::Mutex::new(0),
+        Barrier::new(2),
+    );
     let (log, index, both) = &*Arc::new((log, index, both));
     thread::scope(|scope| {
         scope.spawn(|| {
@@ -93,7 +105,11 @@ async fn drain() {
 }
 
 async fn back_up(member: &Member) {
-    let key = if bug("panic_in_connection") { "color" } else { "colour" };
+    let key = if bug("panic_in_connection") {
+        "color"
+    } else {
+        "colour"
+    };
     work(1).await;
     member.read(key).await.expect("the key is stored"); // <- panic_in_connection
 }
@@ -108,7 +124,11 @@ async fn forward(to: std::net::SocketAddr) -> io::Result<()> {
 }
 
 async fn confirm(member: &Member) {
-    let wanted = if bug("endless_retry") { "green" } else { "blue" };
+    let wanted = if bug("endless_retry") {
+        "green"
+    } else {
+        "blue"
+    };
     while member.read("colour").await.as_deref() != Some(wanted) {
         work(50).await; // <- endless_retry
     }

@@ -20,13 +20,27 @@ async fn run() -> peer::Result {
 /// Builds the example with these flags. The result runs one of its cases.
 fn built(flags: &str) -> impl Fn(&str, &str) -> Report {
     let mut cargo = Command::new(env!("CARGO"));
-    let output =
-        cargo.args(["rustc", "--locked", "--example", "bank", "--"]).args(flags.split_whitespace()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = cargo
+        .args(["rustc", "--locked", "--example", "bank", "--"])
+        .args(flags.split_whitespace())
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     println!("built with `{flags}`");
     let bank = Path::new(env!("CARGO_BIN_EXE_shop")).with_file_name("examples/bank");
     move |case, backtrace| {
-        Report::with(module_path!(), &[("BANK", bank.to_str().unwrap()), ("CASE", case), ("RUST_BACKTRACE", backtrace)])
+        Report::with(
+            module_path!(),
+            &[
+                ("BANK", bank.to_str().unwrap()),
+                ("CASE", case),
+                ("RUST_BACKTRACE", backtrace),
+            ],
+        )
     }
 }
 
@@ -59,7 +73,9 @@ fn reports_hold_in_other_builds() {
 
     let names = built("-Cstrip=debuginfo")("threads", "0");
     assert_eq!(names.head(), Head::Deadlock);
-    ["`bank::book`", "`Mutex::lock`"].into_iter().for_each(|function| names.names(function));
+    ["`bank::book`", "`Mutex::lock`"]
+        .into_iter()
+        .for_each(|function| names.names(function));
     names.says("source lines are missing");
     built("-Cstrip=symbols")("threads", "0").says("`strip = false`");
 

@@ -26,10 +26,13 @@ impl Server {
 
     /// Like [`start`](Self::start), with the port of a healthy node first.
     pub async fn start_both(self, bug: &str) -> peer::Result<[u16; 2]> {
-        let ports = (0..6).map(|_| peer::free_port()).collect::<Result<Vec<_>, _>>()?;
+        let ports = (0..6)
+            .map(|_| peer::free_port())
+            .collect::<Result<Vec<_>, _>>()?;
         for (id, &port) in ports[..3].iter().enumerate() {
             let (env, ready) = ([("BUG", if id == 1 { bug } else { "" })], Ready::Tcp(port));
-            let args = [port, id as u16, ports[3], ports[4], ports[5]].map(|number| number.to_string());
+            let args =
+                [port, id as u16, ports[3], ports[4], ports[5]].map(|number| number.to_string());
             match self {
                 Self::Shop => {
                     ct_peer!({ program: env!("CARGO_BIN_EXE_shop"), args: args, env: env, ready: ready }).await?
@@ -59,16 +62,27 @@ impl Server {
     pub async fn request(self, port: u16, operation: &str, limit: Duration) -> peer::Result {
         match self {
             Self::Shop => {
-                let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(limit)).build();
-                config.new_agent().get(format!("http://127.0.0.1:{port}/{operation}")).call()?;
+                let config = ureq::Agent::config_builder()
+                    .proxy(None)
+                    .timeout_global(Some(limit))
+                    .build();
+                config
+                    .new_agent()
+                    .get(format!("http://127.0.0.1:{port}/{operation}"))
+                    .call()?;
             }
             Self::Queue => {
-                let endpoint = tonic::transport::Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(limit);
-                QueueClient::new(endpoint.connect().await?).run(operation.to_owned()).await?;
+                let endpoint = tonic::transport::Endpoint::new(format!("http://127.0.0.1:{port}"))?
+                    .timeout(limit);
+                QueueClient::new(endpoint.connect().await?)
+                    .run(operation.to_owned())
+                    .await?;
             }
             Self::Store => {
                 let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
-                server.write_all(format!("{operation}\n").as_bytes()).await?;
+                server
+                    .write_all(format!("{operation}\n").as_bytes())
+                    .await?;
                 timeout(limit, server.read_exact(&mut [0; 3])).await??;
             }
         }

@@ -17,24 +17,44 @@ struct Depot(Vec<u16>);
 
 impl Depot {
     async fn start(bug: &str) -> peer::Result<Self> {
-        let ports = (0..3 * DEPOT_PORTS).map(|_| peer::free_port()).collect::<Result<Vec<_>, _>>()?;
+        let ports = (0..3 * DEPOT_PORTS)
+            .map(|_| peer::free_port())
+            .collect::<Result<Vec<_>, _>>()?;
         for node in 0..3 {
-            let args: Vec<_> = [&[node as u16], &ports[..]].concat().iter().map(u16::to_string).collect();
-            let (program, ready) = (env!("CARGO_BIN_EXE_depot"), Ready::Tcp(ports[node * DEPOT_PORTS]));
+            let args: Vec<_> = [&[node as u16], &ports[..]]
+                .concat()
+                .iter()
+                .map(u16::to_string)
+                .collect();
+            let (program, ready) = (
+                env!("CARGO_BIN_EXE_depot"),
+                Ready::Tcp(ports[node * DEPOT_PORTS]),
+            );
             ct_peer!({ program: program, args: args, env: [("BUG", bug)], ready: ready }).await?;
         }
         Ok(Self(ports))
     }
 
-    async fn ask(&self, node: usize, protocol: usize, request: &str, limit: Duration) -> peer::Result {
+    async fn ask(
+        &self,
+        node: usize,
+        protocol: usize,
+        request: &str,
+        limit: Duration,
+    ) -> peer::Result {
         let client = [Server::Shop, Server::Queue, Server::Store, Server::Store][protocol];
-        client.request(self.0[node * DEPOT_PORTS + protocol], request, limit).await
+        client
+            .request(self.0[node * DEPOT_PORTS + protocol], request, limit)
+            .await
     }
 
     /// Sends a request, and leaves it open as long as the result lives.
     fn open(&self, node: usize, request: &str) -> std::io::Result<std::net::TcpStream> {
         let mut client = std::net::TcpStream::connect(("127.0.0.1", self.0[node * DEPOT_PORTS]))?;
-        std::io::Write::write_all(&mut client, format!("GET /{request} HTTP/1.1\r\nhost: depot\r\n\r\n").as_bytes())?;
+        std::io::Write::write_all(
+            &mut client,
+            format!("GET /{request} HTTP/1.1\r\nhost: depot\r\n\r\n").as_bytes(),
+        )?;
         Ok(client)
     }
 }
@@ -80,39 +100,71 @@ async fn without_the_bug_all_rings_pass() -> peer::Result {
     Ok(())
 }
 
-case!(a_wait_is_followed_to_another_node, hangs("", HTTP, "forward-0"), |report: Report| {
-    assert_eq!((report.head(), report.sites().last().unwrap()[0]), (Head::Request, report.node(1)));
-    assert!(report.has_site(0, "long_poll"));
-    report.names("wait_for");
-});
+case!(
+    a_wait_is_followed_to_another_node,
+    hangs("", HTTP, "forward-0"),
+    |report: Report| {
+        assert_eq!(
+            (report.head(), report.sites().last().unwrap()[0]),
+            (Head::Request, report.node(1))
+        );
+        assert!(report.has_site(0, "long_poll"));
+        report.names("wait_for");
+    }
+);
 
 /// Asserts that the task at the marked line is in no cycle: another finding would show that line again.
 fn only_waits(report: &Report, kind: WaitKind, mark: &str) {
     report.follows(waits(kind), mark);
-    assert!(!Report::has_line(&report.first_block()[report.finding().len()..], mark) && !report.comments_on(mark));
+    assert!(
+        !Report::has_line(&report.first_block()[report.finding().len()..], mark)
+            && !report.comments_on(mark)
+    );
 }
 
-case!(a_dropped_guard_holds_nothing, hangs("", LINES, "audit"), |report: Report| {
-    only_waits(&report, WaitKind::Lock, "audits_again");
-});
+case!(
+    a_dropped_guard_holds_nothing,
+    hangs("", LINES, "audit"),
+    |report: Report| {
+        only_waits(&report, WaitKind::Lock, "audits_again");
+    }
+);
 
-case!(actors_ask_each_other, hangs("", LINES, "reserve-01"), |report: Report| {
-    report.begins_with(Head::Deadlock, "asks_clerk");
-    assert!(report.has_site(0, "asks_clerk") && Report::has_line(report.finding(), "clerk_asks_next"));
-});
+case!(
+    actors_ask_each_other,
+    hangs("", LINES, "reserve-01"),
+    |report: Report| {
+        report.begins_with(Head::Deadlock, "asks_clerk");
+        assert!(
+            report.has_site(0, "asks_clerk")
+                && Report::has_line(report.finding(), "clerk_asks_next")
+        );
+    }
+);
 
-case!(a_receiver_that_was_moved_has_no_messages, hangs("", LINES, "index"), |report: Report| {
-    only_waits(&report, WaitKind::Reply, "asks_pool");
-});
+case!(
+    a_receiver_that_was_moved_has_no_messages,
+    hangs("", LINES, "index"),
+    |report: Report| {
+        only_waits(&report, WaitKind::Reply, "asks_pool");
+    }
+);
 
 async fn polls_beside_a_subscription() -> peer::Result {
     let _subscription = Depot::start("").await?.open(1, "watch")?;
     Ok(eventually(IMPATIENT, || async { Err::<(), _>("not yet") }).await?)
 }
 
-case!(a_subscription_is_no_path_of_eventually, polls_beside_a_subscription(), |report: Report| {
-    assert!(matches!(report.head(), Head::Unknown | Head::Nothing) && report.comments_on("long_poll"));
-});
+case!(
+    a_subscription_is_no_path_of_eventually,
+    polls_beside_a_subscription(),
+    |report: Report| {
+        assert!(
+            matches!(report.head(), Head::Unknown | Head::Nothing)
+                && report.comments_on("long_poll")
+        );
+    }
+);
 
 async fn three_reports() -> peer::Result {
     let depot = Depot::start("").await?;
@@ -120,27 +172,43 @@ async fn three_reports() -> peer::Result {
     depot.ask(1, HTTP, "report", 2 * IMPATIENT).await
 }
 
-case!(a_pool_deadlocks_after_some_work, three_reports(), |report: Report| {
-    report.begins_with(Head::Deadlock, "second_permit");
-    report.names(waits(WaitKind::Permit));
-    assert_eq!((report.sites().len(), report.durations()), (1, 1), "one member, and the age of the cycle");
-});
-
-case!(a_second_read_waits_for_the_first, hangs("", THREADS, "lookup-"), |report: Report| {
-    report.begins_with(Head::Deadlock, "second_read");
-    assert!(report.sites().len() == 1 && report.has_site(1, "second_read"));
-    assert_eq!(report.stack(1, "second_read")["kind"], "thread");
-    for waiter in ["queued_writer", "metrics"] {
-        assert!(Report::has_line(report.finding(), waiter), "{waiter}");
+case!(
+    a_pool_deadlocks_after_some_work,
+    three_reports(),
+    |report: Report| {
+        report.begins_with(Head::Deadlock, "second_permit");
+        report.names(waits(WaitKind::Permit));
+        assert_eq!(
+            (report.sites().len(), report.durations()),
+            (1, 1),
+            "one member, and the age of the cycle"
+        );
     }
-});
+);
 
-case!(a_thread_is_joined_before_its_channel_is_read, hangs("", THREADS, "flush-"), |report: Report| {
-    for member in ["hands_over", "joins_flusher"] {
-        report.begins_with(Head::Deadlock, member);
-        assert_eq!(report.stack(1, member)["kind"], "thread");
+case!(
+    a_second_read_waits_for_the_first,
+    hangs("", THREADS, "lookup-"),
+    |report: Report| {
+        report.begins_with(Head::Deadlock, "second_read");
+        assert!(report.sites().len() == 1 && report.has_site(1, "second_read"));
+        assert_eq!(report.stack(1, "second_read")["kind"], "thread");
+        for waiter in ["queued_writer", "metrics"] {
+            assert!(Report::has_line(report.finding(), waiter), "{waiter}");
+        }
     }
-});
+);
+
+case!(
+    a_thread_is_joined_before_its_channel_is_read,
+    hangs("", THREADS, "flush-"),
+    |report: Report| {
+        for member in ["hands_over", "joins_flusher"] {
+            report.begins_with(Head::Deadlock, member);
+            assert_eq!(report.stack(1, member)["kind"], "thread");
+        }
+    }
+);
 
 async fn time_out_beside_slow_work() -> peer::Result {
     let depot = Depot::start("").await?;
@@ -148,13 +216,20 @@ async fn time_out_beside_slow_work() -> peer::Result {
     Ok(tokio::time::timeout(Duration::from_millis(300), std::future::pending()).await?)
 }
 
-case!(slow_work_is_no_cause, time_out_beside_slow_work(), |report: Report| {
-    assert!(report.head() == Head::Unknown && !report.suspects(Activity::Spins));
-    assert!(Report::has_line(report.first_block(), "producer"));
-    for node in 0..3 {
-        assert_eq!(report.stack(node, "producer")["evidence"][0], waits(WaitKind::FullChannel));
+case!(
+    slow_work_is_no_cause,
+    time_out_beside_slow_work(),
+    |report: Report| {
+        assert!(report.head() == Head::Unknown && !report.suspects(Activity::Spins));
+        assert!(Report::has_line(report.first_block(), "producer"));
+        for node in 0..3 {
+            assert_eq!(
+                report.stack(node, "producer")["evidence"][0],
+                waits(WaitKind::FullChannel)
+            );
+        }
     }
-});
+);
 
 /// Fails without a word about a time-out.
 async fn does_not_catch_up(bug: &str, request: &str) -> peer::Result {
@@ -163,12 +238,24 @@ async fn does_not_catch_up(bug: &str, request: &str) -> peer::Result {
     panic!("the follower did not catch up")
 }
 
-case!(a_yielding_spin_is_found_in_any_failure, does_not_catch_up("follower_spins", "catch_up"), |report: Report| {
-    report.begins_with(Head::Spin, "follower_spins");
-});
+case!(
+    a_yielding_spin_is_found_in_any_failure,
+    does_not_catch_up("follower_spins", "catch_up"),
+    |report: Report| {
+        report.begins_with(Head::Spin, "follower_spins");
+    }
+);
 
-case!(a_task_has_disappeared, does_not_catch_up("vanished_task", "put"), |report: Report| {
-    assert_eq!(report.head(), Head::Unknown);
-    let fact = report.first_block().lines().find(|line| line.contains("`renew_leases`")).unwrap();
-    assert_eq!(fact.split('`').nth(1), Some(report.label(1)));
-});
+case!(
+    a_task_has_disappeared,
+    does_not_catch_up("vanished_task", "put"),
+    |report: Report| {
+        assert_eq!(report.head(), Head::Unknown);
+        let fact = report
+            .first_block()
+            .lines()
+            .find(|line| line.contains("`renew_leases`"))
+            .unwrap();
+        assert_eq!(fact.split('`').nth(1), Some(report.label(1)));
+    }
+);

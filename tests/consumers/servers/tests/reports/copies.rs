@@ -25,15 +25,26 @@ const LATE: &str = "an answer came late";
 /// How long a client waits for an answer. The heaps must be copied twice in this time, also on a busy machine, and
 /// those of the size [`HEAP`] take about a second of CPU time.
 fn patience() -> Duration {
-    if std::env::var_os("HEAP").is_some() { 2 * IMPATIENT } else { 5 * IMPATIENT }
+    if std::env::var_os("HEAP").is_some() {
+        2 * IMPATIENT
+    } else {
+        5 * IMPATIENT
+    }
 }
 
 async fn start(server: Server, bug: &str) -> peer::Result<u16> {
-    let (port, heap) = (peer::free_port()?, std::env::var("HEAP").unwrap_or_else(|_| HEAP.to_string()));
+    let (port, heap) = (
+        peer::free_port()?,
+        std::env::var("HEAP").unwrap_or_else(|_| HEAP.to_string()),
+    );
     let trace = std::env::var("TRACE_OF_PEERS").ok();
     let mut env = vec![("BUG", bug), ("HEAP", &heap)];
     env.extend(trace.as_deref().map(|value| ("PEER_TRACE", value)));
-    let program = if let Server::Shop = server { env!("CARGO_BIN_EXE_shop") } else { env!("CARGO_BIN_EXE_queue") };
+    let program = if let Server::Shop = server {
+        env!("CARGO_BIN_EXE_shop")
+    } else {
+        env!("CARGO_BIN_EXE_queue")
+    };
     ct_peer!({ program: program, args: [port], env: env, ready: Ready::Tcp(port) }).await?;
     Ok(port)
 }
@@ -51,19 +62,29 @@ impl Client {
 
     async fn to(server: Server, port: u16) -> peer::Result<Self> {
         if let Server::Shop = server {
-            let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(patience())).build();
+            let config = ureq::Agent::config_builder()
+                .proxy(None)
+                .timeout_global(Some(patience()))
+                .build();
             return Ok(Self::Http1(config.new_agent(), port));
         }
         let endpoint = Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(patience());
         Ok(Self::Http2(QueueClient::new(
-            endpoint.http2_keep_alive_interval(Duration::from_millis(500)).connect().await?,
+            endpoint
+                .http2_keep_alive_interval(Duration::from_millis(500))
+                .connect()
+                .await?,
         )))
     }
 
     async fn request(&mut self, operation: &str) -> peer::Result {
         match self {
             Self::Http1(agent, port) => {
-                agent.get(format!("http://127.0.0.1:{port}/{operation}")).call()?.body_mut().read_to_string()?;
+                agent
+                    .get(format!("http://127.0.0.1:{port}/{operation}"))
+                    .call()?
+                    .body_mut()
+                    .read_to_string()?;
             }
             Self::Http2(client) => drop(client.run(operation.to_owned()).await?),
         }
@@ -92,11 +113,21 @@ async fn idle() -> peer::Result {
 
 /// The peak memory of this process in MiB.
 fn own_peak() -> u64 {
-    number_after("VmHWM:", &std::fs::read_to_string("/proc/self/status").unwrap()) >> 10
+    number_after(
+        "VmHWM:",
+        &std::fs::read_to_string("/proc/self/status").unwrap(),
+    ) >> 10
 }
 
 fn number_after(label: &str, text: &str) -> u64 {
-    text.split_once(label).unwrap().1.split_whitespace().next().unwrap().parse().unwrap()
+    text.split_once(label)
+        .unwrap()
+        .1
+        .split_whitespace()
+        .next()
+        .unwrap()
+        .parse()
+        .unwrap()
 }
 
 #[peer_test]
@@ -125,7 +156,8 @@ async fn answered() -> peer::Result {
 async fn unanswered() -> peer::Result {
     let mut clients = Vec::new();
     for _ in 0..5 {
-        let mut client = TcpStream::connect(("127.0.0.1", start(Server::Shop, "forgotten_notify").await?))?;
+        let mut client =
+            TcpStream::connect(("127.0.0.1", start(Server::Shop, "forgotten_notify").await?))?;
         client.write_all(b"GET /reserve HTTP/1.1\r\nhost: shop\r\n\r\n")?;
         clients.push(client);
     }
@@ -134,19 +166,31 @@ async fn unanswered() -> peer::Result {
 
 /// The peak memory of a passing test in MiB, after a command of the shell.
 fn peak(test: &str, before: &str) -> u64 {
-    let text = (0..5).map(|_| output_of(test, before)).find(|text| !text.contains(LATE));
+    let text = (0..5)
+        .map(|_| output_of(test, before))
+        .find(|text| !text.contains(LATE));
     number_after("peak:", &text.expect(LATE))
 }
 
 fn output_of(test: &str, before: &str) -> String {
     let folder = peer::priv_dir().unwrap();
     let mut command = Command::new("/bin/sh");
-    command.arg("-ec").arg(format!("{before}\nexec \"$0\" --ignored --nocapture --exact copies::{test}"));
+    command.arg("-ec").arg(format!(
+        "{before}\nexec \"$0\" --ignored --nocapture --exact copies::{test}"
+    ));
     // With a budget of its own, it does not wait for the slots of other runs.
-    let output = command.arg(std::env::current_exe().unwrap()).env_clear().env("XDG_RUNTIME_DIR", folder).output();
+    let output = command
+        .arg(std::env::current_exe().unwrap())
+        .env_clear()
+        .env("XDG_RUNTIME_DIR", folder)
+        .output();
     let output = output.unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{text}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     text.into_owned()
 }
 
@@ -164,7 +208,10 @@ async fn an_answered_request_causes_no_copy() {
 #[peer_test]
 async fn all_copies_share_one_budget() {
     let peak = peak("unanswered", "export AWAIT_COPY=1");
-    assert!((HEAP..128 + HEAP).contains(&peak), "the test took {peak} MiB");
+    assert!(
+        (HEAP..128 + HEAP).contains(&peak),
+        "the test took {peak} MiB"
+    );
 }
 
 #[peer_test]
@@ -179,7 +226,12 @@ async fn peer_trace_turns_copies_off_for_a_peer() {
 
 #[peer_test]
 async fn peer_trace_copies_after_any_request() {
-    assert!(number_after("peak:", &output_of("answered", "export TRACE_OF_PEERS=1 AWAIT_COPY=1")) > HEAP);
+    assert!(
+        number_after(
+            "peak:",
+            &output_of("answered", "export TRACE_OF_PEERS=1 AWAIT_COPY=1")
+        ) > HEAP
+    );
 }
 
 #[peer_test]

@@ -14,7 +14,9 @@ async fn assertion() -> peer::Result {
 
 async fn time_out() -> peer::Result {
     let never = tokio::time::timeout(Duration::from_millis(300), std::future::pending::<()>());
-    Ok(never.await.map_err(|error| format!("the test is wrong: {error}"))?)
+    Ok(never
+        .await
+        .map_err(|error| format!("the test is wrong: {error}"))?)
 }
 
 macro_rules! innocent {

@@ -14,12 +14,19 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// Starts three linked nodes. The second one has the bug.
 async fn start(bug: &str) -> peer::Result<Vec<Peer>> {
-    let (ports, mut nodes) = ([peer::free_port()?, peer::free_port()?, peer::free_port()?], Vec::new());
+    let (ports, mut nodes) = (
+        [peer::free_port()?, peer::free_port()?, peer::free_port()?],
+        Vec::new(),
+    );
     for (at, port) in ports.into_iter().enumerate() {
-        let (args, env) =
-            ([port, ports[0], ports[1], ports[2]].map(|it| it.to_string()), [("BUG", if at == 1 { bug } else { "" })]);
-        let (exec, shutdown) =
-            (env!("CARGO_BIN_EXE_ledger"), Shutdown::Graceful(if bug == "hung_stop" { GRACE } else { PATIENT }));
+        let (args, env) = (
+            [port, ports[0], ports[1], ports[2]].map(|it| it.to_string()),
+            [("BUG", if at == 1 { bug } else { "" })],
+        );
+        let (exec, shutdown) = (
+            env!("CARGO_BIN_EXE_ledger"),
+            Shutdown::Graceful(if bug == "hung_stop" { GRACE } else { PATIENT }),
+        );
         nodes.push(ct_peer!({ exec: exec, args: args, env: env, ports: [("rpc", port)], shutdown: shutdown }).await?);
         if at == 1 {
             // This makes the warning a part of the set-up.
@@ -29,9 +36,13 @@ async fn start(bug: &str) -> peer::Result<Vec<Peer>> {
     for node in &nodes {
         for other in nodes.iter().filter(|other| other.name() != node.name()) {
             let slow = |line: &peer::Line| {
-                line.text().contains("is slow") && line.text().contains(&other.port("rpc").to_string())
+                line.text().contains("is slow")
+                    && line.text().contains(&other.port("rpc").to_string())
             };
-            eventually(PATIENT, async || node.all_output().iter().filter(|line| slow(line)).count() > 9).await?;
+            eventually(PATIENT, async || {
+                node.all_output().iter().filter(|line| slow(line)).count() > 9
+            })
+            .await?;
         }
     }
     Ok(nodes)
@@ -41,13 +52,23 @@ struct Client(BufReader<TcpStream>);
 
 impl Client {
     fn of(node: &Peer) -> io::Result<Self> {
-        Ok(Self(BufReader::new(TcpStream::connect(node.addr(node.port("rpc")))?)))
+        Ok(Self(BufReader::new(TcpStream::connect(
+            node.addr(node.port("rpc")),
+        )?)))
     }
 
     fn ask(&mut self, request: &str) -> io::Result<String> {
         let mut reply = String::new();
-        self.0.get_ref().set_read_timeout(Some(if request.ends_with("stuck") { IMPATIENT } else { PATIENT }))?;
-        self.0.get_mut().write_all(format!("{request}\n").as_bytes())?;
+        self.0
+            .get_ref()
+            .set_read_timeout(Some(if request.ends_with("stuck") {
+                IMPATIENT
+            } else {
+                PATIENT
+            }))?;
+        self.0
+            .get_mut()
+            .write_all(format!("{request}\n").as_bytes())?;
         self.0.read_line(&mut reply)?;
         Ok(reply.trim().to_owned())
     }
@@ -67,20 +88,35 @@ async fn reads_its_blob() -> peer::Result {
     Ok(())
 }
 
-case!(logged_warnings_are_facts, reads_its_blob(), |report: Report| {
-    assert_eq!(report.head(), Head::Unknown);
-    assert!(has_fact(&report, &[report.label(1), "failed to persist blob: No such file or directory"]));
-    assert!(!has_fact(&report, &["the heartbeat is slow"]));
-});
+case!(
+    logged_warnings_are_facts,
+    reads_its_blob(),
+    |report: Report| {
+        assert_eq!(report.head(), Head::Unknown);
+        assert!(has_fact(
+            &report,
+            &[
+                report.label(1),
+                "failed to persist blob: No such file or directory"
+            ]
+        ));
+        assert!(!has_fact(&report, &["the heartbeat is slow"]));
+    }
+);
 
 /// Whether one line before the failure has all these parts.
 fn has_fact(report: &Report, parts: &[&str]) -> bool {
-    report.first_block().lines().any(|line| parts.iter().all(|part| line.contains(part)))
+    report
+        .first_block()
+        .lines()
+        .any(|line| parts.iter().all(|part| line.contains(part)))
 }
 
 #[test]
 fn the_terminal_has_one_screen_unless_it_must_have_all() {
-    let run = |variables: &[(&str, &str)]| Report::with(concat!(module_path!(), "::reads_its_blob_again"), variables);
+    let run = |variables: &[(&str, &str)]| {
+        Report::with(concat!(module_path!(), "::reads_its_blob_again"), variables)
+    };
     let brief = run(&[("RUST_BACKTRACE", "1"), PACKAGE]);
     // `BUG` is among the options of the nodes. Each of the six links has logged ten slow heartbeats.
     let beats = |report: &Report| report.text.matches("the heartbeat is slow").count();
@@ -88,7 +124,9 @@ fn the_terminal_has_one_screen_unless_it_must_have_all() {
     brief.says("assert_eq!(client.ask(\"get a\")?, \"ok\");");
     for variable in [("PEER_FULL_REPORT", "1"), ("PEER_DUMP_DIR", "")] {
         let whole = run(&[variable]);
-        assert!(whole.text.lines().count() > 100 && whole.text.contains("BUG") && beats(&whole) >= 60);
+        assert!(
+            whole.text.lines().count() > 100 && whole.text.contains("BUG") && beats(&whole) >= 60
+        );
     }
 }
 
@@ -112,16 +150,40 @@ async fn asks_a_killed_node() -> peer::Result {
     Ok(())
 }
 
-case!(the_faults_of_the_test_explain_errors_and_absent_nodes, asks_a_killed_node(), |report: Report| {
-    let (stopped, killed) = (report.label(1), report.label(2));
-    assert!(has_fact(&report, &[stopped, &Reason::Stopped.to_string(), killed, &Reason::Killed(9).to_string()]));
-    assert!(has_fact(&report, &[killed, "`kill`", stopped]));
-    assert!(has_fact(&report, &["127.0.0.1:", "\"rpc\"", killed]));
-    let timeline = report.file("timeline.jsonl");
-    let mut events = timeline.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-    let killed_at = events.find(|event| event["kind"] == "fault").unwrap()["at"].as_f64().unwrap();
-    assert!(has_fact(&report, &["link to peer lost", &format!("{killed_at:.3}s"), "\"rpc\"", killed]));
-});
+case!(
+    the_faults_of_the_test_explain_errors_and_absent_nodes,
+    asks_a_killed_node(),
+    |report: Report| {
+        let (stopped, killed) = (report.label(1), report.label(2));
+        assert!(has_fact(
+            &report,
+            &[
+                stopped,
+                &Reason::Stopped.to_string(),
+                killed,
+                &Reason::Killed(9).to_string()
+            ]
+        ));
+        assert!(has_fact(&report, &[killed, "`kill`", stopped]));
+        assert!(has_fact(&report, &["127.0.0.1:", "\"rpc\"", killed]));
+        let timeline = report.file("timeline.jsonl");
+        let mut events = timeline
+            .lines()
+            .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        let killed_at = events.find(|event| event["kind"] == "fault").unwrap()["at"]
+            .as_f64()
+            .unwrap();
+        assert!(has_fact(
+            &report,
+            &[
+                "link to peer lost",
+                &format!("{killed_at:.3}s"),
+                "\"rpc\"",
+                killed
+            ]
+        ));
+    }
+);
 
 async fn declares_a_port_in_vain() -> peer::Result {
     let ports = [("rpc", peer::free_port()?), ("admin", peer::free_port()?)];
@@ -129,26 +191,52 @@ async fn declares_a_port_in_vain() -> peer::Result {
     Err("no admin")?
 }
 
-case!(a_port_without_a_listener_is_named, declares_a_port_in_vain(), |report: Report| {
-    assert!(has_fact(&report, &["\"admin\"", report.label(0)]) && !report.text.contains("\"rpc\""));
-});
+case!(
+    a_port_without_a_listener_is_named,
+    declares_a_port_in_vain(),
+    |report: Report| {
+        assert!(
+            has_fact(&report, &["\"admin\"", report.label(0)]) && !report.text.contains("\"rpc\"")
+        );
+    }
+);
 
-case!(a_hung_stop_is_sampled, async { Ok(start("hung_stop").await?[1].stop().await?) }, |report: Report| {
-    assert_eq!(report.summary["verdict"], "crashed");
-    let end = report.field("/cause").lines().find(|line| line.contains(&Reason::Killed(9).to_string())).unwrap();
-    assert!(end.contains(" 1s") && Report::has_line(end, "hung_stop"));
-    assert!(Report::has_line(&report.file("stacks.txt"), "hung_stop") && !report.text.contains("exit_status"));
-});
+case!(
+    a_hung_stop_is_sampled,
+    async { Ok(start("hung_stop").await?[1].stop().await?) },
+    |report: Report| {
+        assert_eq!(report.summary["verdict"], "crashed");
+        let end = report
+            .field("/cause")
+            .lines()
+            .find(|line| line.contains(&Reason::Killed(9).to_string()))
+            .unwrap();
+        assert!(end.contains(" 1s") && Report::has_line(end, "hung_stop"));
+        assert!(
+            Report::has_line(&report.file("stacks.txt"), "hung_stop")
+                && !report.text.contains("exit_status")
+        );
+    }
+);
 
-case!(a_failed_start_shows_its_error, async { start("no_journal").await.map(drop) }, |plain: Report| {
-    const ERROR: &str = "Error: cannot open the journal: No such file or directory (os error 2)";
-    let is_error = |line: &&str| line.contains(ERROR) && line.contains(&Reason::Exited(1).to_string());
-    assert!(plain.text.lines().any(|line| is_error(&line)));
-    let report = Report::with(module_path!(), &[("RUST_BACKTRACE", "1")]);
-    assert!(Report::has_line(report.text.lines().find(is_error).unwrap(), "no_journal"));
-    assert!(report.lines() <= 80 && !report.text.contains("libc_start"));
-    report.says(report.field("/nodes/1/command_line"));
-});
+case!(
+    a_failed_start_shows_its_error,
+    async { start("no_journal").await.map(drop) },
+    |plain: Report| {
+        const ERROR: &str =
+            "Error: cannot open the journal: No such file or directory (os error 2)";
+        let is_error =
+            |line: &&str| line.contains(ERROR) && line.contains(&Reason::Exited(1).to_string());
+        assert!(plain.text.lines().any(|line| is_error(&line)));
+        let report = Report::with(module_path!(), &[("RUST_BACKTRACE", "1")]);
+        assert!(Report::has_line(
+            report.text.lines().find(is_error).unwrap(),
+            "no_journal"
+        ));
+        assert!(report.lines() <= 80 && !report.text.contains("libc_start"));
+        report.says(report.field("/nodes/1/command_line"));
+    }
+);
 
 async fn gets_stuck(request: &str) -> peer::Result {
     let mut client = Client::of(&start("").await?[1])?;
@@ -156,19 +244,29 @@ async fn gets_stuck(request: &str) -> peer::Result {
     Ok(client.ask(request).map(drop)?)
 }
 
-case!(a_guard_of_dashmap_is_found, gets_stuck("touch stuck"), |report: Report| {
-    report.begins_with(Head::Deadlock, "held_shard");
-});
+case!(
+    a_guard_of_dashmap_is_found,
+    gets_stuck("touch stuck"),
+    |report: Report| {
+        report.begins_with(Head::Deadlock, "held_shard");
+    }
+);
 
-case!(a_chain_ends_at_a_reply_that_no_task_owes, gets_stuck("forward stuck"), |report: Report| {
-    report.follows(waits(WaitKind::Reply), "forwarded");
-    report.names("\"rpc\"");
-    assert_eq!(report.sites().len(), 1);
-});
+case!(
+    a_chain_ends_at_a_reply_that_no_task_owes,
+    gets_stuck("forward stuck"),
+    |report: Report| {
+        report.follows(waits(WaitKind::Reply), "forwarded");
+        report.names("\"rpc\"");
+        assert_eq!(report.sites().len(), 1);
+    }
+);
 
 async fn goes_on_after_a_panic(requests: usize, reconnects: bool) -> peer::Result {
     let port = peer::free_port()?;
-    let node = ct_peer!({ exec: env!("CARGO_BIN_EXE_ledger"), args: [port], ports: [("rpc", port)] }).await?;
+    let node =
+        ct_peer!({ exec: env!("CARGO_BIN_EXE_ledger"), args: [port], ports: [("rpc", port)] })
+            .await?;
     // These replies come before the panic, so they must not count.
     for _ in 0..24 {
         Client::of(&node)?.close_after("get a")?;
@@ -194,8 +292,20 @@ fn follows_the_failure(report: Report) {
     assert!(!before.contains("no metrics") && Report::has_line(after, "no_metrics"));
 }
 
-case!(a_panic_before_many_replies_is_a_fact, goes_on_after_a_panic(24, false), follows_the_failure);
-case!(also_if_each_had_its_own_connection, goes_on_after_a_panic(24, true), follows_the_failure);
-case!(a_panic_before_few_replies_is_a_proof, goes_on_after_a_panic(2, true), |report: Report| {
-    assert!(report.head() == Head::Event && report.has_site(0, "no_metrics"));
-});
+case!(
+    a_panic_before_many_replies_is_a_fact,
+    goes_on_after_a_panic(24, false),
+    follows_the_failure
+);
+case!(
+    also_if_each_had_its_own_connection,
+    goes_on_after_a_panic(24, true),
+    follows_the_failure
+);
+case!(
+    a_panic_before_few_replies_is_a_proof,
+    goes_on_after_a_panic(2, true),
+    |report: Report| {
+        assert!(report.head() == Head::Event && report.has_site(0, "no_metrics"));
+    }
+);

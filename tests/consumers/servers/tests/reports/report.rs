@@ -48,7 +48,10 @@ impl Report {
         for path in ["tokio::", "hyper::", "h2::"] {
             for loss in [Loss::Tasks, Loss::Waits, Loss::Requests, Loss::Workers] {
                 let note = Unrecognised { loss, path }.to_string();
-                assert!(!report.notes().contains(note.split(path).next().unwrap()), "{note}");
+                assert!(
+                    !report.notes().contains(note.split(path).next().unwrap()),
+                    "{note}"
+                );
             }
         }
         report
@@ -57,7 +60,11 @@ impl Report {
     /// Like [`with`](Self::with), but the report may say that it does not recognise a library.
     pub fn of_unknown_libraries(module: &str, variables: &[(&str, &str)]) -> Self {
         let name = format!("{}::run", module.split_once("::").unwrap().1);
-        let folder = format!("{}/{}", env!("CARGO_TARGET_TMPDIR"), module.replace("::", "-"));
+        let folder = format!(
+            "{}/{}",
+            env!("CARGO_TARGET_TMPDIR"),
+            module.replace("::", "-")
+        );
         let _ = fs::remove_dir_all(&folder); // It is missing in the first run.
         fs::create_dir_all(&folder).unwrap();
         let mut command = Command::new(std::env::current_exe().unwrap());
@@ -71,13 +78,30 @@ impl Report {
         let text = String::from_utf8_lossy(&output.stdout);
         println!("{text}{}", String::from_utf8_lossy(&output.stderr));
         let text = text.split_once(" stdout ----\n").expect("the test fails").1;
-        let text = text.rsplit_once("\nfailures:\n").expect("libtest's list").0.trim().to_owned();
+        let text = text
+            .rsplit_once("\nfailures:\n")
+            .expect("libtest's list")
+            .0
+            .trim()
+            .to_owned();
         let Some(bundle) = bundle_in(Path::new(&folder)) else {
-            assert!(variables.contains(&("PEER_DUMP_DIR", "")), "there is no bundle");
-            return Self { text, summary: Value::Null, bundle: PathBuf::new() };
+            assert!(
+                variables.contains(&("PEER_DUMP_DIR", "")),
+                "there is no bundle"
+            );
+            return Self {
+                text,
+                summary: Value::Null,
+                bundle: PathBuf::new(),
+            };
         };
-        let summary = serde_json::from_slice(&fs::read(bundle.join("summary.json")).unwrap()).unwrap();
-        Self { text, summary, bundle }
+        let summary =
+            serde_json::from_slice(&fs::read(bundle.join("summary.json")).unwrap()).unwrap();
+        Self {
+            text,
+            summary,
+            bundle,
+        }
     }
 
     #[track_caller]
@@ -87,8 +111,13 @@ impl Report {
 
     /// How many lines it has, without the panic that libtest prints before it and the error after it.
     pub fn lines(&self) -> usize {
-        let start = self.text.find(self.field("/cause").lines().next().unwrap()).unwrap();
-        self.text[start..self.text.rfind(self.field("/rerun")).unwrap()].lines().count()
+        let start = self
+            .text
+            .find(self.field("/cause").lines().next().unwrap())
+            .unwrap();
+        self.text[start..self.text.rfind(self.field("/rerun")).unwrap()]
+            .lines()
+            .count()
     }
 
     /// Reads a file of its bundle.
@@ -99,12 +128,18 @@ impl Report {
     /// The string at a JSON pointer into the summary.
     #[track_caller]
     pub fn field(&self, pointer: &str) -> &str {
-        self.summary.pointer(pointer).and_then(Value::as_str).expect(pointer)
+        self.summary
+            .pointer(pointer)
+            .and_then(Value::as_str)
+            .expect(pointer)
     }
 
     /// The name of a node, without its host.
     pub fn node(&self, at: usize) -> &str {
-        self.field(&format!("/nodes/{at}/name")).split('@').next().unwrap()
+        self.field(&format!("/nodes/{at}/name"))
+            .split('@')
+            .next()
+            .unwrap()
     }
 
     /// What the report calls a node.
@@ -114,20 +149,27 @@ impl Report {
 
     /// What could not be inspected, on any node.
     pub fn notes(&self) -> String {
-        list(&self.summary["nodes"]).flat_map(|node| list(&node["notes"])).filter_map(Value::as_str).collect()
+        list(&self.summary["nodes"])
+            .flat_map(|node| list(&node["notes"]))
+            .filter_map(Value::as_str)
+            .collect()
     }
 
     /// The threads or tasks of a node that have the marked line among their frames.
     #[track_caller]
     pub fn stack(&self, node: usize, mark: &str) -> &Value {
         let mut stacks = list(&self.summary["nodes"][node]["stacks"]);
-        stacks.find(|stack| Self::has_line(&stack["frames"].to_string(), mark)).expect(mark)
+        stacks
+            .find(|stack| Self::has_line(&stack["frames"].to_string(), mark))
+            .expect(mark)
     }
 
     /// Whether a thread or a task of any node is suspected of this.
     pub fn suspects(&self, activity: Activity) -> bool {
         let stacks = list(&self.summary["nodes"]).flat_map(|node| list(&node["stacks"]));
-        stacks.flat_map(|stack| list(&stack["evidence"])).any(|evidence| evidence == activity.words())
+        stacks
+            .flat_map(|stack| list(&stack["evidence"]))
+            .any(|evidence| evidence == activity.words())
     }
 
     /// Whether the marked line is among the findings that may be unrelated.
@@ -137,18 +179,28 @@ impl Report {
 
     pub fn head(&self) -> Head {
         let cause = &self.summary["first_cause"];
-        let is = |activity: Activity| self.field("/first_cause/summary").contains(&format!(" {}", activity.words()));
+        let is = |activity: Activity| {
+            self.field("/first_cause/summary")
+                .contains(&format!(" {}", activity.words()))
+        };
         match cause["class"].as_str() {
             Some("proof") if cause["at"].is_number() => Head::Event,
             Some("proof")
-                if is(Activity::Spins) || self.field("/first_cause/summary").contains(" has computed for ") =>
+                if is(Activity::Spins)
+                    || self
+                        .field("/first_cause/summary")
+                        .contains(" has computed for ") =>
             {
                 Head::Spin
             }
             Some("proof") if is(Activity::BlocksRuntime) => Head::BlockedRuntime,
             Some("proof") => Head::Deadlock,
             Some("path") if cause["node"].is_string() => Head::Node,
-            Some("path") if cause["location"].is_null() && self.summary["verdict"] == "timed_out" => Head::Test,
+            Some("path")
+                if cause["location"].is_null() && self.summary["verdict"] == "timed_out" =>
+            {
+                Head::Test
+            }
             Some("path") => Head::Request,
             Some(_) => Head::Unknown,
             None => Head::Nothing,
@@ -158,12 +210,16 @@ impl Report {
     /// The nodes and source locations of the first finding.
     pub fn sites(&self) -> Vec<[&str; 2]> {
         let sites = list(&self.summary["first_cause"]["sites"]);
-        sites.map(|site| ["node", "location"].map(|name| site[name].as_str().unwrap())).collect()
+        sites
+            .map(|site| ["node", "location"].map(|name| site[name].as_str().unwrap()))
+            .collect()
     }
 
     /// Whether the first finding has the marked line on this node.
     pub fn has_site(&self, node: usize, mark: &str) -> bool {
-        self.sites().iter().any(|[name, location]| *name == self.node(node) && Self::has_line(location, mark))
+        self.sites()
+            .iter()
+            .any(|[name, location]| *name == self.node(node) && Self::has_line(location, mark))
     }
 
     /// The text before the failure that the test saw.
@@ -174,14 +230,18 @@ impl Report {
     /// The text of the first finding.
     pub fn finding(&self) -> &str {
         let block = self.first_block();
-        let next = block.match_indices('\n').find(|(at, _)| !block[at + 1..].starts_with(' '));
+        let next = block
+            .match_indices('\n')
+            .find(|(at, _)| !block[at + 1..].starts_with(' '));
         &block[..next.map_or(block.len(), |(at, _)| at + 1)]
     }
 
     /// How many durations the first finding states.
     pub fn durations(&self) -> usize {
         let words = self.finding().split([' ', ',', ';', ':']);
-        words.filter_map(|word| word.strip_suffix('s')?.parse::<f64>().ok()).count()
+        words
+            .filter_map(|word| word.strip_suffix('s')?.parse::<f64>().ok())
+            .count()
     }
 
     /// Asserts the kind of the first finding, that it begins on the second node, and that it has the marked line.
@@ -202,7 +262,10 @@ impl Report {
     /// Asserts that the first finding names a function of a library, a message of the server or a kind of wait.
     #[track_caller]
     pub fn names(&self, part: &str) {
-        assert!(self.finding().contains(part), "the first finding lacks: {part}");
+        assert!(
+            self.finding().contains(part),
+            "the first finding lacks: {part}"
+        );
     }
 
     /// Asserts that it follows a request to this wait, at the marked line of the second node.
@@ -214,7 +277,8 @@ impl Report {
 
     pub fn has_line(text: &str, mark: &str) -> bool {
         let line = marked(mark);
-        text.match_indices(&line).any(|(at, _)| !text[at + line.len()..].starts_with(|c: char| c.is_ascii_digit()))
+        text.match_indices(&line)
+            .any(|(at, _)| !text[at + line.len()..].starts_with(|c: char| c.is_ascii_digit()))
     }
 }
 
@@ -231,7 +295,9 @@ pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
 fn run_in_turn(command: &mut Command) -> Output {
     static FREE: Mutex<usize> = Mutex::new(4);
     static FREED: Condvar = Condvar::new();
-    *FREED.wait_while(FREE.lock().unwrap(), |free| *free == 0).unwrap() -= 1;
+    *FREED
+        .wait_while(FREE.lock().unwrap(), |free| *free == 0)
+        .unwrap() -= 1;
     let output = command.output();
     *FREE.lock().unwrap() += 1;
     FREED.notify_one();
@@ -242,7 +308,9 @@ fn bundle_in(folder: &Path) -> Option<PathBuf> {
     if folder.join("summary.json").exists() {
         return Some(folder.to_owned());
     }
-    fs::read_dir(folder).ok()?.find_map(|entry| bundle_in(&entry.ok()?.path()))
+    fs::read_dir(folder)
+        .ok()?
+        .find_map(|entry| bundle_in(&entry.ok()?.path()))
 }
 
 /// A test that fails, and one that checks its report.
@@ -267,12 +335,15 @@ macro_rules! case {
 pub(crate) use case;
 
 fn marked(mark: &str) -> String {
-    let mut files =
-        ["examples", "src/bin", "tests/reports"].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());
+    let mut files = ["examples", "src/bin", "tests/reports"]
+        .into_iter()
+        .flat_map(|folder| fs::read_dir(folder).unwrap());
     let found = files.find_map(|file| {
         let path = file.unwrap().path();
-        let line =
-            fs::read_to_string(&path).unwrap().lines().position(|line| line.ends_with(&format!("// <- {mark}")))?;
+        let line = fs::read_to_string(&path)
+            .unwrap()
+            .lines()
+            .position(|line| line.ends_with(&format!("// <- {mark}")))?;
         Some(format!("{}:{}", path.display(), line + 1))
     });
     found.expect("a marked line")

@@ -7,17 +7,30 @@ use crate::report::{Head, Report, case};
 
 /// Fails without a word about the time-out.
 async fn hides_error(server: Server, bug: &str, operation: &str) -> peer::Result {
-    assert!(server.request(server.start(bug).await?, operation, IMPATIENT).await.is_ok());
+    assert!(
+        server
+            .request(server.start(bug).await?, operation, IMPATIENT)
+            .await
+            .is_ok()
+    );
     Ok(())
 }
 
-case!(a_deadlock_outlasts_its_client, hides_error(Server::Queue, "read_then_write", "reload"), |report: Report| {
-    report.begins_with(Head::Deadlock, "read_then_write");
-});
+case!(
+    a_deadlock_outlasts_its_client,
+    hides_error(Server::Queue, "read_then_write", "reload"),
+    |report: Report| {
+        report.begins_with(Head::Deadlock, "read_then_write");
+    }
+);
 
-case!(a_spin_outlasts_its_client, hides_error(Server::Shop, "busy_loop", "pages"), |report: Report| {
-    report.begins_with(Head::Spin, "busy_loop");
-});
+case!(
+    a_spin_outlasts_its_client,
+    hides_error(Server::Shop, "busy_loop", "pages"),
+    |report: Report| {
+        report.begins_with(Head::Spin, "busy_loop");
+    }
+);
 
 case!(
     a_request_that_has_just_ended_is_a_path,
@@ -57,27 +70,46 @@ async fn send_copy(port: u16) -> peer::Result<u8> {
 
 async fn copies_in_both_directions() -> peer::Result {
     let [first, second, _idle] = [ct_peer!().await?, ct_peer!().await?, ct_peer!().await?];
-    let ports = [first.call(store_copies, ()).await?, second.call(store_copies, ()).await?];
+    let ports = [
+        first.call(store_copies, ()).await?,
+        second.call(store_copies, ()).await?,
+    ];
     let other = first.call(send_copy, (ports[1],)).timeout(PATIENT);
-    tokio::try_join!(second.call(send_copy, (ports[0],)).timeout(IMPATIENT), other)?;
+    tokio::try_join!(
+        second.call(send_copy, (ports[0],)).timeout(IMPATIENT),
+        other
+    )?;
     Ok(())
 }
 
-case!(remote_functions_are_members_of_a_deadlock, copies_in_both_directions(), |report: Report| {
-    report.begins_with(Head::Deadlock, "stores_a_copy");
-    assert!(report.has_site(0, "sends_a_copy") && report.has_site(1, "sends_a_copy"));
-});
+case!(
+    remote_functions_are_members_of_a_deadlock,
+    copies_in_both_directions(),
+    |report: Report| {
+        report.begins_with(Head::Deadlock, "stores_a_copy");
+        assert!(report.has_site(0, "sends_a_copy") && report.has_site(1, "sends_a_copy"));
+    }
+);
 
 async fn call_beside_a_pool() -> peer::Result {
     let port = peer::free_port()?;
-    ct_peer!({ program: env!("CARGO_BIN_EXE_shop"), args: [port], ready: Ready::Tcp(port) }).await?;
-    Ok(ct_peer!().await?.call(await_a_row, ()).timeout(IMPATIENT).await?)
+    ct_peer!({ program: env!("CARGO_BIN_EXE_shop"), args: [port], ready: Ready::Tcp(port) })
+        .await?;
+    Ok(ct_peer!()
+        .await?
+        .call(await_a_row, ())
+        .timeout(IMPATIENT)
+        .await?)
 }
 
-case!(an_idle_pool_is_no_cause, call_beside_a_pool(), |report: Report| {
-    report.begins_with(Head::Node, "await_a_row");
-    assert!(!report.first_block().contains("shop.rs"));
-});
+case!(
+    an_idle_pool_is_no_cause,
+    call_beside_a_pool(),
+    |report: Report| {
+        report.begins_with(Head::Node, "await_a_row");
+        assert!(!report.first_block().contains("shop.rs"));
+    }
+);
 
 /// Debug information is read from a mapping of the executable.
 #[peer_test]
@@ -128,9 +160,13 @@ async fn time_out_beside_a_loop() -> peer::Result {
     Ok(tokio::time::timeout(IMPATIENT, std::future::pending()).await?)
 }
 
-case!(a_task_that_never_yields_blocks, time_out_beside_a_loop(), |report: Report| {
-    report.begins_with(Head::BlockedRuntime, "poll_in_a_task");
-});
+case!(
+    a_task_that_never_yields_blocks,
+    time_out_beside_a_loop(),
+    |report: Report| {
+        report.begins_with(Head::BlockedRuntime, "poll_in_a_task");
+    }
+);
 
 /// Starts a task that backs off from a lock, and a server that only writes. Returns its port.
 #[remote]
@@ -138,7 +174,12 @@ async fn look_stuck() -> peer::Result<u16> {
     static ROWS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
-    tokio::spawn(async { (ROWS.lock().await, tokio::time::timeout(PATIENT, ROWS.lock()).await) }); // <- backs_off
+    tokio::spawn(async {
+        (
+            ROWS.lock().await,
+            tokio::time::timeout(PATIENT, ROWS.lock()).await,
+        )
+    }); // <- backs_off
     tokio::spawn(async move { (listener.accept().await, servers::work(3_600_000).await) });
     Ok(port)
 }
@@ -150,9 +191,13 @@ async fn assertion_beside_intended_waits() -> peer::Result {
     Err("a wrong value")?
 }
 
-case!(intended_waits_are_no_cause, assertion_beside_intended_waits(), |report: Report| {
-    assert!(report.head() == Head::Nothing && report.comments_on("backs_off"));
-});
+case!(
+    intended_waits_are_no_cause,
+    assertion_beside_intended_waits(),
+    |report: Report| {
+        assert!(report.head() == Head::Nothing && report.comments_on("backs_off"));
+    }
+);
 
 async fn fails_late() -> peer::Result {
     /// Takes as long as the backtrace of a panic can.
@@ -163,13 +208,20 @@ async fn fails_late() -> peer::Result {
         }
     }
     let (port, _slow) = (Server::Shop.start("forgotten_notify").await?, Slow);
-    Server::Shop.request(port, "reserve", IMPATIENT).await.unwrap();
+    Server::Shop
+        .request(port, "reserve", IMPATIENT)
+        .await
+        .unwrap();
     Ok(())
 }
 
-case!(a_cancelled_request_outlasts_a_slow_unwinding, fails_late(), |report: Report| {
-    report.follows("`Notified`", "forgotten_notify");
-});
+case!(
+    a_cancelled_request_outlasts_a_slow_unwinding,
+    fails_late(),
+    |report: Report| {
+        report.follows("`Notified`", "forgotten_notify");
+    }
+);
 
 #[rustfmt::skip]
 fn spin() {
@@ -200,10 +252,14 @@ async fn time_out_behind_a_thread() -> peer::Result {
     Ok(tokio::time::timeout(IMPATIENT, std::future::pending()).await?)
 }
 
-case!(a_dropped_guard_is_no_deadlock, time_out_behind_a_thread(), |report: Report| {
-    report.begins_with(Head::Spin, "spinning_thread");
-    assert!(!Report::has_line(report.first_block(), "writes_rows"));
-});
+case!(
+    a_dropped_guard_is_no_deadlock,
+    time_out_behind_a_thread(),
+    |report: Report| {
+        report.begins_with(Head::Spin, "spinning_thread");
+        assert!(!Report::has_line(report.first_block(), "writes_rows"));
+    }
+);
 
 #[peer_group]
 mod a_failed_end_hook_has_a_cause {
@@ -224,7 +280,13 @@ mod a_failed_end_hook_has_a_cause {
 #[test]
 fn an_end_hook_shows_a_deadlock() {
     // Stock libtest runs hooks only in a process of their own.
-    let alone = [("NEXTEST", "1"), ("NEXTEST_EXECUTION_MODE", "process-per-test")];
-    Report::with(concat!(module_path!(), "::a_failed_end_hook_has_a_cause"), &alone)
-        .begins_with(Head::Deadlock, "lock_twice_in_a_task");
+    let alone = [
+        ("NEXTEST", "1"),
+        ("NEXTEST_EXECUTION_MODE", "process-per-test"),
+    ];
+    Report::with(
+        concat!(module_path!(), "::a_failed_end_hook_has_a_cause"),
+        &alone,
+    )
+    .begins_with(Head::Deadlock, "lock_twice_in_a_task");
 }

@@ -27,7 +27,11 @@ fn commit_rows(acks: Acks<u32>) -> peer::Result {
 fn verify(keys: Vec<u32>) -> peer::Result {
     let (_db, rows) = open()?;
     for key in keys {
-        assert!(rows.get(key.to_be_bytes())?.is_some_and(|row| *row == value(key)), "row {key} is lost");
+        assert!(
+            rows.get(key.to_be_bytes())?
+                .is_some_and(|row| *row == value(key)),
+            "row {key} is lost"
+        );
     }
     Ok(())
 }
@@ -36,9 +40,24 @@ fn verify(keys: Vec<u32>) -> peer::Result {
 async fn a_torn_last_batch_keeps_the_database_from_opening(nodes: Nodes) -> peer::Result {
     nodes[0].call(verify, (Vec::new(),)).await?;
     let workload = async |acks| Ok(nodes[0].call(commit_rows, (acks,)).await?);
-    let check =
-        async |state: CrashState<u32>| Ok(state.start().await?.call(verify, (state.acknowledged().to_vec(),)).await?);
-    let explored = Exploration::new(&nodes[0]).seed(1).run(workload, check).await;
-    assert_reports(explored.unwrap_err(), &["at fjall-3.1.13/src/journal/", r#".jnl" lost page "#, "ChecksumMismatch"]);
+    let check = async |state: CrashState<u32>| {
+        Ok(state
+            .start()
+            .await?
+            .call(verify, (state.acknowledged().to_vec(),))
+            .await?)
+    };
+    let explored = Exploration::new(&nodes[0])
+        .seed(1)
+        .run(workload, check)
+        .await;
+    assert_reports(
+        explored.unwrap_err(),
+        &[
+            "at fjall-3.1.13/src/journal/",
+            r#".jnl" lost page "#,
+            "ChecksumMismatch",
+        ],
+    );
     Ok(())
 }

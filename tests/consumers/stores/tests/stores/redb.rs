@@ -20,7 +20,8 @@ macro_rules! adapter {
                 let db = Database::create("db")?;
                 for commit in 0..commits {
                     let tx = db.begin_write()?;
-                    tx.open_table(ROWS)?.insert(commit % KEYS, &*crate::value(commit))?;
+                    tx.open_table(ROWS)?
+                        .insert(commit % KEYS, &*crate::value(commit))?;
                     tx.commit()?;
                     acks.record(commit);
                 }
@@ -33,20 +34,40 @@ macro_rules! adapter {
                 let db = Database::create("db")?;
                 let tx = db.begin_write()?;
                 for commit in commits.saturating_sub(KEYS)..commits {
-                    let row = tx.open_table(ROWS)?.get(commit % KEYS)?.ok_or("a row is lost")?.value().to_vec();
-                    assert!(row == crate::value(commit) || (commit + KEYS == commits && row == crate::value(commits)));
+                    let row = tx
+                        .open_table(ROWS)?
+                        .get(commit % KEYS)?
+                        .ok_or("a row is lost")?
+                        .value()
+                        .to_vec();
+                    assert!(
+                        row == crate::value(commit)
+                            || (commit + KEYS == commits && row == crate::value(commits))
+                    );
                 }
                 Ok(tx.commit()?)
             }
 
             pub(super) async fn explore(node: &Peer, commits: u32) -> peer::Result<Coverage> {
                 node.call(verify, (0,)).await?;
-                let workload =
-                    async |acks| Ok(node.call(commit_rows, (commits, acks)).timeout(peer::UNLIMITED).await?);
-                let check = async |state: CrashState<u32>| {
-                    Ok(state.start().await?.call(verify, (state.acknowledged().len() as u32,)).await?)
+                let workload = async |acks| {
+                    Ok(node
+                        .call(commit_rows, (commits, acks))
+                        .timeout(peer::UNLIMITED)
+                        .await?)
                 };
-                Exploration::new(node).seed(1).budget(peer::UNLIMITED).run(workload, check).await
+                let check = async |state: CrashState<u32>| {
+                    Ok(state
+                        .start()
+                        .await?
+                        .call(verify, (state.acknowledged().len() as u32,))
+                        .await?)
+                };
+                Exploration::new(node)
+                    .seed(1)
+                    .budget(peer::UNLIMITED)
+                    .run(workload, check)
+                    .await
             }
         }
     };
@@ -57,7 +78,10 @@ adapter!(new, redb5);
 
 #[peer_test(nodes = 1, disks, timetrap = "10m")]
 async fn redb_4_1_0_does_not_survive_a_lost_growth(nodes: Nodes) {
-    assert_reports(old::explore(&nodes[0], 100).await.unwrap_err(), &["at redb-4.1.0/src/", "lost its growth"]);
+    assert_reports(
+        old::explore(&nodes[0], 100).await.unwrap_err(),
+        &["at redb-4.1.0/src/", "lost its growth"],
+    );
 }
 
 #[peer_test(nodes = 1, disks, timetrap = "25m")]

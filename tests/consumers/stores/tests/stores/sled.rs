@@ -8,7 +8,9 @@ use crate::assert_reports;
 #[remote]
 fn put() -> peer::Result<bool> {
     // By default, a thread calls `fsync` at its start and every 500 ms. That would save the row in some runs.
-    let db = Box::leak(Box::new(sled::Config::new().path("db").flush_every_ms(None).open()?));
+    let db = Box::leak(Box::new(
+        sled::Config::new().path("db").flush_every_ms(None).open()?,
+    ));
     let old = db.insert("key", "value")?;
     db.flush()?;
     Ok(old.is_some())

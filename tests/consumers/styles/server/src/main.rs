@@ -14,7 +14,10 @@ fn main() -> std::io::Result<ExitCode> {
     let Ok(port) = args[0].parse::<u16>() else {
         let listener = UnixListener::bind(&args[0])?;
         println!("listening");
-        listener.incoming().flatten().for_each(|stream| drop(thread::spawn(move || answer(stream))));
+        listener
+            .incoming()
+            .flatten()
+            .for_each(|stream| drop(thread::spawn(move || answer(stream))));
         return Ok(ExitCode::SUCCESS);
     };
     let listener = TcpListener::bind(("127.0.0.1", port))?;
@@ -25,8 +28,12 @@ fn main() -> std::io::Result<ExitCode> {
         answer(listener.accept()?.0)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let serving =
-        thread::spawn(move || listener.incoming().flatten().for_each(|it| drop(thread::spawn(move || answer(it)))));
+    let serving = thread::spawn(move || {
+        listener
+            .incoming()
+            .flatten()
+            .for_each(|it| drop(thread::spawn(move || answer(it))))
+    });
     match upstream {
         Some(mut upstream) => drop(upstream.read(&mut [0])),
         None => drop(serving.join()),
@@ -49,7 +56,7 @@ fn answer(mut stream: impl Read + Write) -> std::io::Result<()> {
     match request.trim() {
         // SAFETY: none. This is the planted crash.
         "segv" => unsafe { std::ptr::without_provenance_mut::<u8>(8).write_volatile(1) }, // planted: segv
-        "panic" => panic!("no such note"),                                                // planted: panic
+        "panic" => panic!("no such note"), // planted: panic
         #[expect(clippy::disallowed_methods, reason = "a planted exit")]
         "exit" => std::process::exit(3),
         "deadlock" => {

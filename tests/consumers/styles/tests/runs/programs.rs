@@ -11,35 +11,79 @@ use crate::run::{Ran, Run, Runner, WORKSPACE, executable, same_build};
 #[peer_test(nodes = 1, program = |_| peer::cargo_bin(("notes", ["--features", "loud"]))?, args = ["0"])]
 async fn a_build_with_other_arguments_has_its_own_executable(nodes: Nodes) -> peer::Result {
     let usual = ct_peer!({ program: (peer::cargo_bin("notes")?, ["0"]) }).await?;
-    assert_eq!([nodes[0].next_line().await?, usual.next_line().await?], ["listening!", "listening"]);
+    assert_eq!(
+        [nodes[0].next_line().await?, usual.next_line().await?],
+        ["listening!", "listening"]
+    );
     Ok(())
 }
 
 #[test]
 fn an_unknown_name_fails_with_the_message_of_cargo() {
     let error = peer::cargo_bin("nots").unwrap_err().to_string();
-    assert!(error.contains("building `nots` failed") && error.contains("no bin target named `nots`"), "{error}");
+    assert!(
+        error.contains("building `nots` failed") && error.contains("no bin target named `nots`"),
+        "{error}"
+    );
 }
 
 #[test]
 fn all_processes_of_a_run_share_one_build() {
-    let (cargo, calls) = (priv_dir().unwrap().join("cargo"), priv_dir().unwrap().join("calls"));
-    fs::write(&cargo, format!("#!/bin/sh\necho \"$1\" >>{}\nexec {} \"$@\"\n", calls.display(), env!("CARGO")))
-        .unwrap();
+    let (cargo, calls) = (
+        priv_dir().unwrap().join("cargo"),
+        priv_dir().unwrap().join("calls"),
+    );
+    fs::write(
+        &cargo,
+        format!(
+            "#!/bin/sh\necho \"$1\" >>{}\nexec {} \"$@\"\n",
+            calls.display(),
+            env!("CARGO")
+        ),
+    )
+    .unwrap();
     fs::set_permissions(&cargo, fs::Permissions::from_mode(0o700)).unwrap();
     executable("failures");
     let variable = format!("CARGO={}", cargo.display());
-    let nextest =
-        ["env", "-C", WORKSPACE, &variable, "cargo-nextest", "nextest", "run", "--test", "failures", "healthy::"];
+    let nextest = [
+        "env",
+        "-C",
+        WORKSPACE,
+        &variable,
+        "cargo-nextest",
+        "nextest",
+        "run",
+        "--test",
+        "failures",
+        "healthy::",
+    ];
     let ran = Run::of(&[&nextest, &same_build()[..]].concat(), "").finish();
     assert!(ran.has_passed, "{}", ran.text);
-    assert_eq!(fs::read_to_string(calls).unwrap().lines().filter(|call| *call == "build").count(), 1);
+    assert_eq!(
+        fs::read_to_string(calls)
+            .unwrap()
+            .lines()
+            .filter(|call| *call == "build")
+            .count(),
+        1
+    );
 }
 
 #[test]
 fn repeated_calls_do_not_suspend_the_timetrap() {
-    let ran = Run::start(Runner::Libtest, "failures", &["asks_for_its_server_for_ever"], 1, "").finish();
-    assert!(!ran.has_passed && ran.text.contains("timed out after 300ms"), "{}", ran.text);
+    let ran = Run::start(
+        Runner::Libtest,
+        "failures",
+        &["asks_for_its_server_for_ever"],
+        1,
+        "",
+    )
+    .finish();
+    assert!(
+        !ran.has_passed && ran.text.contains("timed out after 300ms"),
+        "{}",
+        ran.text
+    );
 }
 
 /// Links a test executable into an empty target directory. Returns its new path, and the path that `notes` has there.
@@ -52,14 +96,31 @@ fn moved(tests: &Path) -> (String, PathBuf) {
 }
 
 fn without_cargo(tests: &str, filter: &str) -> Ran {
-    Run::of(&["env", "-u", "CARGO", "PATH=/none", tests, "--nocapture", filter], "").finish()
+    Run::of(
+        &[
+            "env",
+            "-u",
+            "CARGO",
+            "PATH=/none",
+            tests,
+            "--nocapture",
+            filter,
+        ],
+        "",
+    )
+    .finish()
 }
 
 #[test]
 fn without_cargo_the_built_executable_is_used() {
     let (tests, program) = moved(executable("failures"));
     let ran = without_cargo(&tests, "healthy::plain");
-    assert!(ran.text.contains("build it with `cargo build --workspace --bins` first"), "{}", ran.text);
+    assert!(
+        ran.text
+            .contains("build it with `cargo build --workspace --bins` first"),
+        "{}",
+        ran.text
+    );
     fs::hard_link(peer::cargo_bin("notes").unwrap(), &program).unwrap();
     let ran = without_cargo(&tests, "healthy::plain");
     assert!(ran.has_passed, "{}", ran.text);
@@ -67,7 +128,11 @@ fn without_cargo_the_built_executable_is_used() {
     let rules = program.with_extension("d");
     fs::write(&rules, format!("notes: {}\n", rules.display())).unwrap();
     let ran = without_cargo(&tests, "healthy::plain");
-    assert!(ran.text.contains("is older than its source") && !ran.text.contains("peer::cargo_bin"), "{}", ran.text);
+    assert!(
+        ran.text.contains("is older than its source") && !ran.text.contains("peer::cargo_bin"),
+        "{}",
+        ran.text
+    );
 }
 
 #[test]
@@ -75,27 +140,50 @@ fn without_cargo_arguments_are_an_error() {
     let (tests, program) = moved(&std::env::current_exe().unwrap());
     fs::hard_link(peer::cargo_bin("notes").unwrap(), program).unwrap();
     let ran = without_cargo(&tests, "a_build_leaves_the_executable_of_cargo_alone");
-    assert!(!ran.has_passed && ran.text.contains("`--features loud --quiet` need a build"), "{}", ran.text);
+    assert!(
+        !ran.has_passed && ran.text.contains("`--features loud --quiet` need a build"),
+        "{}",
+        ran.text
+    );
 }
 
 #[test]
 fn a_build_leaves_the_executable_of_cargo_alone() {
-    let of_cargo = || fs::read(Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("debug/notes")).ok();
+    let of_cargo =
+        || fs::read(Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("debug/notes")).ok();
     let before = of_cargo();
     // No other test has these arguments, so each call runs cargo.
     for features in ["loud", ""] {
-        peer::cargo_bin(("notes", ["--features", features, "--quiet"])).unwrap_or_else(|error| panic!("{error}"));
-        assert!(of_cargo() == before, "the build with `{features}` has replaced the file");
+        peer::cargo_bin(("notes", ["--features", features, "--quiet"]))
+            .unwrap_or_else(|error| panic!("{error}"));
+        assert!(
+            of_cargo() == before,
+            "the build with `{features}` has replaced the file"
+        );
     }
 }
 
 #[test]
 fn the_build_has_the_features_of_the_run() {
-    let test = ["-p", "notes", "-F", "notes/loud", "--test", "runs", "--", "--ignored", "the_server_is_loud"];
+    let test = [
+        "-p",
+        "notes",
+        "-F",
+        "notes/loud",
+        "--test",
+        "runs",
+        "--",
+        "--ignored",
+        "the_server_is_loud",
+    ];
     for runner in [&["test"][..], &["t"], &["nextest", "run"]] {
         let cargo = ["env", "-C", WORKSPACE, env!("CARGO")];
         let ran = Run::of(&[&cargo[..], runner, &same_build(), &test].concat(), "").finish();
-        assert!(ran.has_passed && ran.text.contains(" 1 passed"), "{}", ran.text);
+        assert!(
+            ran.has_passed && ran.text.contains(" 1 passed"),
+            "{}",
+            ran.text
+        );
     }
 }
 
@@ -109,9 +197,20 @@ async fn the_server_is_loud() -> peer::Result {
 
 #[peer_test]
 async fn a_missing_program_that_the_workspace_has_gets_a_hint() {
-    for (program, is_known) in [("notes", true), ("../none/debug/notes", true), ("nots", false)] {
-        let error = ct_peer!({ program: program }).await.unwrap_err().to_string();
-        assert_eq!(error.contains("write `program: peer::cargo_bin("), is_known, "{error}");
+    for (program, is_known) in [
+        ("notes", true),
+        ("../none/debug/notes", true),
+        ("nots", false),
+    ] {
+        let error = ct_peer!({ program: program })
+            .await
+            .unwrap_err()
+            .to_string();
+        assert_eq!(
+            error.contains("write `program: peer::cargo_bin("),
+            is_known,
+            "{error}"
+        );
     }
 }
 
@@ -121,13 +220,27 @@ fn an_executable_that_is_older_than_its_sources_is_a_warning() {
     let (program, source) = (target.join("debug/notes"), target.join("main.rs"));
     fs::create_dir(target.join("debug")).unwrap();
     fs::write(target.join(".rustc_info.json"), "{}").unwrap();
-    fs::write(program.with_extension("d"), format!("{}: {}\n", program.display(), source.display())).unwrap();
+    fs::write(
+        program.with_extension("d"),
+        format!("{}: {}\n", program.display(), source.display()),
+    )
+    .unwrap();
     std::os::unix::fs::symlink(peer::cargo_bin("notes").unwrap(), &program).unwrap();
     let variable = format!("STYLES_SERVER={}", program.display());
-    let tests = ["env", "PEER_STRICT=1", &variable, executable("failures").to_str().unwrap(), "others::pings"];
+    let tests = [
+        "env",
+        "PEER_STRICT=1",
+        &variable,
+        executable("failures").to_str().unwrap(),
+        "others::pings",
+    ];
     let fresh = Run::of(&tests, "").finish();
     assert!(fresh.has_passed, "{}", fresh.text);
     fs::write(&source, "").unwrap();
     let stale = Run::of(&tests, "").finish();
-    assert!(!stale.has_passed && stale.text.contains("is older than its source"), "{}", stale.text);
+    assert!(
+        !stale.has_passed && stale.text.contains("is older than its source"),
+        "{}",
+        stale.text
+    );
 }

@@ -27,26 +27,53 @@ const SELECTIONS: [(Runner, &str, &[usize]); 15] = [
 fn run(runner: Runner, selection: &str, threads: u32, mode: &str) -> Ran {
     let config = peer::priv_dir().unwrap().join("nextest.toml");
     std::fs::write(&config, "[profile.default]\ndefault-filter = 'test(get)'\n").unwrap();
-    let words =
-        selection.split_whitespace().map(|it| if it == "DEFAULT_FILTER" { config.to_str().unwrap() } else { it });
+    let words = selection.split_whitespace().map(|it| {
+        if it == "DEFAULT_FILTER" {
+            config.to_str().unwrap()
+        } else {
+            it
+        }
+    });
     println!("{runner:?} {selection}");
-    Run::start(runner, "selected", &words.collect::<Vec<_>>(), threads, mode).finish()
+    Run::start(
+        runner,
+        "selected",
+        &words.collect::<Vec<_>>(),
+        threads,
+        mode,
+    )
+    .finish()
 }
 
 #[test]
 fn a_healthy_fixture_opens_once_wherever_the_selection_is_known() {
     for (runner, selection, fixtures) in SELECTIONS {
         let ran = run(runner, selection, 1, "");
-        let steps = fixtures.iter().flat_map(|tests| [&["init"][..], &["test"].repeat(*tests), &["drop"]].concat());
-        assert!(ran.has_passed && steps.eq(ran.steps()), "{:?}\n{}", ran.steps(), ran.text);
+        let steps = fixtures
+            .iter()
+            .flat_map(|tests| [&["init"][..], &["test"].repeat(*tests), &["drop"]].concat());
+        assert!(
+            ran.has_passed && steps.eq(ran.steps()),
+            "{:?}\n{}",
+            ran.steps(),
+            ran.text
+        );
     }
 }
 
 fn fails_each_run(mode: &str, evidence: &str) {
     for (runner, selection, fixtures) in SELECTIONS {
         let ran = run(runner, selection, 2, mode);
-        let tests = ran.steps().into_iter().filter(|step| *step == "test").count();
-        assert!(!ran.has_passed && ran.text.contains(evidence) && tests >= fixtures.iter().sum(), "{}", ran.text);
+        let tests = ran
+            .steps()
+            .into_iter()
+            .filter(|step| *step == "test")
+            .count();
+        assert!(
+            !ran.has_passed && ran.text.contains(evidence) && tests >= fixtures.iter().sum(),
+            "{}",
+            ran.text
+        );
     }
 }
 

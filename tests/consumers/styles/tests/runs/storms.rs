@@ -21,23 +21,40 @@ enum Victim {
 fn nothing_survives() {
     for runner in RUNNERS {
         for (mode, last) in [("init_hangs", "init"), ("test_hangs", "test")] {
-            let cells =
-                [(Victim::Runner, "KILL"), (Victim::Runner, "TERM"), (Victim::Host, "KILL"), (Victim::Both, "KILL")];
-            let runs = cells.map(|cell| (cell, Run::start(runner, "hooks", &["shared::a"], 1, mode)));
+            let cells = [
+                (Victim::Runner, "KILL"),
+                (Victim::Runner, "TERM"),
+                (Victim::Host, "KILL"),
+                (Victim::Both, "KILL"),
+            ];
+            let runs =
+                cells.map(|cell| (cell, Run::start(runner, "hooks", &["shared::a"], 1, mode)));
             for ((victim, signal), run) in runs {
                 println!("{runner:?}, {mode}, {signal} of {victim:?}");
                 run.recorded(last);
-                let [server, host] = run.recorded("init")[..] else { panic!("{:?}", run.record()) };
+                let [server, host] = run.recorded("init")[..] else {
+                    panic!("{:?}", run.record())
+                };
                 if victim != Victim::Host {
                     send(signal, run.pid());
                 }
                 // After the kill of the runner, the host may have ended already.
                 let _ = std::process::Command::new("sh")
-                    .args(["-c", &format!("[ {victim:?} = Runner ] || kill -KILL {host}")])
+                    .args([
+                        "-c",
+                        &format!("[ {victim:?} = Runner ] || kill -KILL {host}"),
+                    ])
                     .output();
-                block_on(eventually(LONG, async || has_ended(server) && has_ended(host))).unwrap();
+                block_on(eventually(LONG, async || {
+                    has_ended(server) && has_ended(host)
+                }))
+                .unwrap();
                 let has_end = run.record().iter().any(|line| line.starts_with("end"));
-                assert!(victim != Victim::Runner || has_end == (last == "test"), "{:?}", run.record());
+                assert!(
+                    victim != Victim::Runner || has_end == (last == "test"),
+                    "{:?}",
+                    run.record()
+                );
             }
         }
     }

@@ -14,7 +14,12 @@ pub fn server(name: &str) -> String {
     let directory = priv_dir().unwrap();
     std::fs::write(directory.join("server.log"), "a line in a file").unwrap();
     std::fs::write(directory.join("table"), "data").unwrap();
-    record(&format!("{name} {} {} {}", server.ask("ping").unwrap(), std::process::id(), directory.display()));
+    record(&format!(
+        "{name} {} {} {}",
+        server.ask("ping").unwrap(),
+        std::process::id(),
+        directory.display()
+    ));
     peer::at_end(|has_passed| record(&format!("end {has_passed}")));
     server.address.clone()
 }
@@ -42,7 +47,9 @@ pub async fn test(version: u32) -> anyhow::Result<()> {
         "test_hangs" => std::future::pending().await,
         "unnoticed" => drop(support::ask(&address, "abort later")),
         "warns" => drop(support::ask(&address, "panic")),
-        "wrong" => support::ask(&address, "the reason").and_then(|_| anyhow::bail!("a wrong note"))?,
+        "wrong" => {
+            support::ask(&address, "the reason").and_then(|_| anyhow::bail!("a wrong note"))?
+        }
         request => _ = support::ask(&address, request)?,
     }
     Ok(())

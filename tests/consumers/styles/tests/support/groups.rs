@@ -19,20 +19,35 @@ impl Notes {
     fn start() -> peer::Result<Self> {
         let (server, prepared) = (Server::start(Guard::None, &[]), priv_dir()?.join("data"));
         std::fs::create_dir_all(prepared.join("empty"))?;
-        record(&format!("init {} {}", server.peer.os_pid().unwrap(), std::process::id()));
-        Ok(Self { address: server.address.clone(), prepared, host: std::process::id() })
+        record(&format!(
+            "init {} {}",
+            server.peer.os_pid().unwrap(),
+            std::process::id()
+        ));
+        Ok(Self {
+            address: server.address.clone(),
+            prepared,
+            host: std::process::id(),
+        })
     }
 
     /// Also starts the host of another group, which clears up after dead hosts.
     fn kill_host(&self) -> anyhow::Result<()> {
-        Command::new("sh").args(["-c", &format!("kill -KILL {}", self.host)]).status()?;
+        Command::new("sh")
+            .args(["-c", &format!("kill -KILL {}", self.host)])
+            .status()?;
         let mut other = Command::new(std::env::current_exe()?);
-        other.args(["--exact", "groups::crashing::b"]).env("STYLES_RECORD", "/dev/null");
+        other
+            .args(["--exact", "groups::crashing::b"])
+            .env("STYLES_RECORD", "/dev/null");
         Ok(other.status().map(drop)?)
     }
 
     fn ping(&self, who: &str) {
-        record(&format!("{who} {}", support::ask(&self.address, "ping").unwrap()));
+        record(&format!(
+            "{who} {}",
+            support::ask(&self.address, "ping").unwrap()
+        ));
     }
 }
 

@@ -32,10 +32,17 @@ impl Server {
     }
 
     fn at(address: String, guard: Guard, mode: &[&str]) -> Self {
-        let program = std::env::var_os("STYLES_SERVER").map_or_else(|| peer::cargo_bin("notes").unwrap(), Into::into);
+        let program = std::env::var_os("STYLES_SERVER")
+            .map_or_else(|| peer::cargo_bin("notes").unwrap(), Into::into);
         let options = StartOptions::new().program(program).args(mode.to_vec());
-        let options = options.edit_args(|args| args.insert(0, address.clone().into())).ready(Ready::Line("listening"));
-        Self { peer: block_on(ct_peer!(options)).unwrap(), address, guard }
+        let options = options
+            .edit_args(|args| args.insert(0, address.clone().into()))
+            .ready(Ready::Line("listening"));
+        Self {
+            peer: block_on(ct_peer!(options)).unwrap(),
+            address,
+            guard,
+        }
     }
 
     pub fn ask(&self, request: &str) -> anyhow::Result<u32> {
@@ -44,7 +51,10 @@ impl Server {
 
     /// Waits until the server is down. Unlike `gone`, this does not tell `peer` that the exit is expected.
     pub fn wait_unaware(peer: &Peer) {
-        block_on(eventually(LONG, async || format!("{peer:?}").contains("Down"))).unwrap();
+        block_on(eventually(LONG, async || {
+            format!("{peer:?}").contains("Down")
+        }))
+        .unwrap();
     }
 }
 
@@ -64,16 +74,30 @@ pub fn ask(address: &str, request: &str) -> anyhow::Result<u32> {
     fn exchange(mut stream: impl Read + Write, request: &str) -> anyhow::Result<u32> {
         writeln!(stream, "{request}")?;
         let mut reply = String::new();
-        ensure!(BufReader::new(stream).read_line(&mut reply).context("no reply in time")? > 0, "connection closed");
+        ensure!(
+            BufReader::new(stream)
+                .read_line(&mut reply)
+                .context("no reply in time")?
+                > 0,
+            "connection closed"
+        );
         Ok(reply.trim().parse()?)
     }
-    let limit = Some(if request == "deadlock" { Duration::from_millis(200) } else { LONG });
+    let limit = Some(if request == "deadlock" {
+        Duration::from_millis(200)
+    } else {
+        LONG
+    });
     match address.parse::<u16>() {
         Ok(port) => exchange(
-            TcpStream::connect(("127.0.0.1", port)).inspect(|it| it.set_read_timeout(limit).unwrap())?,
+            TcpStream::connect(("127.0.0.1", port))
+                .inspect(|it| it.set_read_timeout(limit).unwrap())?,
             request,
         ),
-        Err(_) => exchange(UnixStream::connect(address).inspect(|it| it.set_read_timeout(limit).unwrap())?, request),
+        Err(_) => exchange(
+            UnixStream::connect(address).inspect(|it| it.set_read_timeout(limit).unwrap())?,
+            request,
+        ),
     }
 }
 
@@ -90,17 +114,31 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if self.0.take().is_some_and(|leader| !matches!(leader.guard, Guard::None)) && !std::thread::panicking() {
+        if self
+            .0
+            .take()
+            .is_some_and(|leader| !matches!(leader.guard, Guard::None))
+            && !std::thread::panicking()
+        {
             Server::wait_unaware(&self.1.peer);
         }
     }
 }
 
 /// Runs a scenario. `check` receives the result of its request, and may panic while the servers still run.
-pub fn scenario(name: &str, guard: Guard, check: fn(anyhow::Result<u32>) -> anyhow::Result<u32>) -> anyhow::Result<()> {
+pub fn scenario(
+    name: &str,
+    guard: Guard,
+    check: fn(anyhow::Result<u32>) -> anyhow::Result<u32>,
+) -> anyhow::Result<()> {
     match name {
         "healthy" => check(Cluster::start(guard, "follow").1.ask("ping")),
-        "wrong" => check(Cluster::start(guard, "cling").1.ask("ping").and_then(|_| anyhow::bail!("a wrong note"))),
+        "wrong" => check(
+            Cluster::start(guard, "cling")
+                .1
+                .ask("ping")
+                .and_then(|_| anyhow::bail!("a wrong note")),
+        ),
         "dangles" => check(Cluster::start(guard, "dangle").1.ask("ping")),
         "unnoticed" => {
             let server = Server::start(guard, &[]);
@@ -118,6 +156,11 @@ pub fn scenario(name: &str, guard: Guard, check: fn(anyhow::Result<u32>) -> anyh
 
 /// Appends a line to the file that the driver of this run reads.
 pub fn record(line: &str) {
-    let file = std::fs::File::options().create(true).append(true).open(std::env::var("STYLES_RECORD").unwrap());
-    file.unwrap().write_all(format!("{line}\n").as_bytes()).unwrap();
+    let file = std::fs::File::options()
+        .create(true)
+        .append(true)
+        .open(std::env::var("STYLES_RECORD").unwrap());
+    file.unwrap()
+        .write_all(format!("{line}\n").as_bytes())
+        .unwrap();
 }

@@ -31,15 +31,27 @@ impl Injector<'_> {
         for member in members.iter().filter(|_| custom.stops_node) {
             // A crash that has already begun is not excused.
             member.node.handle.current().life.finish_crash().await;
-            allowances.extend(member.turn().await.map(|_| (*member, member.node.handle.leniency().exits.allow())));
+            allowances.extend(
+                member
+                    .turn()
+                    .await
+                    .map(|_| (*member, member.node.handle.leniency().exits.allow())),
+            );
         }
-        let (_, begun) = at_once(members, async |member| self.call(index, "begin", &custom.begin, member).await).await;
+        let (_, begun) = at_once(members, async |member| {
+            self.call(index, "begin", &custom.begin, member).await
+        })
+        .await;
         // From here on only the current process may exit. One that `end` starts must not.
         let mut leavers = Vec::new();
         for (member, _of_any_process) in allowances {
             member.let_leave(index).await;
             let process = member.node.handle.current();
-            leavers.push((member, RefCell::new(Some(process.life.exits.allow())), process));
+            leavers.push((
+                member,
+                RefCell::new(Some(process.life.exits.allow())),
+                process,
+            ));
         }
         let grace = LEAVING.min(self.recovery);
         let leaving = Deadline::after(grace);
@@ -50,8 +62,12 @@ impl Injector<'_> {
         for (_, _, process) in &leavers {
             io_thread::within(leaving, process.life.wait_gone()).await;
         }
-        let (_, ended) = at_once(members, async |member| self.call(index, "end", &custom.end, member).await).await;
-        self.board.change(index, |entry| entry.stage = Stage::Restoring);
+        let (_, ended) = at_once(members, async |member| {
+            self.call(index, "end", &custom.end, member).await
+        })
+        .await;
+        self.board
+            .change(index, |entry| entry.stage = Stage::Restoring);
         let (_, healed) = at_once(&leavers, async |(member, allowance, process)| {
             // A node that another fault pauses or cuts off learns only later that it has to exit.
             if self.overlapped.borrow().contains(&index) && !process.life.is_down() {
@@ -72,14 +88,31 @@ impl Injector<'_> {
 
     fn doubt_late_exit(&self, index: usize, Member { node, .. }: &Member, reason: Reason) {
         if reason != Reason::Exited(0) && !node.handle.current().life.was_killed() {
-            let (node, fault) = (node.handle.id().name.to_string(), self.steps[index].to_string());
-            self.cluster.scope.incidents().raise(Doubt::LeftLate { node, fault, reason: reason.to_string() });
+            let (node, fault) = (
+                node.handle.id().name.to_string(),
+                self.steps[index].to_string(),
+            );
+            self.cluster.scope.incidents().raise(Doubt::LeftLate {
+                node,
+                fault,
+                reason: reason.to_string(),
+            });
         }
     }
 
     /// Calls the function `name` of a custom fault for one node.
-    async fn call(&self, index: usize, name: &str, function: &Callback, member: &Member) -> Result<(), Error> {
-        let what = format!("the function `{name}` of `{}` on `{}`", self.steps[index], member.node.handle.id().name);
+    async fn call(
+        &self,
+        index: usize,
+        name: &str,
+        function: &Callback,
+        member: &Member,
+    ) -> Result<(), Error> {
+        let what = format!(
+            "the function `{name}` of `{}` on `{}`",
+            self.steps[index],
+            member.node.handle.id().name
+        );
         tokio::select! {
             biased;
             result = function.call(&member.node) => result.map_err(|failure| {

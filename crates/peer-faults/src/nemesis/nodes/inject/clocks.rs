@@ -25,18 +25,23 @@ impl Injector<'_> {
         took_effect: impl FnOnce(),
     ) -> Result<(), Error> {
         if let ClockFault::Skip(time) = fault {
-            let passage = Passage { time, is_stepped: false };
+            let passage = Passage {
+                time,
+                is_stepped: false,
+            };
             let skipped = async { clock::skip(Clocks::of(hit).devices(passage)?, passage).await };
-            let (band, unread) = skipped.await.map_err(|error| self.not_begun(index, error))?;
+            let (band, unread) = skipped
+                .await
+                .map_err(|error| self.not_begun(index, error))?;
             band.remark(remark);
             self.last(index, Some(|| {})).await;
             self.judge_clocks(index, &[&unread], took_effect);
             return Ok(());
         }
         let mut active: Vec<Arc<ActiveFault>> = Vec::new();
-        let begun = hit
-            .iter()
-            .try_for_each(|node| on_clock(node, |clock| clock.begin(OPERATION, fault)).map(|it| active.push(it)));
+        let begun = hit.iter().try_for_each(|node| {
+            on_clock(node, |clock| clock.begin(OPERATION, fault)).map(|it| active.push(it))
+        });
         active.iter().for_each(|fault| fault.band.remark(remark));
         if begun.is_ok() {
             self.last(index, Some(|| {})).await;
@@ -45,9 +50,18 @@ impl Injector<'_> {
         for (node, fault) in hit.iter().zip(&active) {
             healed = healed.and(on_clock(node, |clock| clock.end(Some(fault))));
         }
-        self.judge_clocks(index, &Vec::from_iter(active.iter().map(|fault| &fault.unread)), took_effect);
+        self.judge_clocks(
+            index,
+            &Vec::from_iter(active.iter().map(|fault| &fault.unread)),
+            took_effect,
+        );
         begun.map_err(|error| self.not_begun(index, error))?;
-        healed.map_err(|error| self.not_healed(NotHealed { steps: vec![index], error }))
+        healed.map_err(|error| {
+            self.not_healed(NotHealed {
+                steps: vec![index],
+                error,
+            })
+        })
     }
 
     fn judge_clocks(&self, index: usize, unread: &[&Caveat], took_effect: impl FnOnce()) {

@@ -6,22 +6,31 @@ use peer::history::{RequestError, Step};
 use peer::prelude::*;
 
 const READ: &str = "SELECT list FROM test.lists WHERE name = ?";
-const APPEND: &str =
-    "INSERT INTO test.lists VALUES (?, ?) ON DUPLICATE KEY UPDATE list = CONCAT(list, ',', VALUES(list))";
+const APPEND: &str = "INSERT INTO test.lists VALUES (?, ?) ON DUPLICATE KEY UPDATE list = CONCAT(list, ',', VALUES(list))";
 /// `ER_CHECKREAD` and `ER_LOCK_DEADLOCK`.
 const CONFLICTS: [u16; 2] = [1020, 1213];
 
 pub async fn create_table(server: &Peer) -> Result<(), Error> {
-    let create = "CREATE DATABASE test; CREATE TABLE test.lists (name varchar(64) PRIMARY KEY, list text)";
+    let create =
+        "CREATE DATABASE test; CREATE TABLE test.lists (name varchar(64) PRIMARY KEY, list text)";
     connect(server).await?.query_drop(create).await
 }
 
 async fn connect(server: &Peer) -> Result<Conn, Error> {
-    Conn::new(OptsBuilder::default().ip_or_hostname(server.ip().to_string()).prefer_socket(false)).await
+    Conn::new(
+        OptsBuilder::default()
+            .ip_or_hostname(server.ip().to_string())
+            .prefer_socket(false),
+    )
+    .await
 }
 
 /// Runs one transaction. `idle` keeps the connection if it can be used again.
-pub async fn transact(server: &Peer, idle: &mut Option<Conn>, steps: &[Step]) -> Result<Vec<Vec<u64>>, RequestError> {
+pub async fn transact(
+    server: &Peer,
+    idle: &mut Option<Conn>,
+    steps: &[Step],
+) -> Result<Vec<Vec<u64>>, RequestError> {
     let mut connection = match idle.take() {
         Some(connection) => connection,
         None => connect(server).await.map_err(RequestError::aborted)?,
@@ -46,7 +55,11 @@ async fn run(connection: &mut Conn, steps: &[Step]) -> Result<Vec<Vec<u64>>, Err
             Step::Read(key) => {
                 let list: Option<String> = connection.exec_first(READ, (key,)).await?;
                 let values = list.iter().flat_map(|list| list.split(','));
-                reads.push(values.map(|value| value.parse().expect("a number")).collect());
+                reads.push(
+                    values
+                        .map(|value| value.parse().expect("a number"))
+                        .collect(),
+                );
             }
             Step::Append(key, value) => connection.exec_drop(APPEND, (key, value)).await?,
         }

@@ -20,7 +20,10 @@ const SILENCE: Duration = Duration::from_secs(2);
 pub async fn create(node: &Peer, stream: &str) -> Result<()> {
     let configure = async |verb: &str, limit: i64| {
         let config = json!({ "name": stream, "num_replicas": 3, "max_bytes": limit });
-        Connection::open(node).await?.request(&format!("$JS.API.STREAM.{verb}.{stream}"), config).await
+        Connection::open(node)
+            .await?
+            .request(&format!("$JS.API.STREAM.{verb}.{stream}"), config)
+            .await
     };
     // The creation fails if an earlier attempt has succeeded. The update fails if there is still no stream.
     let _ = configure("CREATE", 100_000).await;
@@ -29,7 +32,10 @@ pub async fn create(node: &Peer, stream: &str) -> Result<()> {
 
 /// Returns the sequence number of the new message. Spaces pad it to 4 kB, so that 7 messages fill a file.
 pub async fn append(node: &Peer, stream: &str, value: u64) -> Result<u64> {
-    let reply = Connection::open(node).await?.request(stream, format!("{value:4000}")).await?;
+    let reply = Connection::open(node)
+        .await?
+        .request(stream, format!("{value:4000}"))
+        .await?;
     Ok(reply["seq"].as_u64().ok_or("no sequence number")?)
 }
 
@@ -48,7 +54,11 @@ pub async fn read(node: &Peer, stream: &str) -> Result<Vec<(u64, u64)>> {
             return Ok(records);
         }
         // The subject is `$JS.ACK.<stream>.<consumer>.<deliveries>.<sequence number>` and more.
-        let sequence = reply_to.split('.').nth(5).ok_or("no sequence number")?.parse()?;
+        let sequence = reply_to
+            .split('.')
+            .nth(5)
+            .ok_or("no sequence number")?
+            .parse()?;
         records.extend(body.as_u64().map(|value| (sequence, value)));
     }
 }
@@ -68,11 +78,16 @@ impl Connection {
     async fn open(node: &Peer) -> Result<Self> {
         let socket = TcpStream::connect(node.addr(4222)).await?;
         socket.set_nodelay(true)?;
-        let mut this = Self { socket: BufReader::new(socket), server: Value::Null, inbox: unique_subject() };
+        let mut this = Self {
+            socket: BufReader::new(socket),
+            server: Value::Null,
+            inbox: unique_subject(),
+        };
         let info: Value = serde_json::from_str(this.line().await?.trim_start_matches("INFO"))?;
         this.server = info["server_name"].clone();
         let options = json!({ "verbose": false, "headers": true, "no_responders": true });
-        this.send(&format!("CONNECT {options}\r\nSUB {} 1", this.inbox)).await?;
+        this.send(&format!("CONNECT {options}\r\nSUB {} 1", this.inbox))
+            .await?;
         Ok(this)
     }
 
@@ -81,10 +96,11 @@ impl Connection {
     async fn consume_locally(&mut self, stream: &str) -> Result<String> {
         loop {
             let subject = unique_subject();
-            let config =
-                json!({ "deliver_subject": subject, "ack_policy": "none", "num_replicas": 1, "mem_storage": true });
+            let config = json!({ "deliver_subject": subject, "ack_policy": "none", "num_replicas": 1, "mem_storage": true });
             let create = json!({ "stream_name": stream, "config": config });
-            if self.request(&format!("$JS.API.CONSUMER.CREATE.{stream}"), create).await?["cluster"]["leader"]
+            if self
+                .request(&format!("$JS.API.CONSUMER.CREATE.{stream}"), create)
+                .await?["cluster"]["leader"]
                 == self.server
             {
                 return Ok(subject);
@@ -94,9 +110,18 @@ impl Connection {
 
     async fn request(&mut self, subject: &str, body: impl ToString) -> Result<Value> {
         let body = body.to_string();
-        self.send(&format!("PUB {subject} {} {}\r\n{body}", self.inbox, body.len())).await?;
+        self.send(&format!(
+            "PUB {subject} {} {}\r\n{body}",
+            self.inbox,
+            body.len()
+        ))
+        .await?;
         let (_, reply) = self.receive().await?;
-        if reply["error"].is_null() { Ok(reply) } else { Err(reply["error"].to_string().into()) }
+        if reply["error"].is_null() {
+            Ok(reply)
+        } else {
+            Err(reply["error"].to_string().into())
+        }
     }
 
     /// Returns the reply subject and the body of the next message.
@@ -119,7 +144,10 @@ impl Connection {
     }
 
     async fn send(&mut self, text: &str) -> Result<()> {
-        Ok(self.socket.write_all(format!("{text}\r\n").as_bytes()).await?)
+        Ok(self
+            .socket
+            .write_all(format!("{text}\r\n").as_bytes())
+            .await?)
     }
 
     async fn line(&mut self) -> Result<String> {

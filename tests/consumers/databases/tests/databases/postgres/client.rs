@@ -7,12 +7,17 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error, NoTls};
 
 const READ: &str = "SELECT list FROM lists WHERE key = $1";
-const APPEND: &str =
-    "INSERT INTO lists VALUES ($1, ARRAY[$2]) ON CONFLICT (key) DO UPDATE SET list = lists.list || excluded.list";
-const CONFLICTS: [SqlState; 2] = [SqlState::T_R_SERIALIZATION_FAILURE, SqlState::T_R_DEADLOCK_DETECTED];
+const APPEND: &str = "INSERT INTO lists VALUES ($1, ARRAY[$2]) ON CONFLICT (key) DO UPDATE SET list = lists.list || excluded.list";
+const CONFLICTS: [SqlState; 2] = [
+    SqlState::T_R_SERIALIZATION_FAILURE,
+    SqlState::T_R_DEADLOCK_DETECTED,
+];
 
 pub async fn create_table(server: &Peer) -> Result<(), Error> {
-    connect(server).await?.batch_execute("CREATE TABLE lists (key text PRIMARY KEY, list bigint[])").await
+    connect(server)
+        .await?
+        .batch_execute("CREATE TABLE lists (key text PRIMARY KEY, list bigint[])")
+        .await
 }
 
 async fn connect(server: &Peer) -> Result<Client, Error> {
@@ -33,7 +38,9 @@ pub async fn transact(
 ) -> Result<Vec<Vec<u64>>, RequestError> {
     let client = match idle.take() {
         Some(client) => client,
-        None => connect(server).await.map_err(|error| RequestError::aborted(describe(&error)))?,
+        None => connect(server)
+            .await
+            .map_err(|error| RequestError::aborted(describe(&error)))?,
     };
     let outcome = match run(&client, steps, pause).await {
         Ok(reads) => Ok(reads),
@@ -54,14 +61,27 @@ async fn run(client: &Client, steps: &[Step], pause: Duration) -> Result<Vec<Vec
         match step {
             Step::Read(key) => {
                 let rows = client.query_typed(READ, &[(key, Type::TEXT)]).await?;
-                reads.push(rows.iter().flat_map(|row| row.get::<_, Vec<i64>>(0)).map(i64::cast_unsigned).collect());
+                reads.push(
+                    rows.iter()
+                        .flat_map(|row| row.get::<_, Vec<i64>>(0))
+                        .map(i64::cast_unsigned)
+                        .collect(),
+                );
             }
             Step::Append(key, value) => {
-                client.query_typed(APPEND, &[(key, Type::TEXT), (&value.cast_signed(), Type::INT8)]).await?;
+                client
+                    .query_typed(
+                        APPEND,
+                        &[(key, Type::TEXT), (&value.cast_signed(), Type::INT8)],
+                    )
+                    .await?;
             }
         }
         if !pause.is_zero() {
-            #[expect(clippy::disallowed_methods, reason = "simulates an application that works within a transaction")]
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "simulates an application that works within a transaction"
+            )]
             tokio::time::sleep(pause).await;
         }
     }

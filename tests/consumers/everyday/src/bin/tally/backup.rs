@@ -9,7 +9,10 @@ use crate::config::bug;
 
 pub fn archive() -> anyhow::Result<Vec<u8>> {
     info!("backup started");
-    let mut tar = Command::new("tar").args(["-cf", "-", "."]).stdout(Stdio::piped()).spawn()?;
+    let mut tar = Command::new("tar")
+        .args(["-cf", "-", "."])
+        .stdout(Stdio::piped())
+        .spawn()?;
     if bug("pipe") {
         tar.wait()?; // planted: pipe
     }

@@ -13,7 +13,13 @@ const LARGE_VALUE: usize = 512;
 
 pub async fn run(server: &Arc<Server>, request: &str) -> anyhow::Result<String> {
     match request.splitn(3, ' ').collect::<Vec<_>>()[..] {
-        ["get", key] => Ok(server.store.read().unwrap().get(key).unwrap_or("nil").to_owned()),
+        ["get", key] => Ok(server
+            .store
+            .read()
+            .unwrap()
+            .get(key)
+            .unwrap_or("nil")
+            .to_owned()),
         ["count"] => Ok(server.store.read().unwrap().keys().len().to_string()),
         _ if !server.config.is_leader() => forward::to_leader(server, request).await,
         ["set", key, value] => write(server, key, Some(value)).await,
@@ -27,16 +33,27 @@ pub async fn run(server: &Arc<Server>, request: &str) -> anyhow::Result<String> 
         ["purge", prefix] => purge(server, prefix).await,
         ["verify"] => {
             let server = server.clone();
-            Ok(tokio::task::spawn_blocking(move || verify::all(&server.store)).await?.to_string())
+            Ok(
+                tokio::task::spawn_blocking(move || verify::all(&server.store))
+                    .await?
+                    .to_string(),
+            )
         }
-        ["backup"] => Ok(tokio::task::spawn_blocking(backup::archive).await??.len().to_string()),
+        ["backup"] => Ok(tokio::task::spawn_blocking(backup::archive)
+            .await??
+            .len()
+            .to_string()),
         _ => bail!("unknown command"),
     }
 }
 
 async fn write(server: &Server, key: &str, value: Option<&str>) -> anyhow::Result<String> {
     if let Some(value) = value.filter(|value| value.len() > LARGE_VALUE) {
-        warn!(key, bytes = value.len(), "large value, this may slow down replication");
+        warn!(
+            key,
+            bytes = value.len(),
+            "large value, this may slow down replication"
+        );
     }
     let index = append(server, &mut server.store.write().unwrap(), key, value)?; // waits: reread
     leader::committed(server, index).await?;
@@ -46,12 +63,18 @@ async fn write(server: &Server, key: &str, value: Option<&str>) -> anyhow::Resul
 /// Adds 1 to a counter, at most once for each request id.
 async fn increment(server: &Server, key: &str, id: Option<&str>) -> anyhow::Result<String> {
     let (index, value) = {
-        let (mut store, mut done) = (server.store.write().unwrap(), server.increments.lock().unwrap());
+        let (mut store, mut done) = (
+            server.store.write().unwrap(),
+            server.increments.lock().unwrap(),
+        );
         if let Some(&result) = id.and_then(|id| done.get(id)) {
             result
         } else {
             let value = store.get(key).map_or(Ok(0), str::parse::<u64>)? + 1;
-            let result = (append(server, &mut store, key, Some(&value.to_string()))?, value);
+            let result = (
+                append(server, &mut store, key, Some(&value.to_string()))?,
+                value,
+            );
             done.extend(id.map(|id| (id.to_owned(), result)));
             result
         }
@@ -71,9 +94,18 @@ async fn purge(server: &Server, prefix: &str) -> anyhow::Result<String> {
     Ok(keys.len().to_string())
 }
 
-fn append(server: &Server, store: &mut Store, key: &str, value: Option<&str>) -> anyhow::Result<u64> {
+fn append(
+    server: &Server,
+    store: &mut Store,
+    key: &str,
+    value: Option<&str>,
+) -> anyhow::Result<u64> {
     let index = store.index + 1;
-    store.apply(Entry { index, key: key.to_owned(), value: value.map(str::to_owned) })?;
+    store.apply(Entry {
+        index,
+        key: key.to_owned(),
+        value: value.map(str::to_owned),
+    })?;
     server.stored.send_modify(|stored| stored[0] = index);
     Ok(index)
 }

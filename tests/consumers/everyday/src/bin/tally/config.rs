@@ -17,10 +17,16 @@ pub struct Config {
 impl Config {
     pub fn read() -> anyhow::Result<Self> {
         let mut arguments = env::args().skip(1);
-        let id = arguments.next().context("usage: tally ID PORT..")?.parse()?;
-        let ports: Vec<u16> = arguments.map(|port| port.parse()).collect::<Result<_, _>>()?;
+        let id = arguments
+            .next()
+            .context("usage: tally ID PORT..")?
+            .parse()?;
+        let ports: Vec<u16> = arguments
+            .map(|port| port.parse())
+            .collect::<Result<_, _>>()?;
         ensure!(id < ports.len(), "member {id} has no port");
-        let linger = Duration::from_millis(env::var("TALLY_LINGER_MS").map_or(Ok(0), |text| text.parse())?);
+        let linger =
+            Duration::from_millis(env::var("TALLY_LINGER_MS").map_or(Ok(0), |text| text.parse())?);
         Ok(Self { id, ports, linger })
     }
 
@@ -30,7 +36,10 @@ impl Config {
 
     /// Sets a low limit, so that a leak reaches it within a test.
     pub fn limit_open_files(&self) -> io::Result<()> {
-        let limit = libc::rlimit { rlim_cur: MAX_OPEN_FILES, rlim_max: MAX_OPEN_FILES };
+        let limit = libc::rlimit {
+            rlim_cur: MAX_OPEN_FILES,
+            rlim_max: MAX_OPEN_FILES,
+        };
         // SAFETY: the pointer is valid for the duration of the call.
         match unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &limit) } {
             0 => Ok(()),

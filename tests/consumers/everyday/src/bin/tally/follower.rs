@@ -22,9 +22,15 @@ async fn receive(server: &Server, mut stream: BufReader<TcpStream>) -> io::Resul
     loop {
         let index = server.store.read().unwrap().index;
         stream.write_all(format!("{index}\n").as_bytes()).await?;
-        let frame = read_line(&mut stream).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+        let frame = read_line(&mut stream)
+            .await?
+            .ok_or(io::ErrorKind::UnexpectedEof)?;
         if frame.len() > MAX_FRAME {
-            warn!(bytes = frame.len(), limit = MAX_FRAME, "discarding an oversized frame");
+            warn!(
+                bytes = frame.len(),
+                limit = MAX_FRAME,
+                "discarding an oversized frame"
+            );
             return Ok(());
         }
         for text in frame.split_terminator('\t') {

@@ -22,14 +22,23 @@ pub async fn to_leader(server: &Server, request: &str) -> anyhow::Result<String>
     for attempt in 1..=ATTEMPTS {
         match timeout(PATIENCE, exchange(server.config.ports[0], &request)).await {
             Ok(reply) => return reply,
-            Err(_) => warn!(attempt, request, "no reply from the leader, sending the request again"),
+            Err(_) => warn!(
+                attempt,
+                request, "no reply from the leader, sending the request again"
+            ),
         }
     }
     bail!("the leader does not reply")
 }
 
 async fn exchange(port: u16, request: &str) -> anyhow::Result<String> {
-    let mut stream = BufReader::new(TcpStream::connect(("127.0.0.1", port)).await.context("no leader")?);
+    let mut stream = BufReader::new(
+        TcpStream::connect(("127.0.0.1", port))
+            .await
+            .context("no leader")?,
+    );
     stream.write_all(format!("{request}\n").as_bytes()).await?;
-    read_line(&mut stream).await?.context("the leader closed the connection")
+    read_line(&mut stream)
+        .await?
+        .context("the leader closed the connection")
 }

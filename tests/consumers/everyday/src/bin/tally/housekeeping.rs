@@ -20,7 +20,9 @@ pub fn start(server: &Arc<Server>) {
             warn!(%error, "cannot export the metrics");
         }
     });
-    every(Duration::from_millis(1900), || error!("usage report not sent: no endpoint is configured"));
+    every(Duration::from_millis(1900), || {
+        error!("usage report not sent: no endpoint is configured")
+    });
 }
 
 fn every(period: Duration, job: impl Fn() + Send + 'static) {

@@ -26,7 +26,11 @@ pub fn start(server: &Arc<Server>) {
 pub async fn committed(server: &Server, index: u64) -> anyhow::Result<()> {
     let has_quorum = |stored: &Vec<u64>| {
         let followers = stored[1..].iter();
-        let reached = if bug("quorum") { followers.min() } else { followers.max() }; // planted: quorum
+        let reached = if bug("quorum") {
+            followers.min()
+        } else {
+            followers.max()
+        }; // planted: quorum
         reached.is_some_and(|&reached| reached >= index)
     };
     server.stored.subscribe().wait_for(has_quorum).await?; // waits: quorum
@@ -47,13 +51,27 @@ async fn keep_feeding(server: Arc<Server>, member: usize) {
     }
 }
 
-async fn feed(server: &Server, member: usize, mut stream: BufReader<TcpStream>) -> anyhow::Result<Infallible> {
+async fn feed(
+    server: &Server,
+    member: usize,
+    mut stream: BufReader<TcpStream>,
+) -> anyhow::Result<Infallible> {
     stream.get_ref().set_nodelay(true)?;
     stream.write_all(b"replicate\n").await?;
     loop {
-        let index: u64 = read_line(&mut stream).await?.context("closed by the other side")?.parse()?;
+        let index: u64 = read_line(&mut stream)
+            .await?
+            .context("closed by the other side")?
+            .parse()?;
         server.stored.send_modify(|stored| stored[member] = index);
-        let _ = timeout(HEARTBEAT, server.stored.subscribe().wait_for(|stored| stored[0] > index)).await;
+        let _ = timeout(
+            HEARTBEAT,
+            server
+                .stored
+                .subscribe()
+                .wait_for(|stored| stored[0] > index),
+        )
+        .await;
         let frame = frame(server, index);
         if !server.config.linger.is_zero() && frame != "\n" {
             sleep(server.config.linger).await;

@@ -29,9 +29,15 @@ use crate::server::Server;
 #[tokio::main(worker_threads = 2)]
 async fn main() -> anyhow::Result<()> {
     let node = peer_node::enter_booting();
-    tracing_subscriber::fmt().with_writer(std::io::stderr).init();
+    tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .init();
     let config = Config::read()?;
-    info!(id = config.id, members = config.ports.len(), "starting tally");
+    info!(
+        id = config.id,
+        members = config.ports.len(),
+        "starting tally"
+    );
     warn!("tally.toml not found, using the default settings");
     warn!("TLS is disabled; do not use this configuration in production");
     config.limit_open_files()?;

@@ -8,7 +8,12 @@ use crate::config::bug;
 use crate::store::Entry;
 
 pub fn save<'a>(index: u64, entries: impl Iterator<Item = &'a Entry>) -> io::Result<()> {
-    fs::write("partial", entries.map(|entry| format!("{entry}\n")).collect::<String>())?;
+    fs::write(
+        "partial",
+        entries
+            .map(|entry| format!("{entry}\n"))
+            .collect::<String>(),
+    )?;
     fs::rename("partial", format!("snapshot-{index}"))?;
     info!("saved snapshot-{index}");
     Ok(())
@@ -18,7 +23,13 @@ pub fn save<'a>(index: u64, entries: impl Iterator<Item = &'a Entry>) -> io::Res
 pub fn load() -> io::Result<Vec<Entry>> {
     let mut indexes = Vec::new();
     for file in fs::read_dir(".")? {
-        indexes.extend(file?.file_name().to_string_lossy().strip_prefix("snapshot-").map(str::to_owned));
+        indexes.extend(
+            file?
+                .file_name()
+                .to_string_lossy()
+                .strip_prefix("snapshot-")
+                .map(str::to_owned),
+        );
     }
     if bug("order") {
         indexes.sort(); // planted: order
@@ -30,5 +41,8 @@ pub fn load() -> io::Result<Vec<Entry>> {
         return Ok(Vec::new());
     };
     info!("loading snapshot-{index}");
-    fs::read_to_string(format!("snapshot-{index}"))?.lines().map(Entry::parse).collect()
+    fs::read_to_string(format!("snapshot-{index}"))?
+        .lines()
+        .map(Entry::parse)
+        .collect()
 }

@@ -22,16 +22,26 @@ pub struct Entry {
 impl Entry {
     pub fn parse(text: &str) -> io::Result<Self> {
         let mut words = text.splitn(3, ' ');
-        let index = words.next().unwrap_or_default().parse().map_err(io::Error::other)?;
+        let index = words
+            .next()
+            .unwrap_or_default()
+            .parse()
+            .map_err(io::Error::other)?;
         let key = words.next().ok_or(io::ErrorKind::InvalidData)?.to_owned();
-        Ok(Self { index, key, value: words.next().map(str::to_owned) })
+        Ok(Self {
+            index,
+            key,
+            value: words.next().map(str::to_owned),
+        })
     }
 }
 
 impl fmt::Display for Entry {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         write!(out, "{} {}", self.index, self.key)?;
-        self.value.iter().try_for_each(|value| write!(out, " {value}"))
+        self.value
+            .iter()
+            .try_for_each(|value| write!(out, " {value}"))
     }
 }
 
@@ -45,7 +55,11 @@ pub struct Store {
 impl Store {
     pub fn open() -> io::Result<Self> {
         let (wal, journal) = Wal::open()?;
-        let mut store = Self { entries: BTreeMap::new(), index: 0, wal };
+        let mut store = Self {
+            entries: BTreeMap::new(),
+            index: 0,
+            wal,
+        };
         for entry in snapshot::load()?.into_iter().chain(journal) {
             store.index = store.index.max(entry.index);
             let is_skipped = bug("tombstone") && entry.value.is_none(); // planted: tombstone
@@ -53,7 +67,11 @@ impl Store {
                 store.entries.insert(entry.key.clone(), entry);
             }
         }
-        info!(index = store.index, keys = store.keys().len(), "recovery finished");
+        info!(
+            index = store.index,
+            keys = store.keys().len(),
+            "recovery finished"
+        );
         Ok(store)
     }
 
@@ -62,12 +80,21 @@ impl Store {
     }
 
     pub fn keys(&self) -> Vec<String> {
-        self.entries.values().filter(|entry| entry.value.is_some()).map(|entry| entry.key.clone()).collect()
+        self.entries
+            .values()
+            .filter(|entry| entry.value.is_some())
+            .map(|entry| entry.key.clone())
+            .collect()
     }
 
     /// The changes after `index`, in their order.
     pub fn since(&self, index: u64) -> Vec<Entry> {
-        let mut entries: Vec<_> = self.entries.values().filter(|entry| entry.index > index).cloned().collect();
+        let mut entries: Vec<_> = self
+            .entries
+            .values()
+            .filter(|entry| entry.index > index)
+            .cloned()
+            .collect();
         entries.sort_by_key(|entry| entry.index);
         entries
     }

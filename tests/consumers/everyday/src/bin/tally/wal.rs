@@ -12,7 +12,11 @@ pub struct Wal(File);
 
 impl Wal {
     pub fn open() -> io::Result<(Self, Vec<Entry>)> {
-        let mut file = File::options().read(true).append(true).create(true).open("wal")?;
+        let mut file = File::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open("wal")?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
         let (mut entries, mut rest) = (Vec::new(), &bytes[..]);
@@ -22,7 +26,11 @@ impl Wal {
         }
         if !rest.is_empty() {
             let offset = bytes.len() - rest.len();
-            warn!(offset, bytes = rest.len(), "malformed record, truncating the log");
+            warn!(
+                offset,
+                bytes = rest.len(),
+                "malformed record, truncating the log"
+            );
             file.set_len(offset as u64)?;
         }
         Ok((Self(file), entries))
@@ -30,7 +38,11 @@ impl Wal {
 
     pub fn append(&mut self, entry: &Entry) -> io::Result<()> {
         let text = entry.to_string();
-        let length = if bug("length") { text.chars().count() } else { text.len() }; // planted: length
+        let length = if bug("length") {
+            text.chars().count()
+        } else {
+            text.len()
+        }; // planted: length
         self.0.write_all(format!("{length}:{text}\n").as_bytes())
     }
 
@@ -44,5 +56,8 @@ fn record(bytes: &[u8]) -> Option<(Entry, &[u8])> {
     let colon = bytes.iter().position(|&byte| byte == b':')?;
     let length = str::from_utf8(&bytes[..colon]).ok()?.parse().ok()?;
     let (text, rest) = bytes[colon + 1..].split_at_checked(length)?;
-    Some((Entry::parse(str::from_utf8(text).ok()?).ok()?, rest.strip_prefix(b"\n")?))
+    Some((
+        Entry::parse(str::from_utf8(text).ok()?).ok()?,
+        rest.strip_prefix(b"\n")?,
+    ))
 }

@@ -20,7 +20,11 @@ impl App {
         let url = required("REDIS_URL")?;
         let redis = Mutex::new(Redis::connect(&url).await?);
         info!(%url, "connected to redis");
-        Ok(Self { pool: Pool::open(number("POOL_SIZE", 2)).await?, listing: Listing::prepare().await?, redis })
+        Ok(Self {
+            pool: Pool::open(number("POOL_SIZE", 2)).await?,
+            listing: Listing::prepare().await?,
+            redis,
+        })
     }
 
     pub async fn redis(&self, words: &[&str]) -> Result<Option<String>> {
@@ -28,7 +32,10 @@ impl App {
     }
 
     pub async fn enqueue(&self, kind: &str, order: i32) {
-        match self.redis(&["LPUSH", "jobs", &format!("{kind} {order}")]).await {
+        match self
+            .redis(&["LPUSH", "jobs", &format!("{kind} {order}")])
+            .await
+        {
             Ok(_) => debug!(kind, order, "job enqueued"),
             Err(error) => warn!(%error, "redis command failed"),
         }

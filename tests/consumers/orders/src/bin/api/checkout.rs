@@ -15,7 +15,9 @@ pub async fn place(app: &App, order: &Value) -> Result<Reply> {
     let stored = store(&db, order).await;
     let Ok(Some(id)) = stored else {
         db.batch_execute("ROLLBACK").await?;
-        return stored.map(|_| (409, "unavailable".into())).map_err(|error| anyhow!("checkout: {error:#}"));
+        return stored
+            .map(|_| (409, "unavailable".into()))
+            .map_err(|error| anyhow!("checkout: {error:#}"));
     };
     if bug(3) {
         app.enqueue("charge", id).await;
@@ -38,7 +40,8 @@ async fn store(db: &Client, order: &Value) -> Result<Option<i32>> {
     }
     let mut cents = 0_i32;
     for sku in items {
-        let reserve = "UPDATE products SET stock = stock - 1 WHERE sku = $1 AND stock > 0 RETURNING cents";
+        let reserve =
+            "UPDATE products SET stock = stock - 1 WHERE sku = $1 AND stock > 0 RETURNING cents";
         let Some(row) = db.query_opt(reserve, &[&sku]).await? else {
             warn!(sku, "item is out of stock");
             return Ok(None);
@@ -47,7 +50,16 @@ async fn store(db: &Client, order: &Value) -> Result<Option<i32>> {
         external_call("WAREHOUSE_MS").await;
         debug!(sku, "item reserved");
     }
-    let insert = "INSERT INTO orders (customer, country, note, cents) VALUES ($1, $2, $3, $4) RETURNING id";
-    let (customer, country, note) = (field("customer", "guest"), field("country", "DE"), field("note", ""));
-    Ok(Some(db.query_one(insert, &[&customer, &country, &note, &cents]).await?.get(0)))
+    let insert =
+        "INSERT INTO orders (customer, country, note, cents) VALUES ($1, $2, $3, $4) RETURNING id";
+    let (customer, country, note) = (
+        field("customer", "guest"),
+        field("country", "DE"),
+        field("note", ""),
+    );
+    Ok(Some(
+        db.query_one(insert, &[&customer, &country, &note, &cents])
+            .await?
+            .get(0),
+    ))
 }

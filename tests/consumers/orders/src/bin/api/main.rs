@@ -17,7 +17,9 @@ use tracing::{Instrument, Level, info, info_span, warn};
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> anyhow::Result<()> {
-    tracing_subscriber::fmt().with_max_level(Level::DEBUG).init();
+    tracing_subscriber::fmt()
+        .with_max_level(Level::DEBUG)
+        .init();
     info!(version = "2.14.0", "starting");
     warn!("COOKIE_SECRET is not set, using a random one");
     let app = Arc::new(app::App::connect().await?);

@@ -24,12 +24,23 @@ impl Pool {
             idle.push(orders::postgres::connect().await?);
         }
         tracing::info!(size, "connected to postgres");
-        Ok(Self { permits: Semaphore::new(idle.len()), idle: Mutex::new(idle) })
+        Ok(Self {
+            permits: Semaphore::new(idle.len()),
+            idle: Mutex::new(idle),
+        })
     }
 
     pub async fn get(&self) -> Connection<'_> {
-        let permit = self.permits.acquire().await.expect("the pool is never closed");
-        Connection { client: self.idle.lock().unwrap().pop(), pool: self, _permit: permit }
+        let permit = self
+            .permits
+            .acquire()
+            .await
+            .expect("the pool is never closed");
+        Connection {
+            client: self.idle.lock().unwrap().pop(),
+            pool: self,
+            _permit: permit,
+        }
     }
 
     pub fn available(&self) -> usize {

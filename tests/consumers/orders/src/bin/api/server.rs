@@ -16,13 +16,18 @@ pub async fn serve(app: Arc<App>, mut stream: TcpStream) {
         return;
     };
     let mut words = first.split(' ');
-    let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    let (method, path) = (
+        words.next().unwrap_or_default(),
+        words.next().unwrap_or_default(),
+    );
     let start = Instant::now();
     debug!(%method, %path, "started processing request");
-    let (status, body) = route(&app, method, path, &body).await.unwrap_or_else(|error| {
-        error!("handler failed: {error}");
-        (500, "internal server error".into())
-    });
+    let (status, body) = route(&app, method, path, &body)
+        .await
+        .unwrap_or_else(|error| {
+            error!("handler failed: {error}");
+            (500, "internal server error".into())
+        });
     info!(%method, %path, status, latency = ?start.elapsed(), "finished processing request");
     if let Err(error) = http::write(&mut stream, &format!("HTTP/1.0 {status} "), &body).await {
         warn!(%error, "could not send the response");

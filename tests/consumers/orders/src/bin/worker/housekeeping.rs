@@ -5,8 +5,16 @@ use std::time::Duration;
 use crate::log::log;
 
 pub async fn register_schedule(db: &tokio_postgres::Client) {
-    if db.batch_execute("INSERT INTO schedules VALUES ('daily-digest')").await.is_err() {
-        log!("info", "schedule is already registered", name = "daily-digest");
+    if db
+        .batch_execute("INSERT INTO schedules VALUES ('daily-digest')")
+        .await
+        .is_err()
+    {
+        log!(
+            "info",
+            "schedule is already registered",
+            name = "daily-digest"
+        );
     }
 }
 
@@ -14,10 +22,18 @@ pub async fn run() {
     for tick in 0_u64.. {
         log!("info", "heartbeat", beat = tick, errors = 0);
         if tick % 4 == 0 {
-            log!("error", "could not refresh feature flags, using defaults", error = "missing SDK key");
+            log!(
+                "error",
+                "could not refresh feature flags, using defaults",
+                error = "missing SDK key"
+            );
         }
         if tick % 6 == 3 {
-            log!("warn", "metrics buffer is full, dropping samples", dropped = 17 + tick);
+            log!(
+                "warn",
+                "metrics buffer is full, dropping samples",
+                dropped = 17 + tick
+            );
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }

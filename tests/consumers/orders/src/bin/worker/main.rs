@@ -22,7 +22,12 @@ async fn main() -> Result<()> {
     let number = if bug(10) { "0" } else { number };
     let url = format!("redis://{address}/{number}");
     let mut redis = Redis::connect(&url).await?;
-    log!("info", "connected to redis", address = address, keyspace = format!("db{number}"));
+    log!(
+        "info",
+        "connected to redis",
+        address = address,
+        keyspace = format!("db{number}")
+    );
     let mut db = orders::postgres::connect().await?;
     housekeeping::register_schedule(&db).await;
     tokio::spawn(feeds::follow(feeds::subscribe(&url).await?, url));
@@ -39,7 +44,12 @@ async fn main() -> Result<()> {
         log!("info", "job started", job = job);
         match run(&mut db, &job).await {
             Ok(()) => log!("info", "job finished", job = job),
-            Err(error) => log!("error", "job failed", job = job, error = format!("{error:#}")),
+            Err(error) => log!(
+                "error",
+                "job failed",
+                job = job,
+                error = format!("{error:#}")
+            ),
         }
     }
 }
@@ -47,12 +57,17 @@ async fn main() -> Result<()> {
 async fn run(db: &mut Client, job: &str) -> Result<()> {
     let (kind, id) = job.split_once(' ').context("malformed job")?;
     let id: i32 = id.parse()?;
-    let Some(order) = db.query_opt("SELECT * FROM orders WHERE id = $1", &[&id]).await? else {
+    let Some(order) = db
+        .query_opt("SELECT * FROM orders WHERE id = $1", &[&id])
+        .await?
+    else {
         log!("info", "order no longer exists, skipping", order = id);
         return Ok(());
     };
     match kind {
-        "charge" => payments::charge(db, id, tax::gross(order.get("cents"), order.get("country"))).await,
+        "charge" => {
+            payments::charge(db, id, tax::gross(order.get("cents"), order.get("country"))).await
+        }
         "ship" => shipping::ship(db, id, order.get("note")).await,
         _ => bail!("unknown job"),
     }

@@ -5,7 +5,8 @@ use std::sync::{LazyLock, RwLock};
 
 use orders::config::bug;
 
-static RATES: LazyLock<RwLock<HashMap<String, i32>>> = LazyLock::new(|| RwLock::new([("DE".into(), 19)].into()));
+static RATES: LazyLock<RwLock<HashMap<String, i32>>> =
+    LazyLock::new(|| RwLock::new([("DE".into(), 19)].into()));
 
 pub fn gross(cents: i32, country: &str) -> i32 {
     cents + cents * percent(country) / 100
