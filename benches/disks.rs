@@ -99,7 +99,8 @@ async fn commits(table: &mut Table) -> peer::Result {
     Ok(())
 }
 
-/// Returns the time to create and sync each file and its directory, and then the time to sync a hard link to each.
+/// Returns the time to create and sync each file and its directory, and then the time to sync a
+/// hard link to each.
 #[remote]
 fn create_and_link(files: u32) -> peer::Result<[f64; 2]> {
     let began = Instant::now();

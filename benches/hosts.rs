@@ -1,7 +1,8 @@
-//! Measures nodes behind `ssh`, on a server that this bench starts on a loopback port, with its users.
+//! Measures nodes behind `ssh`, on a server that this bench starts on a loopback port, with its
+//! users.
 //!
-//! `cargo bench --bench hosts` needs root and `openssh-server`. `CARGO_PROFILE_BENCH_DEBUG=full` makes the
-//! executable larger that is copied.
+//! `cargo bench --bench hosts` needs root and `openssh-server`. `CARGO_PROFILE_BENCH_DEBUG=full`
+//! makes the executable larger that is copied.
 #![expect(clippy::print_stdout, reason = "a bench is read on a terminal")]
 
 use std::time::Instant;

@@ -1,7 +1,8 @@
-//! Test networks: their start, their throughput beside a plain veth, how their costs grow, and the accuracy of faults.
+//! Test networks: their start, their throughput beside a plain veth, how their costs grow, and the
+//! accuracy of faults.
 //!
-//! `cargo bench --bench network`. The floor needs `unshare` and `ip`. Each measurement has a node as its origin, since a
-//! program has one network.
+//! `cargo bench --bench network`. The floor needs `unshare` and `ip`. Each measurement has a node
+//! as its origin, since a program has one network.
 #![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark")]
 
 use std::io::{Read, Write};

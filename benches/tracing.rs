@@ -1,6 +1,7 @@
 //! What tracing and a test network add to a request to a Rust server.
 //!
-//! `cargo bench --profile test --bench tracing`. With the arguments `serve PORT`, this executable is the server.
+//! `cargo bench --profile test --bench tracing`. With the arguments `serve PORT`, this executable
+//! is the server.
 #![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark")]
 
 use std::io::{Read, Write};

@@ -1,8 +1,9 @@
-//! A tokio server that shuts down cleanly, with each of the ways in which a node can learn that it is stopped.
+//! A tokio server that shuts down cleanly, with each of the ways in which a node can learn that it
+//! is stopped.
 //!
 //! Run `cargo run --example daemon -- sigterm`, and end it with `kill` from another terminal.
-//! `tests/it/stop/graceful.rs` runs it as a node and stops it with `Shutdown::Graceful`, before the server has chosen
-//! how it ends.
+//! `tests/it/stop/graceful.rs` runs it as a node and stops it with `Shutdown::Graceful`, before the
+//! server has chosen how it ends.
 #![allow(clippy::print_stdout, reason = "a server prints to its terminal")]
 
 use std::io;
@@ -21,8 +22,9 @@ async fn main() -> io::Result<()> {
         .map(std::fs::File::open)
         .transpose()?;
     node.started();
-    // busy: main works before it chooses how it ends, until this file has content. A stop arrives in that time. Nothing
-    // here waits, since a graceful stop gives main a limited time after its first wait.
+    // busy: main works before it chooses how it ends, until this file has content. A stop arrives
+    // in that time. Nothing here waits, since a graceful stop gives main a limited time after its
+    // first wait.
     if let Some(file) = plan {
         while file.metadata()?.len() == 0 {}
     }

@@ -1,7 +1,8 @@
-//! Rust and Elixir in one cluster, tested together: a shop in Elixir sells what a ledger in Rust has. The shop is killed.
+//! Rust and Elixir in one cluster, tested together: a shop in Elixir sells what a ledger in Rust
+//! has. The shop is killed.
 //!
-//! Run it with `cargo run --example mixed_cluster --features erlang`. It needs `elixir` in `PATH`, and compiles
-//! `examples/mixed_cluster/shop.ex` itself.
+//! Run it with `cargo run --example mixed_cluster --features erlang`. It needs `elixir` in `PATH`,
+//! and compiles `examples/mixed_cluster/shop.ex` itself.
 #![expect(clippy::print_stdout, reason = "an example is read on a terminal")]
 
 use std::collections::BTreeMap;

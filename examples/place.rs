@@ -1,7 +1,8 @@
-//! A server that finds its port and its files again after a crash: it has a leased port and a directory of its own.
+//! A server that finds its port and its files again after a crash: it has a leased port and a
+//! directory of its own.
 //!
-//! Run it with `cargo run --example place`. With `PEER_KEEP_DIRS=1` the directory remains afterwards. `tests/it/place`
-//! has tests that do the same, and more.
+//! Run it with `cargo run --example place`. With `PEER_KEEP_DIRS=1` the directory remains
+//! afterwards. `tests/it/place` has tests that do the same, and more.
 #![expect(clippy::print_stdout, reason = "an example is read on a terminal")]
 
 use std::fs::{self, OpenOptions};

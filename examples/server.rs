@@ -1,8 +1,9 @@
-//! A key-value store that speaks lines over TCP. It has its own `main` and argument parser, and can run as a peer.
+//! A key-value store that speaks lines over TCP. It has its own `main` and argument parser, and can
+//! run as a peer.
 //!
-//! Run `cargo run --example server -- --port 7000`, and send it the lines `set colour blue`, `get colour` and `quit 0`
-//! from another terminal. As a node it also answers the `#[remote]` functions below: `tests/it/boot/exec.rs` starts,
-//! calls and stops it.
+//! Run `cargo run --example server -- --port 7000`, and send it the lines `set colour blue`,
+//! `get colour` and `quit 0` from another terminal. As a node it also answers the `#[remote]`
+//! functions below: `tests/it/boot/exec.rs` starts, calls and stops it.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,

@@ -1,5 +1,5 @@
-//! Runs the fuzz targets on a bounded number of inputs: the corpus, and mutations of it. These are unit tests of each
-//! crate that has a module `fuzz`.
+//! Runs the fuzz targets on a bounded number of inputs: the corpus, and mutations of it. These are
+//! unit tests of each crate that has a module `fuzz`.
 
 use std::cell::Cell;
 use std::fs;
@@ -12,7 +12,8 @@ use proptest::test_runner::{Config, TestRunner};
 
 use super::{TARGETS, seeds};
 
-/// The number of generated inputs per target. All targets together take a few seconds in an unoptimised build.
+/// The number of generated inputs per target. All targets together take a few seconds in an
+/// unoptimised build.
 const CASES: u32 = 1500;
 
 /// Returns the seeds and the saved corpus of a target. Each input has a name for error messages.

@@ -1,4 +1,5 @@
-//! The items that a server can use on Windows. They are the stubs of `peer-node`, at the paths that `peer` has on Unix.
+//! The items that a server can use on Windows. They are the stubs of `peer-node`, at the paths that
+//! `peer` has on Unix.
 
 pub use peer_node::{Address, Error, Failure, Mailbox, Result, mailbox, remote};
 

@@ -1,9 +1,10 @@
-//! Tests Rust systems as real processes, and injects faults into those processes, their networks, disks and clocks.
+//! Tests Rust systems as real processes, and injects faults into those processes, their networks,
+//! disks and clocks.
 //!
-//! This library starts real processes as *nodes* of a Rust test, and calls Rust functions inside them. When the test
-//! ends, its nodes end, and so do all processes that they started. When the test fails, the report says which node
-//! failed first, where and why. The API follows OTP's [`peer`](https://www.erlang.org/doc/apps/stdlib/peer.html) module
-//! and Common Test's `?CT_PEER`.
+//! This library starts real processes as *nodes* of a Rust test, and calls Rust functions inside
+//! them. When the test ends, its nodes end, and so do all processes that they started. When the
+//! test fails, the report says which node failed first, where and why. The API follows OTP's
+//! [`peer`](https://www.erlang.org/doc/apps/stdlib/peer.html) module and Common Test's `?CT_PEER`.
 //!
 //! ```no_run
 //! use peer::prelude::*;
@@ -25,7 +26,8 @@
 //!
 //! # What most tests need
 //!
-//! Some jobs can be done in several ways. This table has the recommended one for each, with the most common jobs first.
+//! Some jobs can be done in several ways. This table has the recommended one for each, with the
+//! most common jobs first.
 //!
 //! | to | use |
 //! |---|---|
@@ -48,11 +50,12 @@
 //! | expect a [`Warning`] | `#[peer_test(allow = ["panic"])]` |
 //! | share a server between tests | [`#[peer::shared]`](shared) |
 //!
-//! The [`prelude`] imports most of these items. The search also finds items by their names in OTP and in
-//! `std::process`, such as `get_state`, `Child` or `try_wait`.
+//! The [`prelude`] imports most of these items. The search also finds items by their names in OTP
+//! and in `std::process`, such as `get_state`, `Child` or `try_wait`.
 //!
-//! Every operation is a future that any executor can run. I/O and timers run on a thread of this crate, so a test that
-//! blocks its runtime does not block its peers. Synchronous code waits with [`block_on`], also in a plain `#[test]`.
+//! Every operation is a future that any executor can run. I/O and timers run on a thread of this
+//! crate, so a test that blocks its runtime does not block its peers. Synchronous code waits with
+//! [`block_on`], also in a plain `#[test]`.
 //!
 //! # Databases, faults, hosts and Erlang
 //! The documentation of an item names the feature that it needs.
@@ -69,10 +72,11 @@
 //! | start Erlang and Elixir nodes | the module `erlang` | `erlang` |
 //!
 //! # The book
-//! The book in the folder `docs/src` of the repository has a tutorial, a page for each task, and all features,
-//! variables and limits. It calls a process that a test has started a *peer*. A peer that takes calls is a *node*, and any
-//! other one is a *program*. The process that starts peers is their *origin*. A *scope* is what a test or a group owns,
-//! and a *linked* peer ends with its scope.
+//! The book in the folder `docs/src` of the repository has a tutorial, a page for each task, and
+//! all features, variables and limits. It calls a process that a test has started a *peer*. A peer
+//! that takes calls is a *node*, and any other one is a *program*. The process that starts peers is
+//! their *origin*. A *scope* is what a test or a group owns, and a *linked* peer ends with its
+//! scope.
 
 #![cfg_attr(
     not(feature = "harness"),
@@ -125,7 +129,8 @@ pub use peer_macros::{
     init_per_testcase, peer_test as test, shared,
 };
 
-// Rustdoc drops the aliases of an item that it inlines from another crate, but keeps those of the re-export.
+// Rustdoc drops the aliases of an item that it inlines from another crate, but keeps those of the
+// re-export.
 #[cfg(all(unix, feature = "test"))]
 #[doc(alias("tc_status"))]
 pub use peer_harness::TestStatus;
@@ -198,7 +203,8 @@ pub mod prelude {
     pub use std::time::Duration;
 }
 
-/// Starts a peer that is linked to the test and named after the surrounding function; OTP's `?CT_PEER`.
+/// Starts a peer that is linked to the test and named after the surrounding function; OTP's
+/// `?CT_PEER`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -211,13 +217,13 @@ pub mod prelude {
 /// # }
 /// ```
 ///
-/// `ct_peer!([..])` passes command line arguments. `ct_peer!({ key: value })` calls the method `key` of
-/// [`StartOptions`] for each pair. Any other expression, such as a `std::process::Command`, is converted into
-/// `StartOptions`.
+/// `ct_peer!([..])` passes command line arguments. `ct_peer!({ key: value })` calls the method
+/// `key` of [`StartOptions`] for each pair. Any other expression, such as a
+/// `std::process::Command`, is converted into `StartOptions`.
 ///
-/// In a test, `ct_peer!(options, release)` also sets the option [`release`](StartOptions::release). For example,
-/// `ct_peer!({ erlang: Erlang::new() }, "27")` starts a node of OTP 27. If that OTP release is not installed, the test
-/// is skipped.
+/// In a test, `ct_peer!(options, release)` also sets the option [`release`](StartOptions::release).
+/// For example, `ct_peer!({ erlang: Erlang::new() }, "27")` starts a node of OTP 27. If that OTP
+/// release is not installed, the test is skipped.
 #[doc(alias = "?CT_PEER", alias = "spawn")]
 #[macro_export]
 macro_rules! ct_peer {
@@ -241,81 +247,90 @@ macro_rules! ct_peer_name {
     ($($case:tt)*) => { $crate::__ct_peer_name!($crate $($case)*) };
 }
 
-/// Defines the `main` of a test target with `harness = false`. It runs all `#[peer_test]`s and [groups](peer_group) of
-/// the target in parallel.
+/// Defines the `main` of a test target with `harness = false`. It runs all `#[peer_test]`s and
+/// [groups](peer_group) of the target in parallel.
 ///
 /// Needs the feature `harness`.
 ///
-/// Most targets need only [`#[peer_test]`](peer_test). This macro adds sequences, real skips, and JUnit and JSON
-/// reports.
+/// Most targets need only [`#[peer_test]`](peer_test). This macro adds sequences, real skips, and
+/// JUnit and JSON reports.
 ///
-/// Without this macro, the compiler reports that a target with `harness = false` has no `main`. Do not write your own
-/// `main`, because it would run no `#[peer_test]`. For another runner, use [`scenario`].
+/// Without this macro, the compiler reports that a target with `harness = false` has no `main`. Do
+/// not write your own `main`, because it would run no `#[peer_test]`. For another runner, use
+/// [`scenario`].
 ///
-/// The test executable accepts libtest's flags and some additional flags, which `--help` lists. The book describes the
-/// flags (`docs/src/settings.md`), the verdicts and exit codes (`docs/src/reports.md`), and the slots that limit how
-/// many nodes run at once (`docs/src/groups.md`).
+/// The test executable accepts libtest's flags and some additional flags, which `--help` lists. The
+/// book describes the flags (`docs/src/settings.md`), the verdicts and exit codes
+/// (`docs/src/reports.md`), and the slots that limit how many nodes run at once
+/// (`docs/src/groups.md`).
 ///
 /// # Time limits
-/// `peer::main!(timetrap = "30s")` sets the default time limit for all tests and hooks of the target, including the
-/// suite's hooks. Write `"500ms"`, `"30s"`, `"2m"`, `"1h"`, or `"off"`.
+/// `peer::main!(timetrap = "30s")` sets the default time limit for all tests and hooks of the
+/// target, including the suite's hooks. Write `"500ms"`, `"30s"`, `"2m"`, `"1h"`, or `"off"`.
 ///
-/// A test's own limit takes precedence, followed by the limit of its innermost group, and then this default. If none is
-/// set, the limit is 60 s. `PEER_TIMETRAP_FACTOR` multiplies all limits.
+/// A test's own limit takes precedence, followed by the limit of its innermost group, and then this
+/// default. If none is set, the limit is 60 s. `PEER_TIMETRAP_FACTOR` multiplies all limits.
 ///
 /// # Warnings
-/// `peer::main!(strict)` makes a [`Warning`] fail its test. `allow = ["panic"]` names the kinds that all tests expect.
+/// `peer::main!(strict)` makes a [`Warning`] fail its test. `allow = ["panic"]` names the kinds
+/// that all tests expect.
 ///
 /// # Panics and output
-/// The report of a failed test shows each panic of the test's threads, with its message and source location. With
-/// `RUST_BACKTRACE=1`, it also shows the backtrace. With `--nocapture`, panics are also printed as they happen.
+/// The report of a failed test shows each panic of the test's threads, with its message and source
+/// location. With `RUST_BACKTRACE=1`, it also shows the backtrace. With `--nocapture`, panics are
+/// also printed as they happen.
 ///
-/// A panic on a thread that belongs to no test is printed by the previously installed panic hook. If a test sets its
-/// own panic hook, that hook is still called.
+/// A panic on a thread that belongs to no test is printed by the previously installed panic hook.
+/// If a test sets its own panic hook, that hook is still called.
 ///
-/// What the test itself prints is not captured. It goes to standard output at once, mixed with the harness's own
-/// output. With `--format json`, add `--logfile PATH` to write the JSON lines to a separate file.
+/// What the test itself prints is not captured. It goes to standard output at once, mixed with the
+/// harness's own output. With `--format json`, add `--logfile PATH` to write the JSON lines to a
+/// separate file.
 ///
-/// Only failed tests show the output of their nodes, at most the last 16 MiB, of which each line takes about 110 bytes
-/// more than its text. With `--nocapture`, that output appears as it arrives. If more than 16 MiB wait to be printed,
-/// further lines are dropped and counted.
+/// Only failed tests show the output of their nodes, at most the last 16 MiB, of which each line
+/// takes about 110 bytes more than its text. With `--nocapture`, that output appears as it arrives.
+/// If more than 16 MiB wait to be printed, further lines are dropped and counted.
 ///
-/// `--color`, `NO_COLOR` and `CLICOLOR` also apply to the colours that nodes print. Reports escape all other control
-/// characters of nodes, and JSON contains the unchanged text. In a GitHub Actions job, `##[` is printed as `## [`, and a
-/// leading `::` as `: :`, so that the output of a node is never a workflow command. What the test process
-/// prints itself is not changed.
+/// `--color`, `NO_COLOR` and `CLICOLOR` also apply to the colours that nodes print. Reports escape
+/// all other control characters of nodes, and JSON contains the unchanged text. In a GitHub Actions
+/// job, `##[` is printed as `## [`, and a leading `::` as `: :`, so that the output of a node is
+/// never a workflow command. What the test process prints itself is not changed.
 ///
-/// Of an error or a comment that is longer than 64 KiB, a report shows the first and the last 32 KiB.
+/// Of an error or a comment that is longer than 64 KiB, a report shows the first and the last
+/// 32 KiB.
 ///
 /// # Result lines
-/// A hook has a line only if it did not pass, and a repeated test has one for each round. A shuffled run prints its
-/// seed. If a test passes but leaks processes, keeps its directory or leaves a thread blocked, a line on standard error
-/// says so. A test that waits for the slots of other runs is reported at the same intervals as one that runs long.
+/// A hook has a line only if it did not pass, and a repeated test has one for each round. A
+/// shuffled run prints its seed. If a test passes but leaks processes, keeps its directory or
+/// leaves a thread blocked, a line on standard error says so. A test that waits for the slots of
+/// other runs is reported at the same intervals as one that runs long.
 ///
-/// The verdict `FAILED (infrastructure)` needs the test to return the error itself. After `unwrap()`, or inside another
-/// error, the verdict is an ordinary failure. So are a missing program, a server that never calls `enter()`, a wrong
-/// option and a name in use.
+/// The verdict `FAILED (infrastructure)` needs the test to return the error itself. After
+/// `unwrap()`, or inside another error, the verdict is an ordinary failure. So are a missing
+/// program, a server that never calls `enter()`, a wrong option and a name in use.
 ///
 /// # Ending early
-/// SIGINT or SIGTERM stops the running tests, and no further test starts. Cleanup may take 10 s. Each step may use half
-/// of the remaining time, but at least 0.5 s. A second interrupt kills the run, except a SIGTERM within 1 s of the first
-/// interrupt. Cargo itself ends at the first Ctrl-C, so the shell prompt appears before the summary, and a second Ctrl-C
-/// does not reach the run. If the run still exists 30 s after cargo has ended, the keeper kills it.
+/// SIGINT or SIGTERM stops the running tests, and no further test starts. Cleanup may take 10 s.
+/// Each step may use half of the remaining time, but at least 0.5 s. A second interrupt kills the
+/// run, except a SIGTERM within 1 s of the first interrupt. Cargo itself ends at the first Ctrl-C,
+/// so the shell prompt appears before the summary, and a second Ctrl-C does not reach the run. If
+/// the run still exists 30 s after cargo has ended, the keeper kills it.
 ///
-/// If a test calls `std::process::exit`, the run ends there and fails. The output names the test and its bundle, and has
-/// no line `test result`. If standard output, `--logfile` or `--junit` cannot be written, the run reports that once and
-/// fails. A closed pipe is not a failure.
+/// If a test calls `std::process::exit`, the run ends there and fails. The output names the test
+/// and its bundle, and has no line `test result`. If standard output, `--logfile` or `--junit`
+/// cannot be written, the run reports that once and fails. A closed pipe is not a failure.
 ///
-/// A thread that still blocks 10 s after the end of its test, or 1 s after a time-out, is abandoned. From then on, its
-/// calls to nodes fail.
+/// A thread that still blocks 10 s after the end of its test, or 1 s after a time-out, is
+/// abandoned. From then on, its calls to nodes fail.
 ///
 /// # Other harnesses
-/// The default harness does not need this macro. With it, every `#[peer_test]` is also a `#[test]`, which `cargo test`
-/// and `cargo nextest run` can run. If a target without `harness = false` uses this macro, the generated `main` is
-/// ignored, but the `timetrap` and `weight` arguments still apply.
+/// The default harness does not need this macro. With it, every `#[peer_test]` is also a `#[test]`,
+/// which `cargo test` and `cargo nextest run` can run. If a target without `harness = false` uses
+/// this macro, the generated `main` is ignored, but the `timetrap` and `weight` arguments still
+/// apply.
 ///
-/// A target with `harness = false` does not run plain `#[test]` functions, and the compiler omits them without a
-/// warning. Move them to another target, or make them `#[peer_test]`s.
+/// A target with `harness = false` does not run plain `#[test]` functions, and the compiler omits
+/// them without a warning. Move them to another target, or make them `#[peer_test]`s.
 ///
 /// # Examples
 /// ```no_run

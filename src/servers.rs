@@ -1,4 +1,5 @@
-//! Gives any test a PostgreSQL or Redis database, from the programs that are installed on the machine.
+//! Gives any test a PostgreSQL or Redis database, from the programs that are installed on the
+//! machine.
 //!
 //! Needs the feature `servers`.
 //!

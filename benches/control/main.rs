@@ -1,9 +1,10 @@
-//! Measures what the control of peers costs. Compares it with the floor, which is the same work done with plain `std`
-//! in the same run, and with OTP's peer module where `erl` is installed.
+//! Measures what the control of peers costs. Compares it with the floor, which is the same work
+//! done with plain `std` in the same run, and with OTP's peer module where `erl` is installed.
 //!
-//! `cargo bench --bench control` prints lines `name value unit ratio-to-floor`, then a Markdown table and which marks are met.
-//! `PEER_BENCH=boot,call` runs some parts: any of `boot`, `call`, `throughput`, `echo`, `fleet`, `memory` and
-//! `output`; `otp` adds OTP's figures to them. Latencies are measured twice: with all threads bound to one CPU, and unbound. Values are
+//! `cargo bench --bench control` prints lines `name value unit ratio-to-floor`, then a Markdown
+//! table and which marks are met. `PEER_BENCH=boot,call` runs some parts: any of `boot`, `call`,
+//! `throughput`, `echo`, `fleet`, `memory` and `output`; `otp` adds OTP's figures to them.
+//! Latencies are measured twice: with all threads bound to one CPU, and unbound. Values are
 //! medians. Peer and floor take turns, so that other load on the machine affects both.
 #![expect(
     clippy::print_stdout,

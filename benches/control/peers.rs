@@ -71,7 +71,8 @@ impl Caller {
         Ok(time)
     }
 
-    /// Calls the peer once with a `Vec<u8>`, which serde treats as a list of numbers, and a call as bytes.
+    /// Calls the peer once with a `Vec<u8>`, which serde treats as a list of numbers, and a call as
+    /// bytes.
     pub(crate) fn echo_list(&self, size: usize) -> Outcome<f64> {
         let bytes = vec![7; size];
         let begun = Instant::now();
@@ -113,7 +114,8 @@ pub(crate) async fn throughput(connection: Connection) -> Outcome<Vec<f64>> {
     Ok(rates)
 }
 
-/// Starts `size` peers, calls each once, and stops them. Returns the seconds of each of the three steps.
+/// Starts `size` peers, calls each once, and stops them. Returns the seconds of each of the three
+/// steps.
 pub(crate) async fn fleet(size: usize) -> Outcome<[f64; 3]> {
     let begun = Instant::now();
     let mut starts = JoinSet::new();
@@ -147,7 +149,8 @@ pub(crate) async fn fleet(size: usize) -> Outcome<[f64; 3]> {
     ])
 }
 
-/// Returns the resident memory of a peer in bytes, a second after a small call and `large` calls of 1 MiB.
+/// Returns the resident memory of a peer in bytes, a second after a small call and `large` calls of
+/// 1 MiB.
 #[expect(
     clippy::disallowed_methods,
     reason = "the idle time is what is measured"

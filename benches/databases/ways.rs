@@ -1,4 +1,5 @@
-//! Times the tests of each library under nextest. pgtemp needs PostgreSQL's programs in `PATH`, and `sudo` under root.
+//! Times the tests of each library under nextest. pgtemp needs PostgreSQL's programs in `PATH`, and
+//! `sudo` under root.
 
 use std::process::Command;
 use std::time::Instant;

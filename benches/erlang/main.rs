@@ -1,4 +1,5 @@
-//! Measures nodes of Rust as peers of Erlang beside Erlang's own, and nodes of Erlang as peers of Rust.
+//! Measures nodes of Rust as peers of Erlang beside Erlang's own, and nodes of Erlang as peers of
+//! Rust.
 //!
 //! `cargo bench --bench erlang --features erlang` needs `erlang-base`.
 #![expect(clippy::print_stdout, reason = "a bench is read on a terminal")]

@@ -16,7 +16,8 @@ pub(crate) struct Took {
     pub(crate) without_stops: f64,
 }
 
-/// Runs the loop in its own process: `times` rounds of `nodes` nodes, each of which waits for `wait` milliseconds.
+/// Runs the loop in its own process: `times` rounds of `nodes` nodes, each of which waits for
+/// `wait` milliseconds.
 pub(crate) fn boots_and_bodies(nodes: u32, times: u32, wait: u64) -> Outcome<Took> {
     let (with_stops, said) = Run::role(&Role::Bare { nodes, times, wait })?.output()?;
     Ok(Took {

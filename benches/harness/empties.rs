@@ -1,4 +1,5 @@
-//! A thousand empty tests of each kind. This file is a test target with the stock harness, and a module of the bench.
+//! A thousand empty tests of each kind. This file is a test target with the stock harness, and a
+//! module of the bench.
 #![allow(missing_docs, dead_code, clippy::unused_async, reason = "tests")]
 
 /// The number of tests of each kind.

@@ -1,9 +1,11 @@
-//! Measures what `peer::main!()` costs. Compares an empty test with libtest's, and tests with nodes with a bare loop
-//! that starts and stops the same peers. Also measures how well tests with several nodes fill the slots.
+//! Measures what `peer::main!()` costs. Compares an empty test with libtest's, and tests with nodes
+//! with a bare loop that starts and stops the same peers. Also measures how well tests with several
+//! nodes fill the slots.
 //!
-//! `cargo bench --bench harness` prints lines `name value unit ratio-to-floor` and, at the end, which marks are met.
-//! `PEER_BENCH=empty,nodes` runs some parts: any of `empty`, `nodes` and `slots`. Each measured run is a process of its
-//! own, compared runs take turns, and values are medians.
+//! `cargo bench --bench harness` prints lines `name value unit ratio-to-floor` and, at the end,
+//! which marks are met. `PEER_BENCH=empty,nodes` runs some parts: any of `empty`, `nodes` and
+//! `slots`. Each measured run is a process of its own, compared runs take turns, and values are
+//! medians.
 #![expect(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -124,7 +126,8 @@ fn empty(table: &mut Table) -> Outcome {
     Ok(())
 }
 
-/// Runs a hundred tests that only start nodes, one at a time, and subtracts the time of a process without such tests.
+/// Runs a hundred tests that only start nodes, one at a time, and subtracts the time of a process
+/// without such tests.
 fn nodes(table: &mut Table) -> Outcome {
     for (nodes, name) in [(1, "1_node"), (4, "4_nodes")] {
         let (mut bare, mut tests) = (Vec::new(), Vec::new());
@@ -153,8 +156,8 @@ fn nodes(table: &mut Table) -> Outcome {
     Ok(())
 }
 
-/// Runs forty tests of four nodes on eight slots; each node waits. Measures the whole run, and the time that the slots
-/// would need for boots and bodies alone.
+/// Runs forty tests of four nodes on eight slots; each node waits. Measures the whole run, and the
+/// time that the slots would need for boots and bodies alone.
 fn slots(table: &mut Table) -> Outcome {
     let (mut ideal, mut tests, mut memory) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..3 {

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-/// Returns the resident memory of a process and its descendants, in MB. A process that ends concurrently has none.
+/// Returns the resident memory of a process and its descendants, in MB. A process that ends
+/// concurrently has none.
 pub(crate) fn of_all_below(pid: u32) -> f64 {
     let process = Path::new("/proc").join(pid.to_string());
     let status = std::fs::read_to_string(process.join("status")).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Runs and times processes: this executable in another role, and the test target with the stock harness.
+//! Runs and times processes: this executable in another role, and the test target with the stock
+//! harness.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -121,7 +122,8 @@ impl Run {
     }
 }
 
-/// Builds the target with the stock harness in the profile of this bench, and returns the path of its executable.
+/// Builds the target with the stock harness in the profile of this bench, and returns the path of
+/// its executable.
 pub(crate) fn libtest() -> Outcome<PathBuf> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let mut command = Command::new(cargo);

@@ -9,7 +9,8 @@ use crate::Outcome;
 
 /// The number of empty tests with one node, and also of those with four.
 pub(crate) const TESTS: u32 = 100;
-/// The number of tests with four nodes that wait `WAIT` milliseconds in each node, on `SLOTS` slots.
+/// The number of tests with four nodes that wait `WAIT` milliseconds in each node, on `SLOTS`
+/// slots.
 pub(crate) const BUSY: u32 = 40;
 pub(crate) const WAIT: u64 = 50;
 pub(crate) const SLOTS: u32 = 8;

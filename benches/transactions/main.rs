@@ -1,8 +1,9 @@
 //! Times the transaction checker, and compares its verdicts with known ones:
 //! `cargo bench --profile dev --features faults --bench transactions -- [DIRECTORY..]`.
 //!
-//! Each directory has a `verdicts.tsv` with a header. Its column `file` names a list-append history of Jepsen, as EDN or
-//! JSON. The columns `read_committed`, `snapshot`, `serializable` and `strict` have `valid`, or the name of an anomaly.
+//! Each directory has a `verdicts.tsv` with a header. Its column `file` names a list-append history
+//! of Jepsen, as EDN or JSON. The columns `read_committed`, `snapshot`, `serializable` and `strict`
+//! have `valid`, or the name of an anomaly.
 #![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 mod jepsen;
@@ -105,8 +106,8 @@ fn compare(directory: &Path) -> Result {
     }
 }
 
-/// Returns the history of a store that executes each transaction when it replies. Unless `is_valid`, one transaction in
-/// the middle gets an empty list for its first read.
+/// Returns the history of a store that executes each transaction when it replies. Unless
+/// `is_valid`, one transaction in the middle gets an empty list for its first read.
 fn simulated(count: usize, is_valid: bool) -> History<Lists> {
     let (history, mut store, mut open) = (
         History::<Lists>::new(),

@@ -1,5 +1,5 @@
-//! The build script of every crate that has one: the others are symbolic links to this file. It selects the back end
-//! of `src/os`, and the features that work with it.
+//! The build script of every crate that has one: the others are symbolic links to this file. It
+//! selects the back end of `src/os`, and the features that work with it.
 
 use std::env;
 
@@ -13,7 +13,8 @@ fn main() {
         && !is(PORTABLE, "1");
     let is_x86 = is("CARGO_CFG_TARGET_ARCH", "x86_64");
     let can_unwind = is_x86 || is("CARGO_CFG_TARGET_ARCH", "aarch64");
-    // Cargo also sets this variable for the tests of the package, so only the crate that reads it gets it.
+    // Cargo also sets this variable for the tests of the package, so only the crate that reads it
+    // gets it.
     if is("CARGO_PKG_NAME", "peer-runtime") {
         println!(
             "cargo::rustc-env=PEER_PLATFORM={}",

@@ -1,8 +1,8 @@
-//! A real cluster under test: four processes run the gossip library `chitchat`. They notice a partition, its
-//! healing, and a killed member.
+//! A real cluster under test: four processes run the gossip library `chitchat`. They notice a
+//! partition, its healing, and a killed member.
 //!
-//! Run it with `cargo run --example gossip`. `examples/gossip/test.rs` does the same as a test. `examples/gossip/node.rs` has
-//! the functions that run inside the processes.
+//! Run it with `cargo run --example gossip`. `examples/gossip/test.rs` does the same as a test.
+//! `examples/gossip/node.rs` has the functions that run inside the processes.
 #![expect(clippy::print_stdout, reason = "an example is read on a terminal")]
 
 use std::path::Path;
@@ -89,7 +89,8 @@ async fn split_and_heal(net: &Net, nodes: &[Peer], screen: &mut Screen) -> peer:
     Ok(())
 }
 
-/// Calls all nodes at the same time. Returns which members each one sees, and after how long it answered.
+/// Calls all nodes at the same time. Returns which members each one sees, and after how long it
+/// answered.
 async fn on_all(
     nodes: &[Peer],
     call: impl Fn(&Peer) -> peer::Call<Vec<String>>,

@@ -1,4 +1,5 @@
-//! A member of the cluster, which runs inside each peer. `chitchat` neither knows nor needs this crate.
+//! A member of the cluster, which runs inside each peer. `chitchat` neither knows nor needs this
+//! crate.
 
 use std::net::SocketAddr;
 use std::sync::OnceLock;
@@ -52,13 +53,15 @@ pub(crate) async fn join_at(
     }
 }
 
-/// Waits until this member sees exactly `count` live ones, itself included, and returns their names.
+/// Waits until this member sees exactly `count` live ones, itself included, and returns their
+/// names.
 #[remote]
 pub(crate) async fn live_members(count: usize) -> Vec<String> {
     wait_until(|live| live.len() == count).await
 }
 
-/// Waits until this member has declared the member `name` dead, and returns the live ones that are left.
+/// Waits until this member has declared the member `name` dead, and returns the live ones that are
+/// left.
 #[remote]
 pub(crate) async fn declared_dead(name: String) -> Vec<String> {
     wait_until(|live| !live.contains(&name)).await

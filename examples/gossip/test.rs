@@ -1,4 +1,5 @@
-//! A real cluster under test: four nodes run the gossip library `chitchat`, one is killed, the others declare it dead.
+//! A real cluster under test: four nodes run the gossip library `chitchat`, one is killed, the
+//! others declare it dead.
 //!
 //! `examples/gossip/main.rs` is the same with a view.
 

@@ -1,7 +1,8 @@
-//! Finds a missing `fsync` in the store of `examples/raft`: `cargo run --example nemesis --features faults`
+//! Finds a missing `fsync` in the store of `examples/raft`:
+//! `cargo run --example nemesis --features faults`
 //!
-//! This program runs the test in `test.rs`, and expects it to fail. With the argument `serve`, it is the store.
-//! The test finds the store through the variable `STORE`.
+//! This program runs the test in `test.rs`, and expects it to fail. With the argument `serve`, it
+//! is the store. The test finds the store through the variable `STORE`.
 #![expect(clippy::print_stdout, reason = "an example is read on a terminal")]
 
 use std::process::Command;

@@ -1,4 +1,5 @@
-//! Checks that SQLite recovers from a power loss at each of its syncs. Needs the feature `faults` and `sqlite3`.
+//! Checks that SQLite recovers from a power loss at each of its syncs. Needs the feature `faults`
+//! and `sqlite3`.
 
 use peer::exploration::{Acks, CrashState, Exploration};
 use peer::prelude::*;

@@ -1,6 +1,7 @@
 //! Checks that etcd is linearizable during kills, pauses, partitions and power losses.
 //!
-//! Needs the feature `faults`, `etcd`, `base64`, `serde_json`, and `tokio` with the features `net` and `io-util`.
+//! Needs the feature `faults`, `etcd`, `base64`, `serde_json`, and `tokio` with the features `net`
+//! and `io-util`.
 
 use std::io;
 

@@ -14,7 +14,8 @@ impl Server {
         let port = free_port().expect("a port is free"); // instead of a fixed port
         let mut command = Command::new("redis-server");
         command.args(["--port", &port.to_string()]);
-        // Instead of `command.spawn()` and a sleep: `ct_peer!` starts the server, and waits until it is ready.
+        // Instead of `command.spawn()` and a sleep: `ct_peer!` starts the server, and waits until
+        // it is ready.
         let options = StartOptions::from(command)
             .own_dir(true)
             .ready(Ready::Tcp(port));

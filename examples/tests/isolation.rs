@@ -27,8 +27,8 @@ async fn has_snapshot_isolation() -> peer::Result {
     history.check().await
 }
 
-/// Runs the steps in one transaction, and returns one list for each read. `sql` starts a process for each call, so your own
-/// client library is much faster.
+/// Runs the steps in one transaction, and returns one list for each read. `sql` starts a process
+/// for each call, so your own client library is much faster.
 async fn execute(db: &Database, steps: &[Step]) -> Result<Vec<Vec<u64>>, RequestError> {
     let statement = |step: &Step| match step {
         Step::Read(key) => {

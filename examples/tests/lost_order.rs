@@ -1,4 +1,5 @@
-//! Cuts the power of PostgreSQL after a service has confirmed an order. Needs the features `servers` and `faults`.
+//! Cuts the power of PostgreSQL after a service has confirmed an order. Needs the features
+//! `servers` and `faults`.
 
 use peer::prelude::*;
 use peer::servers::{Server, postgres};

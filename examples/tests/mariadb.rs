@@ -1,5 +1,5 @@
-//! A helper that gives each caller a fresh database, on one MariaDB server for the whole run. Needs MariaDB's server
-//! and client.
+//! A helper that gives each caller a fresh database, on one MariaDB server for the whole run. Needs
+//! MariaDB's server and client.
 
 use peer::prelude::*;
 

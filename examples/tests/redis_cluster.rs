@@ -1,4 +1,5 @@
-//! Starts a cluster of unmodified servers, each with its own ports and directory. Needs `redis-server` and `redis-cli`.
+//! Starts a cluster of unmodified servers, each with its own ports and directory. Needs
+//! `redis-server` and `redis-cli`.
 
 use peer::prelude::*;
 

@@ -1,4 +1,5 @@
-//! Redlock grants one lock twice if a clock jumps. Needs the feature `faults`, `redis-server` 7 and `redis-cli`.
+//! Redlock grants one lock twice if a clock jumps. Needs the feature `faults`, `redis-server` 7 and
+//! `redis-cli`.
 
 use std::process::Command;
 

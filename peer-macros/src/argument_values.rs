@@ -1,5 +1,5 @@
-//! Converts attribute arguments to the fields of a test's or group's entry in its link-time table. An argument has the
-//! same meaning in every attribute.
+//! Converts attribute arguments to the fields of a test's or group's entry in its link-time table.
+//! An argument has the same meaning in every attribute.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use crate::arguments::{Argument, Arguments};
 use crate::errors::Errors;
 use crate::{path, start_option};
 
-/// The maximum number of nodes in an argument. A larger number is assumed to be a typo. `StartOptions` has no such
-/// limit.
+/// The maximum number of nodes in an argument. A larger number is assumed to be a typo.
+/// `StartOptions` has no such limit.
 const MOST_NODES: u32 = 1000;
 
 /// Arguments that repeat a test or a group.
@@ -44,7 +44,8 @@ pub(crate) const START_OPTIONS: [&str; 13] = [
     "user = \"postgres\"",
 ];
 
-/// Generates an initializer for each field that the arguments set. All other fields keep their default.
+/// Generates an initializer for each field that the arguments set. All other fields keep their
+/// default.
 pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     let repeats: Vec<&Ident> = arguments
         .0
@@ -67,7 +68,8 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
         .filter_map(|argument| field(argument, arguments, errors))
         .collect();
     let (mut common, mut of_member) = (TokenStream::new(), TokenStream::new());
-    // A node with a `peer_down` option would ignore the test's `crashes` setting, so pass `crashes` to the node, too.
+    // A node with a `peer_down` option would ignore the test's `crashes` setting, so pass `crashes`
+    // to the node, too.
     let has_peer_down = options.iter().any(|option| option.name == "peer_down");
     for option in options.into_iter().chain(
         others
@@ -171,7 +173,8 @@ fn repeat(name: &str, argument: &Argument, errors: &mut Errors) -> Option<TokenS
     Some(quote!(repeat: #private::Repeat { rounds: #rounds, until: #until },))
 }
 
-/// Generates the fields for `versions(..)`. Without a `nodes` argument, the test gets one node for each version.
+/// Generates the fields for `versions(..)`. Without a `nodes` argument, the test gets one node for
+/// each version.
 fn versions(
     argument: &Argument,
     nodes: Option<&Argument>,
@@ -312,7 +315,8 @@ fn number(
     number.map(|number| quote!(#number))
 }
 
-/// Returns the index of the argument's string value in `allowed`, or reports an error if the value is not listed.
+/// Returns the index of the argument's string value in `allowed`, or reports an error if the value
+/// is not listed.
 fn one_of<const N: usize>(
     argument: &Argument,
     allowed: [&str; N],
@@ -348,8 +352,8 @@ fn timetrap(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
     }
 }
 
-/// Parses a time limit. A plain number is in seconds, and `"off"` is `Duration::MAX`. Environment variables accept the
-/// same values.
+/// Parses a time limit. A plain number is in seconds, and `"off"` is `Duration::MAX`. Environment
+/// variables accept the same values.
 fn duration(text: &str) -> Option<Duration> {
     // Convert to lower case, because `humantime` reads an upper-case `M` as months.
     let text = text.trim().to_lowercase();

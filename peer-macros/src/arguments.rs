@@ -5,7 +5,8 @@ use quote::{ToTokens, quote};
 
 use crate::errors::Errors;
 
-/// One parsed argument of an attribute. Its name has been checked: it is known to the attribute, and occurs only once.
+/// One parsed argument of an attribute. Its name has been checked: it is known to the attribute,
+/// and occurs only once.
 pub(crate) struct Argument {
     pub(crate) name: Ident,
     pub(crate) value: TokenStream,
@@ -16,8 +17,9 @@ pub(crate) struct Argument {
 pub(crate) struct Arguments(pub(crate) Vec<Argument>);
 
 impl Arguments {
-    /// Splits and checks the arguments of `attribute`. `known` holds one example for each accepted argument. A one-word
-    /// example denotes a flag, and square brackets mark an optional part, as in `shuffle[ = 42]`.
+    /// Splits and checks the arguments of `attribute`. `known` holds one example for each accepted
+    /// argument. A one-word example denotes a flag, and square brackets mark an optional part, as
+    /// in `shuffle[ = 42]`.
     pub(crate) fn read(
         attribute: &str,
         input: TokenStream,

@@ -11,13 +11,13 @@ use crate::path;
 /// The attributes of a test, sorted by where the generated code puts them.
 #[derive(Default)]
 pub(crate) struct Attributes {
-    /// Attributes for the generated `#[test]` function, which the default test harness runs: documentation, `ignore`,
-    /// `should_panic` and lint levels.
+    /// Attributes for the generated `#[test]` function, which the default test harness runs:
+    /// documentation, `ignore`, `should_panic` and lint levels.
     pub(crate) test: Vec<TokenStream>,
     /// The `cfg` attributes, which go on all generated items.
     pub(crate) cfg: Vec<TokenStream>,
-    /// Attributes for the function that contains the test body: lint levels, and every attribute without special
-    /// handling.
+    /// Attributes for the function that contains the test body: lint levels, and every attribute
+    /// without special handling.
     pub(crate) body: Vec<TokenStream>,
     /// The expression for the `ignore` field of the test's table entry.
     pub(crate) ignore: TokenStream,
@@ -42,8 +42,8 @@ impl Attributes {
         sorted
     }
 
-    /// Adds an attribute. `condition` comes from the enclosing `cfg_attr`, if any, and `whole` is the attribute as the
-    /// user wrote it.
+    /// Adds an attribute. `condition` comes from the enclosing `cfg_attr`, if any, and `whole` is
+    /// the attribute as the user wrote it.
     fn add(
         &mut self,
         meta: &Meta,
@@ -80,8 +80,8 @@ impl Attributes {
                 self.may_panic = true;
                 self.test.push(written);
             }
-            // Lint levels go on both the `#[test]` function and the function with the test body. `#[expect]` does not,
-            // because its lint might fire in only one of the two.
+            // Lint levels go on both the `#[test]` function and the function with the test body.
+            // `#[expect]` does not, because its lint might fire in only one of the two.
             Some("allow" | "warn" | "deny") => {
                 self.test.push(written.clone());
                 self.body.push(written);
@@ -114,15 +114,15 @@ impl Attributes {
                     self.add(part, Some(&condition), whole, errors);
                 }
             }
-            // Leave a malformed `cfg_attr` on the function with the test body, so that the compiler reports the
-            // mistake.
+            // Leave a malformed `cfg_attr` on the function with the test body, so that the compiler
+            // reports the mistake.
             Err(_) => self.body.push(quote!(#whole)),
         }
     }
 }
 
-/// Generates an expression that evaluates to `yes` if the `cfg` predicate `condition` holds or is absent. Otherwise it
-/// evaluates to `before`, the value that the earlier attributes have produced.
+/// Generates an expression that evaluates to `yes` if the `cfg` predicate `condition` holds or is
+/// absent. Otherwise it evaluates to `before`, the value that the earlier attributes have produced.
 fn under(condition: Option<&TokenStream>, yes: &TokenStream, before: &TokenStream) -> TokenStream {
     match condition {
         Some(condition) => quote!(if ::core::cfg!(#condition) { #yes } else { #before }),
@@ -130,8 +130,8 @@ fn under(condition: Option<&TokenStream>, yes: &TokenStream, before: &TokenStrea
     }
 }
 
-/// Returns the reason of an `#[ignore]`, or an empty string if it gives no reason. Returns `None` if the attribute is
-/// malformed.
+/// Returns the reason of an `#[ignore]`, or an empty string if it gives no reason. Returns `None`
+/// if the attribute is malformed.
 fn ignore_reason(meta: &Meta) -> Option<String> {
     match meta {
         Meta::Path(_) => Some(String::new()),
@@ -140,7 +140,8 @@ fn ignore_reason(meta: &Meta) -> Option<String> {
     }
 }
 
-/// Generates the `ShouldPanic` value for a `#[should_panic]`. Returns `None` if the attribute is malformed.
+/// Generates the `ShouldPanic` value for a `#[should_panic]`. Returns `None` if the attribute is
+/// malformed.
 fn expected_panic(meta: &Meta) -> Option<TokenStream> {
     let private = path::private();
     let expected = match meta {

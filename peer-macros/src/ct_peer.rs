@@ -1,5 +1,5 @@
-//! The macros `ct_peer!` and `ct_peer_name!`. The first starts a peer that is named after the enclosing function. The
-//! second only returns such a name.
+//! The macros `ct_peer!` and `ct_peer_name!`. The first starts a peer that is named after the
+//! enclosing function. The second only returns such a name.
 
 use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
@@ -58,8 +58,8 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     block(&face, &errors, &start)
 }
 
-/// Splits input of the form `options, release` into its two parts. Input of any other form is returned whole, as the
-/// options.
+/// Splits input of the form `options, release` into its two parts. Input of any other form is
+/// returned whole, as the options.
 fn split_release(input: TokenStream) -> (TokenStream, TokenStream) {
     let parser = |input: ParseStream<'_>| {
         let options = match input.peek(syn::token::Brace) || input.peek2(Token![,]) {
@@ -96,8 +96,9 @@ fn here() -> TokenStream {
     })
 }
 
-/// Wraps `expression` in a block that imports the `__private` module and emits a compile error for each of `errors`.
-/// The expression is kept even if there are errors, so that the compiler reports no follow-up errors.
+/// Wraps `expression` in a block that imports the `__private` module and emits a compile error for
+/// each of `errors`. The expression is kept even if there are errors, so that the compiler reports
+/// no follow-up errors.
 fn block(face: &TokenStream, errors: &Errors, expression: &TokenStream) -> TokenStream {
     let import = path::import(face);
     quote!({ #import #errors #expression })
@@ -114,7 +115,8 @@ fn begins_with_key(input: &TokenStream) -> bool {
     matches!(sign.as_char(), ':' | '=') && !is_path
 }
 
-/// If the input is a single token group, returns its delimiter and content. A trailing comma is allowed.
+/// If the input is a single token group, returns its delimiter and content. A trailing comma is
+/// allowed.
 fn only_group(input: &TokenStream) -> Option<(Delimiter, TokenStream)> {
     let tokens: Vec<TokenTree> = input.clone().into_iter().collect();
     match &tokens[..] {
@@ -146,7 +148,8 @@ fn only_expression(usage: &str, input: TokenStream, errors: &mut Errors) -> Opti
     parser.parse2(input).map_err(|error| errors.add(error)).ok()
 }
 
-/// Turns `key: value, ..` into the calls `.key(value)`. The compiler reports an unknown key as a missing method.
+/// Turns `key: value, ..` into the calls `.key(value)`. The compiler reports an unknown key as a
+/// missing method.
 fn calls(input: TokenStream, errors: &mut Errors) -> TokenStream {
     let parser = |input: ParseStream<'_>| {
         let (mut calls, mut seen) = (TokenStream::new(), Vec::new());

@@ -5,12 +5,14 @@ use std::fmt::Display;
 use proc_macro2::TokenStream;
 use quote::ToTokens;
 
-/// The errors found in a macro's input. Converting the list to tokens emits one compile error for each.
+/// The errors found in a macro's input. Converting the list to tokens emits one compile error for
+/// each.
 #[derive(Default)]
 pub(crate) struct Errors(Vec<syn::Error>);
 
 impl Errors {
-    /// Adds an error that points to `tokens`. The message should tell the user what to write instead.
+    /// Adds an error that points to `tokens`. The message should tell the user what to write
+    /// instead.
     pub(crate) fn at(&mut self, tokens: impl ToTokens, message: impl Display) {
         self.0.push(syn::Error::new_spanned(tokens, message));
     }

@@ -99,8 +99,9 @@ impl Function {
         self.signature.ident.unraw().to_string()
     }
 
-    /// Returns the function's name for use in generated code. The identifier has the hygiene of the macro call site,
-    /// but keeps its source location, so that compile errors point to the function.
+    /// Returns the function's name for use in generated code. The identifier has the hygiene of the
+    /// macro call site, but keeps its source location, so that compile errors point to the
+    /// function.
     pub(crate) fn callee(&self) -> Ident {
         let mut name = self.signature.ident.clone();
         name.set_span(name.span().resolved_at(Span::call_site()));
@@ -125,7 +126,8 @@ impl Function {
             })
     }
 
-    /// Returns the name of each parameter, or an empty string for a parameter whose pattern is not an identifier.
+    /// Returns the name of each parameter, or an empty string for a parameter whose pattern is not
+    /// an identifier.
     pub(crate) fn parameter_names(&self) -> impl Iterator<Item = String> {
         self.parameters().map(|parameter| match &*parameter.pat {
             Pat::Ident(pattern) => pattern.ident.to_string(),
@@ -140,8 +142,8 @@ impl Function {
             .filter(|attribute| attribute.path().is_ident("cfg"))
     }
 
-    /// Rejects features that a registered function cannot have: `self`, generics, `unsafe`, an ABI, and `cfg` on
-    /// parameters.
+    /// Rejects features that a registered function cannot have: `self`, generics, `unsafe`, an ABI,
+    /// and `cfg` on parameters.
     pub(crate) fn check(&self, errors: &mut Errors) {
         let signature = &self.signature;
         if let Safety::Unsafe(word) = &signature.safety {
@@ -193,9 +195,9 @@ impl Function {
         }
     }
 
-    /// Generates the parts of a test's or hook's table entry that depend on the function's parameters. `role` is an
-    /// expression of type `Role`. `outcome` is the path of the function that converts the result. `future` is the type
-    /// that `__run` returns.
+    /// Generates the parts of a test's or hook's table entry that depend on the function's
+    /// parameters. `role` is an expression of type `Role`. `outcome` is the path of the function
+    /// that converts the result. `future` is the type that `__run` returns.
     ///
     /// Parameters and the return type keep their spans, so that compile errors point to them.
     pub(crate) fn registered(
@@ -224,8 +226,8 @@ impl Function {
         Registered {
             checks: quote!(#(#checks)*),
             requires: quote!(&[#(#inputs),*]),
-            // The compiler builds one `__run` function for every test. To keep compile times low, `__run` creates only
-            // a single future.
+            // The compiler builds one `__run` function for every test. To keep compile times low,
+            // `__run` creates only a single future.
             run: quote! {
                 fn __run(_inputs: &#private::Inputs) -> #private::#future<'_> {
                     #private::run(::std::boxed::Box::new(#call), #outcome)
@@ -244,8 +246,8 @@ pub(crate) struct Registered {
     pub(crate) run: TokenStream,
 }
 
-/// Returns the spans of the first and the last token. Both spans keep their source location, but get the hygiene of the
-/// macro call site, so that lints treat the code as generated.
+/// Returns the spans of the first and the last token. Both spans keep their source location, but
+/// get the hygiene of the macro call site, so that lints treat the code as generated.
 pub(crate) fn ends(tokens: &impl ToTokens) -> (Span, Span) {
     let mut spans = tokens
         .to_token_stream()

@@ -1,4 +1,5 @@
-//! The hook attributes. Each one emits the unchanged function and an entry for it in the hook table.
+//! The hook attributes. Each one emits the unchanged function and an entry for it in the hook
+//! table.
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{quote, quote_spanned};
@@ -8,7 +9,8 @@ use crate::errors::Errors;
 use crate::function::{Function, ends};
 use crate::path;
 
-/// Expands the hook attribute named `attribute`. `moment` names the `Moment` variant that says when the hook runs.
+/// Expands the hook attribute named `attribute`. `moment` names the `Moment` variant that says when
+/// the hook runs.
 pub(crate) fn expand(
     attribute: &str,
     moment: &str,
@@ -49,8 +51,9 @@ const OF_GROUPS: [(&str, &str); 4] = [
     ("end_per_testcase", "EndPerTestcase"),
 ];
 
-/// Generates hook entries for the functions of a group that count as hooks because of their name, without a hook
-/// attribute. Such a function is async, has the name of a hook, and has none of this library's attributes.
+/// Generates hook entries for the functions of a group that count as hooks because of their name,
+/// without a hook attribute. Such a function is async, has the name of a hook, and has none of this
+/// library's attributes.
 pub(crate) fn by_name(
     module: TokenStream,
     import: &TokenStream,
@@ -66,8 +69,8 @@ pub(crate) fn by_name(
         function.signature.asyncness.is_some() && !ours.any(|name| function.has_attribute(name))
     };
     let mut entries = TokenStream::new();
-    // An explicit attribute takes precedence. For example, if a function has `#[init_per_group]`, then another function
-    // that is named `init_per_group` is an ordinary function, not a hook.
+    // An explicit attribute takes precedence. For example, if a function has `#[init_per_group]`,
+    // then another function that is named `init_per_group` is an ordinary function, not a hook.
     for (name, moment) in OF_GROUPS
         .iter()
         .filter(|(name, _)| !functions.iter().any(|other| other.has_attribute(name)))

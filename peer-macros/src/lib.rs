@@ -1,8 +1,10 @@
-//! The macros of the `peer` crate. Read their public documentation in `peer`, which re-exports them.
+//! The macros of the `peer` crate. Read their public documentation in `peer`, which re-exports
+//! them.
 //!
-//! On valid input, a macro emits the item, one entry in a link-time table, and one call into `peer::__private`. On
-//! invalid input, it emits the unchanged item and all errors, each pointing to the offending token. The generated code
-//! contains types and constants that make the compiler do the remaining checks.
+//! On valid input, a macro emits the item, one entry in a link-time table, and one call into
+//! `peer::__private`. On invalid input, it emits the unchanged item and all errors, each pointing
+//! to the offending token. The generated code contains types and constants that make the compiler
+//! do the remaining checks.
 
 mod argument_values;
 mod arguments;
@@ -143,7 +145,8 @@ pub fn __suite(arguments: TokenStream) -> TokenStream {
     peer_group::expand_suite(arguments.into()).into()
 }
 
-/// Replaces `#[remote]` on Windows, where no test calls the function. It only silences the dead-code warning.
+/// Replaces `#[remote]` on Windows, where no test calls the function. It only silences the
+/// dead-code warning.
 #[doc(hidden)]
 #[proc_macro_attribute]
 pub fn __inert_remote(_: TokenStream, item: TokenStream) -> TokenStream {

@@ -1,5 +1,5 @@
-//! The paths in generated code. Only this file contains the path of `peer::__private`, the hidden module that generated
-//! code calls.
+//! The paths in generated code. Only this file contains the path of `peer::__private`, the hidden
+//! module that generated code calls.
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{quote, quote_spanned};
@@ -8,22 +8,24 @@ use syn::{LitStr, Path};
 use crate::arguments::Arguments;
 use crate::errors::Errors;
 
-/// An example of the `crate` argument. It gives the path of the `peer` crate in a package that does not depend on that
-/// crate directly.
+/// An example of the `crate` argument. It gives the path of the `peer` crate in a package that does
+/// not depend on that crate directly.
 pub(crate) const CRATE: &str = "crate = \"mylib::peer\"";
 
-/// Returns the alias under which generated code refers to `peer::__private`. The generated code must also contain the
-/// `use` item from [`import`].
+/// Returns the alias under which generated code refers to `peer::__private`. The generated code
+/// must also contain the `use` item from [`import`].
 pub(crate) fn private() -> TokenStream {
     private_at(Span::call_site())
 }
 
-/// Returns the name of the private module of `peer`, with a span that makes compile errors point to `span`.
+/// Returns the name of the private module of `peer`, with a span that makes compile errors point to
+/// `span`.
 pub(crate) fn private_at(span: Span) -> TokenStream {
     quote_spanned!(span=> __peer)
 }
 
-/// Generates the `use` item for the private module of `peer`. `face` is the path of the `peer` crate.
+/// Generates the `use` item for the private module of `peer`. `face` is the path of the `peer`
+/// crate.
 pub(crate) fn import(face: &TokenStream) -> TokenStream {
     let (module, name) = (private_of(face), private());
     quote!(use #module as #name;)
@@ -34,14 +36,14 @@ pub(crate) fn private_of(face: &TokenStream) -> TokenStream {
     quote!(#face::__private)
 }
 
-/// Returns the path of the `peer` crate in the package being compiled. This is the `crate` argument if one is given.
-/// Otherwise it is the name of the dependency, which the package may have renamed.
+/// Returns the path of the `peer` crate in the package being compiled. This is the `crate` argument
+/// if one is given. Otherwise it is the name of the dependency, which the package may have renamed.
 pub(crate) fn face(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     path_of("peer", arguments, errors)
 }
 
-/// Like [`face`], but returns the path of `package`. That is the crate through which the user reached the macro: `peer`
-/// or `peer-node`.
+/// Like [`face`], but returns the path of `package`. That is the crate through which the user
+/// reached the macro: `peer` or `peer-node`.
 pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     let library = package.replace('-', "_");
     if let Some(argument) = arguments.get("crate") {
@@ -55,8 +57,8 @@ pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors)
     }
     let rustc: Vec<String> = std::env::args().collect();
     let name = dependency(&rustc, &library).unwrap_or_else(|| {
-        // Report the error only under rustc. Editors also expand macros, in processes that have no `--extern`
-        // arguments.
+        // Report the error only under rustc. Editors also expand macros, in processes that have no
+        // `--extern` arguments.
         if rustc.iter().any(|argument| argument == "--extern") && arguments.get("crate").is_none() {
             errors.add(syn::Error::new(
                 Span::call_site(),
@@ -72,14 +74,15 @@ pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors)
     quote!(::#name)
 }
 
-/// Splits the input into the leading `$crate` token, which the wrapper macro in `peer` adds, and the user's input.
+/// Splits the input into the leading `$crate` token, which the wrapper macro in `peer` adds, and
+/// the user's input.
 pub(crate) fn split_face(input: TokenStream) -> (TokenStream, TokenStream) {
     let mut input = input.into_iter();
     (input.next().into_iter().collect(), input.collect())
 }
 
-/// Finds the name under which the package being compiled imports `library`. The name is taken from a rustc argument
-/// such as `--extern cluster=/target/debug/deps/libpeer-1f.rmeta`.
+/// Finds the name under which the package being compiled imports `library`. The name is taken from
+/// a rustc argument such as `--extern cluster=/target/debug/deps/libpeer-1f.rmeta`.
 fn dependency<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
     let externs = rustc.iter().filter_map(|argument| argument.split_once('='));
     let mut names = externs.filter_map(|(name, file)| {
@@ -94,8 +97,8 @@ fn dependency<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
     names.next()
 }
 
-/// Generates the `SourceLocation` of `span`. The generated `line!` and `column!` calls are given that span, so they
-/// report its position.
+/// Generates the `SourceLocation` of `span`. The generated `line!` and `column!` calls are given
+/// that span, so they report its position.
 pub(crate) fn place_of(span: Span) -> TokenStream {
     let private = private_at(span);
     let (line, column) = written_at(span);
@@ -109,8 +112,8 @@ pub(crate) fn place_of(span: Span) -> TokenStream {
     }
 }
 
-/// Returns the line and column where the token is written. For a token that a macro generated, this is inside the macro
-/// definition.
+/// Returns the line and column where the token is written. For a token that a macro generated, this
+/// is inside the macro definition.
 fn written_at(span: Span) -> (u32, u32) {
     if !proc_macro::is_available() {
         // The `proc_macro` API is not available in unit tests.
@@ -120,8 +123,9 @@ fn written_at(span: Span) -> (u32, u32) {
     (number(span.unwrap().line()), number(span.unwrap().column()))
 }
 
-/// Generates `#[cfg(test)]` for items that only tests need. Generates nothing under `--cfg trybuild`, because the cases
-/// in `tests/ui` need these items but are not compiled as tests.
+/// Generates `#[cfg(test)]` for items that only tests need. Generates nothing under
+/// `--cfg trybuild`, because the cases in `tests/ui` need these items but are not compiled as
+/// tests.
 pub(crate) fn in_tests() -> TokenStream {
     let is_case = std::env::args().any(|argument| argument == "trybuild");
     if is_case {

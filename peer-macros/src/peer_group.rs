@@ -1,5 +1,5 @@
-//! Expands `#[peer_group]` and the arguments of `peer::main!`. Both generate an entry in the table of groups. The entry
-//! for `peer::main!` applies to the whole test target.
+//! Expands `#[peer_group]` and the arguments of `peer::main!`. Both generate an entry in the table
+//! of groups. The entry for `peer::main!` applies to the whole test target.
 
 use proc_macro2::{Group, Ident, TokenStream};
 use quote::quote;
@@ -72,7 +72,8 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-/// Parses a module into three parts: the tokens before its name, its name, and its unparsed content.
+/// Parses a module into three parts: the tokens before its name, its name, and its unparsed
+/// content.
 fn module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
     let attributes = input.call(Attribute::parse_outer)?;
     let visibility: Visibility = input.parse()?;

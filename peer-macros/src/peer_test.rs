@@ -1,8 +1,8 @@
-//! Expands `#[peer_test]`. It generates a `#[test]` function for the default test harness, and an entry in the table of
-//! tests that `peer::main!` runs.
+//! Expands `#[peer_test]`. It generates a `#[test]` function for the default test harness, and an
+//! entry in the table of tests that `peer::main!` runs.
 //!
-//! With `harness = false`, cargo passes `--cfg test` but not `--test`, so the compiler drops the `#[test]` function and
-//! keeps the table entry.
+//! With `harness = false`, cargo passes `--cfg test` but not `--test`, so the compiler drops the
+//! `#[test]` function and keeps the table entry.
 
 use proc_macro2::{Span, TokenStream};
 use quote::{quote, quote_spanned};
@@ -70,7 +70,8 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
     if errors.is_empty() {
         return test(&function, &sorted, &arguments, &fields, &face);
     }
-    // Remove the test-only attributes, which would cause further compile errors on a plain function.
+    // Remove the test-only attributes, which would cause further compile errors on a plain
+    // function.
     function
         .attributes
         .retain(|attribute| !needs_a_test(attribute));
@@ -146,8 +147,8 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
     }
 }
 
-/// Whether the attribute generates several test cases from the function, as `#[rstest]` does. Such an attribute must
-/// expand before `#[peer_test]`, which is then applied to each case.
+/// Whether the attribute generates several test cases from the function, as `#[rstest]` does. Such
+/// an attribute must expand before `#[peer_test]`, which is then applied to each case.
 fn makes_cases(attribute: &Attribute) -> bool {
     matches!(&*name_of(attribute), "rstest" | "test_case" | "test_matrix")
 }
@@ -167,8 +168,8 @@ fn name_of(attribute: &Attribute) -> String {
         .unwrap_or_default()
 }
 
-/// Whether another macro generated the function. The check searches the function body for `helper`, an identifier that
-/// occurs in the code that the other macro generates.
+/// Whether another macro generated the function. The check searches the function body for `helper`,
+/// an identifier that occurs in the code that the other macro generates.
 fn was_written_by(function: &Function, helper: &str) -> bool {
     function.body.to_string().contains(helper)
 }
@@ -259,7 +260,8 @@ fn test(
             quote!(Here),
         )
     };
-    // Use the span of the return type, so that the compile error for an invalid return type points to it.
+    // Use the span of the return type, so that the compile error for an invalid return type points
+    // to it.
     let result = function
         .result()
         .map_or_else(Span::call_site, |result| ends(result).0);

@@ -9,11 +9,12 @@ use crate::errors::Errors;
 use crate::function::Function;
 use crate::path;
 
-/// The maximum number of arguments: the length of the longest tuple for which both serde and std implement their
-/// traits.
+/// The maximum number of arguments: the length of the longest tuple for which both serde and std
+/// implement their traits.
 const MOST_ARGUMENTS: usize = 12;
 
-/// Expands `#[remote]`. `package` is the crate through which the user reached the macro: `peer` or `peer-node`.
+/// Expands `#[remote]`. `package` is the crate through which the user reached the macro: `peer` or
+/// `peer-node`.
 pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let arguments = Arguments::read(
@@ -37,8 +38,8 @@ pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -
     }
 }
 
-/// Rejects argument and result types that would otherwise cause a confusing compile error. Other invalid types are left
-/// to the compiler, which reports that they lack serde's traits.
+/// Rejects argument and result types that would otherwise cause a confusing compile error. Other
+/// invalid types are left to the compiler, which reports that they lack serde's traits.
 fn check(function: &Function, errors: &mut Errors) {
     function.check(errors);
     if let Some(parameter) = function.parameters().nth(MOST_ARGUMENTS) {
@@ -84,8 +85,8 @@ fn check_type(ty: TokenStream, errors: &mut Errors) {
     }
 }
 
-/// Generates the function's entry in the table of remote functions. A node looks it up by type name, or by module and
-/// name.
+/// Generates the function's entry in the table of remote functions. A node looks it up by type
+/// name, or by module and name.
 fn entry(function: &Function, arguments: &Arguments, import: &TokenStream) -> TokenStream {
     let private = path::private();
     let conditions = function.conditions();
@@ -143,8 +144,8 @@ fn signature(function: &Function) -> String {
         .replace("  ", " ")
 }
 
-/// Generates code that requires serde's traits for the argument and result types, so that the compiler reports each
-/// invalid type at the function's definition.
+/// Generates code that requires serde's traits for the argument and result types, so that the
+/// compiler reports each invalid type at the function's definition.
 fn assertions(function: &Function) -> TokenStream {
     let arguments = function.parameters().map(|parameter| {
         let (ty, private) = (&parameter.ty, path::private_at(parameter.ty.span()));
@@ -165,8 +166,9 @@ fn tuple_of_arguments(function: &Function) -> TokenStream {
     tuple.into_token_stream()
 }
 
-/// Generates the `_` placeholder for the function's type in a list of generic arguments. The placeholder gets the span
-/// of the return type, because only an invalid return type can cause an error there.
+/// Generates the `_` placeholder for the function's type in a list of generic arguments. The
+/// placeholder gets the span of the return type, because only an invalid return type can cause an
+/// error there.
 fn inferred_function(function: &Function) -> TokenStream {
     let span = function
         .result()

@@ -1,5 +1,5 @@
-//! `#[shared]`. The unchanged body moves into an inner function, which only the host calls. The outer function keeps the
-//! signature, and asks the host for the result.
+//! `#[shared]`. The unchanged body moves into an inner function, which only the host calls. The
+//! outer function keeps the signature, and asks the host for the result.
 
 use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote, quote_spanned};

@@ -21,8 +21,8 @@ pub(crate) fn call(key: &Ident, value: &Expr) -> TokenStream {
     quote_spanned!(key.span()=> .#key(#value))
 }
 
-/// Generates a statement that sets an option for one node. The statement applies the user's closure to the generated
-/// variable `__member`, and stores the result in `__options`.
+/// Generates a statement that sets an option for one node. The statement applies the user's closure
+/// to the generated variable `__member`, and stores the result in `__options`.
 pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors) -> TokenStream {
     if closure.inputs.len() != 1 {
         errors.at(
@@ -30,9 +30,9 @@ pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors
             format!("the closure receives one `&Member`: write `{key} = |node| ..`"),
         );
     }
-    // Inline the closure's body instead of calling the closure. This allows the elements of an `args` list in the body
-    // to have different types. Also, a `?` in the body then returns from the generated code, so that the error fails
-    // the start of the node.
+    // Inline the closure's body instead of calling the closure. This allows the elements of an
+    // `args` list in the body to have different types. Also, a `?` in the body then returns from
+    // the generated code, so that the error fails the start of the node.
     let (before, value) = match &*closure.body {
         body @ Expr::Block(block) => match &block.block.stmts[..] {
             [before @ .., Stmt::Expr(last, None)] => (before, last),
@@ -55,8 +55,8 @@ pub(crate) fn arguments<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -
     })
 }
 
-/// Converts a string value such as `peer_down = "crash"` to the enum variant that it names. Returns `None` for other
-/// values.
+/// Converts a string value such as `peer_down = "crash"` to the enum variant that it names. Returns
+/// `None` for other values.
 fn variant(key: &Ident, value: &Lit) -> Option<TokenStream> {
     let private = path::private();
     let Lit::Str(text) = value else { return None };

@@ -1,4 +1,5 @@
-//! The public types that work in both the origin and a node: mailboxes, barriers, and their encodings.
+//! The public types that work in both the origin and a node: mailboxes, barriers, and their
+//! encodings.
 
 pub mod barrier;
 pub mod block_on;

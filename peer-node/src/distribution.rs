@@ -1,11 +1,11 @@
 //! Erlang distribution: makes this process a node of an Erlang cluster.
 //!
-//! The node is hidden: Erlang nodes connect to it only on request, and `global` ignores it. The threads in `readers`
-//! read the connections, and all other I/O runs on the I/O thread. The modules `encoded`, `control`, `functions`,
-//! `gen_server`, `handshake` and `table` do no I/O.
+//! The node is hidden: Erlang nodes connect to it only on request, and `global` ignores it. The
+//! threads in `readers` read the connections, and all other I/O runs on the I/O thread. The modules
+//! `encoded`, `control`, `functions`, `gen_server`, `handshake` and `table` do no I/O.
 //!
-//! This is a module and not a crate, because it returns this crate's `Error`, runs on the I/O thread, and serves the
-//! node's remote functions.
+//! This is a module and not a crate, because it returns this crate's `Error`, runs on the I/O
+//! thread, and serves the node's remote functions.
 
 mod built_in;
 mod call;

@@ -41,7 +41,8 @@ pub fn has_not_entered() -> bool {
     boot::PREPARED.lock().is_some()
 }
 
-/// Sends a postcard value of this library to a Rust origin. It uses a mailbox, so an older origin just ignores it.
+/// Sends a postcard value of this library to a Rust origin. It uses a mailbox, so an older origin
+/// just ignores it.
 pub fn tell_origin(mailbox: &str, payload: Vec<u8>) {
     if let Some(node) = runtime::get().filter(|node| node.erlang.is_none()) {
         let to = Target::Name(mailbox.to_owned());
@@ -64,13 +65,15 @@ pub fn report_lost(text: &str) {
     }
 }
 
-/// If an origin started this process as a node, activates the node and reports it as started. Otherwise does nothing.
+/// If an origin started this process as a node, activates the node and reports it as started.
+/// Otherwise does nothing.
 ///
-/// Call this function in the first line of main, in an executable that is started with the option `exec`. Main
-/// continues to run concurrently with the node. When main returns, the process ends. Dropping the result does nothing.
+/// Call this function in the first line of main, in an executable that is started with the option
+/// `exec`. Main continues to run concurrently with the node. When main returns, the process ends.
+/// Dropping the result does nothing.
 ///
-/// The node counts as started before the server listens. So either use [`enter_booting`], or give the server the start
-/// option `ready`, such as `Ready::Tcp(port)`.
+/// The node counts as started before the server listens. So either use [`enter_booting`], or give
+/// the server the start option `ready`, such as `Ready::Tcp(port)`.
 ///
 /// ```
 /// let _node = peer::node::enter(); // this process is not a node: nothing happens
@@ -82,8 +85,8 @@ pub fn enter() -> Node {
     node
 }
 
-/// Makes this process a node as [`enter`] does, but does not report it as started. Call [`Node::started`] once the
-/// server is listening. Until then, calls to the node fail.
+/// Makes this process a node as [`enter`] does, but does not report it as started. Call
+/// [`Node::started`] once the server is listening. Until then, calls to the node fail.
 ///
 /// ```no_run
 /// # struct Arguments { port: u16 }
@@ -111,7 +114,8 @@ pub fn enter_booting() -> Node {
     Node { _private: () }
 }
 
-/// The value that [`enter`] returns, whether or not this process is a node. Dropping it does nothing.
+/// The value that [`enter`] returns, whether or not this process is a node. Dropping it does
+/// nothing.
 ///
 /// ```
 /// let node: peer::node::Node = peer::node::enter_booting();
@@ -124,14 +128,15 @@ pub struct Node {
 }
 
 impl Node {
-    /// Reports to the origin that this node has started. Only the first call has an effect. In a process that is not a
-    /// node, this method does nothing.
+    /// Reports to the origin that this node has started. Only the first call has an effect. In a
+    /// process that is not a node, this method does nothing.
     ///
-    /// A test may stop the node right after this call. So set up the shutdown first: register stop hooks, call
-    /// [`stopping`] or install a SIGTERM handler.
+    /// A test may stop the node right after this call. So set up the shutdown first: register stop
+    /// hooks, call [`stopping`] or install a SIGTERM handler.
     ///
-    /// `main` may also set up the shutdown after this call, if it does so within 500 ms. `Shutdown::Graceful` waits for
-    /// the setup until 500 ms after the main thread first blocks, which can happen at any time after this call.
+    /// `main` may also set up the shutdown after this call, if it does so within 500 ms.
+    /// `Shutdown::Graceful` waits for the setup until 500 ms after the main thread first blocks,
+    /// which can happen at any time after this call.
     pub fn started(&self) {
         if let Some(node) = runtime::get() {
             node.started();
@@ -160,11 +165,11 @@ pub fn name() -> String {
     name::own()
 }
 
-/// The IP address at which the test and other nodes reach this process. In the origin, `Peer::ip` returns the same
-/// address.
+/// The IP address at which the test and other nodes reach this process. In the origin, `Peer::ip`
+/// returns the same address.
 ///
-/// The address is the value of `PEER_IP`, or 127.0.0.1 by default. The origin sets that variable for peers on other
-/// hosts.
+/// The address is the value of `PEER_IP`, or 127.0.0.1 by default. The origin sets that variable
+/// for peers on other hosts.
 ///
 /// ```
 /// assert!(peer::node::ip().is_loopback());
@@ -183,8 +188,8 @@ pub fn addr(port: u16) -> SocketAddr {
     SocketAddr::new(ip(), port)
 }
 
-/// Returns exactly the arguments that the origin passed in the start option `args`. Returns an empty list in a process
-/// that is not a node.
+/// Returns exactly the arguments that the origin passed in the start option `args`. Returns an
+/// empty list in a process that is not a node.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -254,8 +259,8 @@ impl Origin {
             .unwrap_or_default()
     }
 
-    /// Sends `message` to a mailbox in the origin. The mailbox belongs to the scope that owns this node. If the message
-    /// is lost, the test gets a warning of the kind `lost`.
+    /// Sends `message` to a mailbox in the origin. The mailbox belongs to the scope that owns this
+    /// node. If the message is lost, the test gets a warning of the kind `lost`.
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         let Some(node) = runtime::get() else { return };
         let Destination { target, build } = to.into().0;

@@ -1,4 +1,5 @@
-//! The traffic with a running peer: `send` writes calls, messages and input, and `connection` reads replies and output.
+//! The traffic with a running peer: `send` writes calls, messages and input, and `connection` reads
+//! replies and output.
 //!
 //! It may use `state`, and the subjects before that one in `lib.rs`.
 //! It neither starts nor stops a peer.

@@ -1,5 +1,6 @@
-//! Peers that are Erlang nodes. They use the same control process and call mechanism as other peers. This subject adds
-//! their command line, their connection, the start of applications, and the formatting of exceptions.
+//! Peers that are Erlang nodes. They use the same control process and call mechanism as other
+//! peers. This subject adds their command line, their connection, the start of applications, and
+//! the formatting of exceptions.
 //!
 //! It may use `calls`, and the subjects before that one in `lib.rs`.
 //! Without the feature `erlang`, `none.rs` stands in for it.

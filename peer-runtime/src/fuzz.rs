@@ -1,9 +1,10 @@
-//! Fuzz targets: one function per decoder, each accepting arbitrary bytes. The fuzzers in `fuzz/` call them. The unit
-//! tests also call them, with a limited number of inputs.
+//! Fuzz targets: one function per decoder, each accepting arbitrary bytes. The fuzzers in `fuzz/`
+//! call them. The unit tests also call them, with a limited number of inputs.
 //!
-//! Each function checks the invariants of its decoder, and panics if an invariant is violated. It returns whether the
-//! decoder accepted anything, so that the tests can detect a stale corpus. The first bytes of an input choose the
-//! limits and how the remaining bytes are split into reads. This module is not compiled into users' builds.
+//! Each function checks the invariants of its decoder, and panics if an invariant is violated. It
+//! returns whether the decoder accepted anything, so that the tests can detect a stale corpus. The
+//! first bytes of an input choose the limits and how the remaining bytes are split into reads. This
+//! module is not compiled into users' builds.
 
 pub mod cargo;
 pub mod console;
@@ -35,8 +36,9 @@ pub use terms::terms;
 /// A fuzz target. It accepts arbitrary bytes, and returns whether the decoder accepted anything.
 pub type Target = fn(&[u8]) -> bool;
 
-/// The fuzz targets by name, one for each decoder that reads bytes from another process. A new target needs an entry
-/// here, a binary in `fuzz/`, and seeds in `fuzz/seeds.rs`. The tests report any missing part.
+/// The fuzz targets by name, one for each decoder that reads bytes from another process. A new
+/// target needs an entry here, a binary in `fuzz/`, and seeds in `fuzz/seeds.rs`. The tests report
+/// any missing part.
 pub const TARGETS: &[(&str, Target)] = &[
     ("cargo", cargo),
     ("console", console),

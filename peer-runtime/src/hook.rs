@@ -1,7 +1,7 @@
 //! Connects this crate to `peer-node`, whose hook runs before `main`.
 //!
-//! `peer-harness` in turn registers in a link-time table of this module. So this crate has no feature for the harness
-//! or for `junit`, and enabling them does not rebuild it.
+//! `peer-harness` in turn registers in a link-time table of this module. So this crate has no
+//! feature for the harness or for `junit`, and enabling them does not rebuild it.
 
 use std::ffi::OsString;
 use std::sync::Arc;
@@ -43,8 +43,8 @@ impl Extension for Runtime {
         #[cfg(any(hosts, feature = "erlang"))]
         crate::process::proxy_shell::serve_if_asked(args);
         faults::linked().inspect(|faults| faults.before_main(args));
-        // Exit handlers run in reverse order of registration. So these two run after all others: first `leave_all`,
-        // then `end_keeper`.
+        // Exit handlers run in reverse order of registration. So these two run after all others:
+        // first `leave_all`, then `end_keeper`.
         os::at_exit(client::end_keeper);
         os::at_exit(hosts::leave_all);
         PEER_HARNESS.iter().any(|harness| (harness.before_main)())
@@ -85,7 +85,8 @@ impl Extension for Runtime {
         scope::undelivered(problem);
     }
 
-    /// Unlike the standard library, this reads only the debug information that the captured frames need.
+    /// Unlike the standard library, this reads only the debug information that the captured frames
+    /// need.
     fn capture_stack(&self) -> CapturedStack {
         let stack = peer_inspect::OwnStack::take();
         Box::new(move || stack.trace())

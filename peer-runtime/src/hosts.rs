@@ -1,9 +1,9 @@
-//! Runs processes on other hosts. The origin uses `ssh` or another launcher to start a relay on the host. The relay is
-//! a copy of this executable, with its own keeper. A single connection carries the I/O of all processes on that host.
-//! This requires the feature `hosts`.
+//! Runs processes on other hosts. The origin uses `ssh` or another launcher to start a relay on the
+//! host. The relay is a copy of this executable, with its own keeper. A single connection carries
+//! the I/O of all processes on that host. This requires the feature `hosts`.
 //!
-//! In the origin, local pipes represent a process on another host. So the control task and the reader of the connection
-//! treat it like a local process.
+//! In the origin, local pipes represent a process on another host. So the control task and the
+//! reader of the connection treat it like a local process.
 //!
 //! It may use `resources`, `options`, `process` and `link`. It cannot see the `state` of a peer.
 

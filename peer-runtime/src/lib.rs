@@ -1,10 +1,10 @@
 //! Implementation detail of the `peer` crate: the origin, its peers and their scopes.
 //!
-//! Use this crate only through the `peer` crate, because this crate's interface changes without notice. Its modules
-//! are public for `peer-harness` and `peer-faults`.
+//! Use this crate only through the `peer` crate, because this crate's interface changes without
+//! notice. Its modules are public for `peer-harness` and `peer-faults`.
 //!
-//! The modules from `resources` to `scope` are the subjects. Each may use `util`, `os`, and those earlier subjects that
-//! its documentation names.
+//! The modules from `resources` to `scope` are the subjects. Each may use `util`, `os`, and those
+//! earlier subjects that its documentation names.
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod util;
@@ -67,7 +67,8 @@ pub mod private {
 
 /// The modules that `peer` exports under a name which this crate uses otherwise.
 pub mod public {
-    /// Erlang support: represent Erlang terms, start Erlang nodes as peers, and join this process to an Erlang cluster.
+    /// Erlang support: represent Erlang terms, start Erlang nodes as peers, and join this process
+    /// to an Erlang cluster.
     ///
     /// Needs the feature `erlang`.
     ///
@@ -87,8 +88,9 @@ pub mod public {
     ///
     /// # Distribution as the control connection
     ///
-    /// With `Connection::Distribution`, an Erlang or Rust node joins a cluster that all tests of the process share. The
-    /// node ends when its connection to the test ends. The nodes can call each other:
+    /// With `Connection::Distribution`, an Erlang or Rust node joins a cluster that all tests of
+    /// the process share. The node ends when its connection to the test ends. The nodes can call
+    /// each other:
     ///
     /// ```no_run
     /// use peer::erlang::Erlang;
@@ -112,12 +114,13 @@ pub mod public {
     ///
     /// - As an argument, the name of a node is an atom: `Atom::new(ledger.node())`.
     /// - A Rust node with another connection is in no cluster, so `erpc` fails with `noconnection`.
-    /// - In a Rust node, [`own_node`](crate::public::erlang::own_node) reaches the other nodes. Your own server needs the feature
-    ///   `erlang` of `peer-node` for this connection.
+    /// - In a Rust node, [`own_node`](crate::public::erlang::own_node) reaches the other nodes.
+    ///   Your own server needs the feature `erlang` of `peer-node` for this connection.
     /// - A node that a signal kills can lose its last messages, but not its output.
-    /// - An Erlang node that is disconnected on request, or that finds its origin silent, exits with status 0.
-    /// - If the peer also has `.cluster(&node)`, a pause as long as the `ticktime` of that node ends the peer with
-    ///   `Reason::Silent`.
+    /// - An Erlang node that is disconnected on request, or that finds its origin silent, exits
+    ///   with status 0.
+    /// - If the peer also has `.cluster(&node)`, a pause as long as the `ticktime` of that node
+    ///   ends the peer with `Reason::Silent`.
     #[cfg(feature = "erlang")]
     pub mod erlang {
         pub use peer_node::erlang::*;
@@ -127,8 +130,8 @@ pub mod public {
     }
 }
 
-/// Functions for code that runs in a node. They turn the process into a node, reach the origin, and stop the node
-/// gracefully.
+/// Functions for code that runs in a node. They turn the process into a node, reach the origin, and
+/// stop the node gracefully.
 ///
 /// ```
 /// // The main of a server that can run as a node. Here it does not.

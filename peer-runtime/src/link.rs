@@ -1,5 +1,5 @@
-//! The origin's end of a control connection: the handshake, the queue of outgoing frames, and the calls in flight. It
-//! runs on the I/O thread.
+//! The origin's end of a control connection: the handshake, the queue of outgoing frames, and the
+//! calls in flight. It runs on the I/O thread.
 //!
 //! It may use `options`. The messages belong to `peer-node`, and `calls` acts on them.
 

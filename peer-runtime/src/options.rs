@@ -1,5 +1,5 @@
-//! What a user can ask of a start: the options, their value types and their validation. Options that also exist in OTP
-//! keep their OTP names.
+//! What a user can ask of a start: the options, their value types and their validation. Options
+//! that also exist in OTP keep their OTP names.
 //!
 //! It uses no other subject, and starts nothing.
 
@@ -42,20 +42,22 @@ pub(crate) use ready::{Check, HttpRequest, ReadyCondition, Server, abstract_name
 pub use values::NamedPorts;
 pub use values::{Connection, Crashes, EnvValue, Exec, Input, PeerDown, Shutdown, Signal};
 
-/// The callback of the option `post_process_args`. It receives all arguments after the executable, and returns the
-/// arguments to use.
+/// The callback of the option `post_process_args`. It receives all arguments after the executable,
+/// and returns the arguments to use.
 pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync>;
 
-/// The options for starting a peer. Each option has a default, and a setter method of the same name.
+/// The options for starting a peer. Each option has a default, and a setter method of the same
+/// name.
 ///
-/// Each setter is also a key of `ct_peer!({ key: value })`, which is the usual way to set options. Build a
-/// `StartOptions` value to reuse options, to compute them, or to start from a `std::process::Command`, and pass it as
-/// `ct_peer!(options)`.
+/// Each setter is also a key of `ct_peer!({ key: value })`, which is the usual way to set options.
+/// Build a `StartOptions` value to reuse options, to compute them, or to start from a
+/// `std::process::Command`, and pass it as `ct_peer!(options)`.
 ///
-/// Mirrors OTP's `start_options()`, with two differences: the default control connection is standard I/O, and a peer
-/// always has a name, by default a [random one](crate::random_name).
+/// Mirrors OTP's `start_options()`, with two differences: the default control connection is
+/// standard I/O, and a peer always has a name, by default a [random one](crate::random_name).
 ///
-/// The options are validated before anything is spawned. If an option is invalid, the start fails with `is_bad_option`.
+/// The options are validated before anything is spawned. If an option is invalid, the start fails
+/// with `is_bad_option`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -70,12 +72,13 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 /// ```
 ///
 /// # What a peer inherits
-/// A peer inherits the environment, the working directory, the umask and the soft limit of open files of its origin, as
-/// they are when the peer starts. It inherits the other resource limits and the priority that the origin had when it
-/// started its first peer; on macOS, that also holds for the umask. To change them for one program, use a wrapper
-/// command such as `prlimit` or `nice`.
+/// A peer inherits the environment, the working directory, the umask and the soft limit of open
+/// files of its origin, as they are when the peer starts. It inherits the other resource limits and
+/// the priority that the origin had when it started its first peer; on macOS, that also holds for
+/// the umask. To change them for one program, use a wrapper command such as `prlimit` or `nice`.
 ///
-/// A peer inherits no open files. It has no terminal, unless [`detached`](Self::detached) is `false`.
+/// A peer inherits no open files. It has no terminal, unless [`detached`](Self::detached) is
+/// `false`.
 #[derive(Clone, Default)]
 #[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {
@@ -89,8 +92,8 @@ pub struct StartOptions {
     #[doc(hidden)]
     pub ports: NamedPorts,
     pub(crate) on: Option<Host>,
-    /// The peer's endpoint in a test network. `None` means that the option is not set. `Some(None)` keeps the peer
-    /// outside the network of its scope.
+    /// The peer's endpoint in a test network. `None` means that the option is not set. `Some(None)`
+    /// keeps the peer outside the network of its scope.
     #[doc(hidden)]
     pub network: Option<Option<Endpoint>>,
     pub(crate) exec: Option<Exec>,
@@ -102,10 +105,11 @@ pub struct StartOptions {
     pub(crate) connection: Connection,
     pub(crate) args: Vec<OsString>,
     pub(crate) env: Vec<(OsString, EnvValue)>,
-    /// Whether the peer inherits no environment variables. Only the conversion from a `Command` sets this.
+    /// Whether the peer inherits no environment variables. Only the conversion from a `Command`
+    /// sets this.
     pub(crate) clears_env: bool,
-    /// A setting that peers do not support, found in the `Command` from which these options were converted. Such a
-    /// setting makes the start fail.
+    /// A setting that peers do not support, found in the `Command` from which these options were
+    /// converted. Such a setting makes the start fail.
     pub(crate) unsupported: Option<command::Unsupported>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
@@ -126,8 +130,8 @@ pub struct StartOptions {
     pub(crate) input: Input,
     pub(crate) separate_stderr: bool,
     pub(crate) frame_limit: Option<usize>,
-    /// The names of the boolean options that were explicitly set to `false`. A restart needs this list to tell `false`
-    /// from an omitted option, which keeps its previous value.
+    /// The names of the boolean options that were explicitly set to `false`. A restart needs this
+    /// list to tell `false` from an omitted option, which keeps its previous value.
     pub(crate) turned_off: Vec<&'static str>,
 }
 
@@ -137,22 +141,22 @@ impl StartOptions {
         Self::default()
     }
 
-    /// Sets the name of the node, the part before `@`: 1 to 255 bytes, without `@`, white space and control characters.
-    /// Default: a random name. OTP's `name`.
+    /// Sets the name of the node, the part before `@`: 1 to 255 bytes, without `@`, white space and
+    /// control characters. Default: a random name. OTP's `name`.
     ///
-    /// The start fails with `is_name_in_use` if another node on the same host has the name. Nodes on two hosts may have
-    /// [the same name](Host#the-same-name-on-two-hosts).
+    /// The start fails with `is_name_in_use` if another node on the same host has the name. Nodes
+    /// on two hosts may have [the same name](Host#the-same-name-on-two-hosts).
     ///
-    /// A name from `ct_peer!` consists of the module, the function, a counter and the process id, as in
-    /// `cluster-elects_a_leader-1-4711`. Such names are predictable, so another user of the machine can take one first.
-    /// The start then fails, and no data is lost or read.
+    /// A name from `ct_peer!` consists of the module, the function, a counter and the process id,
+    /// as in `cluster-elects_a_leader-1-4711`. Such names are predictable, so another user of the
+    /// machine can take one first. The start then fails, and no data is lost or read.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
         self
     }
 
-    /// Sets whether the host part of the node's name includes the domain. Default: `true` if the option `host` contains
-    /// a domain. OTP's `longnames`.
+    /// Sets whether the host part of the node's name includes the domain. Default: `true` if the
+    /// option `host` contains a domain. OTP's `longnames`.
     pub fn longnames(mut self, longnames: bool) -> Self {
         self.longnames = Some(longnames);
         self
@@ -160,36 +164,38 @@ impl StartOptions {
 
     /// Sets the part of the node name after `@`. Default: the name of this machine. OTP's `host`.
     ///
-    /// The value only names the node; it does not choose the machine on which the node runs. If you set `host` but not
-    /// `name`, the part before `@` is the same as in the origin's name.
+    /// The value only names the node; it does not choose the machine on which the node runs. If you
+    /// set `host` but not `name`, the part before `@` is the same as in the origin's name.
     pub fn host(mut self, host: impl Into<String>) -> Self {
         self.host = Some(host.into());
         self
     }
 
-    /// Sets what happens when the peer goes down by itself. Default: [`PeerDown::Stop`]. OTP's `peer_down`.
+    /// Sets what happens when the peer goes down by itself. Default: [`PeerDown::Stop`]. OTP's
+    /// `peer_down`.
     ///
     /// To expect a crash, leave this option unset and await [`Peer::gone`](crate::Peer::gone).
     ///
-    /// By default, a test fails if a linked peer crashed and the test did not notice. Setting `peer_down` to any value,
-    /// even `Stop`, replaces that check for this peer: with `Stop` or `Continue`, such a crash is only a warning. To
-    /// keep the check, also set [`crashes`](Self::crashes).
+    /// By default, a test fails if a linked peer crashed and the test did not notice. Setting
+    /// `peer_down` to any value, even `Stop`, replaces that check for this peer: with `Stop` or
+    /// `Continue`, such a crash is only a warning. To keep the check, also set
+    /// [`crashes`](Self::crashes).
     pub fn peer_down(mut self, peer_down: PeerDown) -> Self {
         self.peer_down = Some(peer_down);
         self
     }
 
-    /// Sets what happens if this linked peer crashes and the test passes without noticing. Default: the test's
-    /// `crashes` argument. OTP has no such option. To expect one particular crash, await
+    /// Sets what happens if this linked peer crashes and the test passes without noticing. Default:
+    /// the test's `crashes` argument. OTP has no such option. To expect one particular crash, await
     /// [`Peer::gone`](crate::Peer::gone) instead.
     pub fn crashes(mut self, crashes: Crashes) -> Self {
         self.crashes = Some(crashes);
         self
     }
 
-    /// Gives names to the peer's ports, so that the test can look them up with [`Peer::port`](crate::Peer::port). This
-    /// option does not tell the peer about the ports: pass them in its arguments or its environment. Default: none. OTP
-    /// has no such option.
+    /// Gives names to the peer's ports, so that the test can look them up with
+    /// [`Peer::port`](crate::Peer::port). This option does not tell the peer about the ports: pass
+    /// them in its arguments or its environment. Default: none. OTP has no such option.
     pub fn ports<N: Into<String>>(mut self, ports: impl IntoIterator<Item = (N, u16)>) -> Self {
         self.ports = NamedPorts(
             ports
@@ -200,11 +206,12 @@ impl StartOptions {
         self
     }
 
-    /// Starts the peer on another host: over `ssh`, in a container, or in a batch job. Default: this machine, or a host
-    /// listed in the environment variable `PEER_PLACEMENT`. The closest option in OTP is `exec`.
+    /// Starts the peer on another host: over `ssh`, in a container, or in a batch job. Default:
+    /// this machine, or a host listed in the environment variable `PEER_PLACEMENT`. The closest
+    /// option in OTP is `exec`.
     ///
-    /// Needs the feature `hosts`. The start fails with `is_boot_failed` if the feature is disabled, or if the host
-    /// cannot be reached.
+    /// Needs the feature `hosts`. The start fails with `is_boot_failed` if the feature is disabled,
+    /// or if the host cannot be reached.
     ///
     /// See [`Host`] for an example.
     pub fn on(mut self, host: Host) -> Self {
@@ -212,8 +219,9 @@ impl StartOptions {
         self
     }
 
-    /// Starts the peer at this endpoint of a test network. `None` starts it outside any test network. Default: a new
-    /// endpoint, if the peer's scope has a network. Needs the feature `faults`. OTP has no such option.
+    /// Starts the peer at this endpoint of a test network. `None` starts it outside any test
+    /// network. Default: a new endpoint, if the peer's scope has a network. Needs the feature
+    /// `faults`. OTP has no such option.
     ///
     /// See [`Endpoint`] for an example.
     pub fn network(mut self, endpoint: impl Into<Option<Endpoint>>) -> Self {
@@ -221,14 +229,16 @@ impl StartOptions {
         self
     }
 
-    /// Starts another executable as the node, instead of the origin's own executable. Pass a path, a name in `PATH`, or
-    /// a pair of a program and its leading arguments, such as `("ssh", ["host", "mydb"])`. OTP's `exec`.
+    /// Starts another executable as the node, instead of the origin's own executable. Pass a path,
+    /// a name in `PATH`, or a pair of a program and its leading arguments, such as
+    /// `("ssh", ["host", "mydb"])`. OTP's `exec`.
     ///
-    /// The executable's `main` must call [`node::enter`](crate::node::enter). The rest of `main` then runs concurrently
-    /// with the node. A test executable is an exception: its `main` never runs in a node, even if a wrapper command
-    /// such as `("env", ["-i", path])` starts it.
+    /// The executable's `main` must call [`node::enter`](crate::node::enter). The rest of `main`
+    /// then runs concurrently with the node. A test executable is an exception: its `main` never
+    /// runs in a node, even if a wrapper command such as `("env", ["-i", path])` starts it.
     ///
-    /// The start fails with `is_boot_failed` if the executable cannot run or does not become a node:
+    /// The start fails with `is_boot_failed` if the executable cannot run or does not become a
+    /// node:
     ///
     /// | the server | the start fails |
     /// |---|---|
@@ -237,7 +247,8 @@ impl StartOptions {
     /// | does not contain `peer-node` | at once if it refuses the argument `--peer-node`, otherwise after 1 s |
     /// | never calls `started()` | after the time that [`wait_boot`](Self::wait_boot) sets |
     ///
-    /// A script or a wrapper command may start a node later, so the limit of 1 s does not apply to it.
+    /// A script or a wrapper command may start a node later, so the limit of 1 s does not apply to
+    /// it.
     ///
     /// To run a Rust node on another host, prefer [`on`](Self::on) to a prefix such as `ssh`.
     ///
@@ -261,22 +272,25 @@ impl StartOptions {
     /// ```
     ///
     /// # Servers with an older `peer`
-    /// A server may be built with an older `peer` than its test. If that is revision 3ac98b1, `exec` must name the
-    /// executable, as the program or as an argument of a wrapper command, and the file must exist on this machine.
+    /// A server may be built with an older `peer` than its test. If that is revision 3ac98b1,
+    /// `exec` must name the executable, as the program or as an argument of a wrapper command, and
+    /// the file must exist on this machine.
     pub fn exec(mut self, exec: impl Into<Exec>) -> Self {
         self.exec = Some(exec.into());
         self
     }
 
-    /// Starts another release of the [`exec`](Self::exec) program, given as a tag, a branch or a commit in this
-    /// package's git repository. The default, `"self"`, is the current version of the program. Mirrors the release
-    /// argument of OTP's `?CT_PEER`.
+    /// Starts another release of the [`exec`](Self::exec) program, given as a tag, a branch or a
+    /// commit in this package's git repository. The default, `"self"`, is the current version of
+    /// the program. Mirrors the release argument of OTP's `?CT_PEER`.
     ///
-    /// For an Erlang node, the value is an OTP release, such as `"27"`. The node runs the first `erl` in `PATH` that
-    /// has this release. If there is none, the start fails with `is_not_available`.
+    /// For an Erlang node, the value is an OTP release, such as `"27"`. The node runs the first
+    /// `erl` in `PATH` that has this release. If there is none, the start fails with
+    /// `is_not_available`.
     ///
-    /// The first start builds the program with cargo, which may take longer than the time limit of a test. Later starts
-    /// find it in the target directory. Call functions of another release with [`apply`](crate::Peer::apply).
+    /// The first start builds the program with cargo, which may take longer than the time limit of
+    /// a test. Later starts find it in the target directory. Call functions of another release with
+    /// [`apply`](crate::Peer::apply).
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -292,35 +306,41 @@ impl StartOptions {
     /// ```
     ///
     /// # The build
-    /// `exec` names a binary of any package in the workspace. The build repeats the `--release` and `--target` of the
-    /// test, and its result is kept in `target/peer-releases`. Reports show the release of each node.
+    /// `exec` names a binary of any package in the workspace. The build repeats the `--release` and
+    /// `--target` of the test, and its result is kept in `target/peer-releases`. Reports show the
+    /// release of each node.
     ///
-    /// Cargo runs in a temporary checkout with submodules, in `~/.cache/peer-releases` or below `XDG_CACHE_HOME`. A
-    /// `path` dependency outside the repository is used as it is at that time: delete `target/peer-releases` to build
-    /// again. A shallow clone may lack the release, so fetch the tags in CI.
+    /// Cargo runs in a temporary checkout with submodules, in `~/.cache/peer-releases` or below
+    /// `XDG_CACHE_HOME`. A `path` dependency outside the repository is used as it is at that time:
+    /// delete `target/peer-releases` to build again. A shallow clone may lack the release, so fetch
+    /// the tags in CI.
     pub fn release(mut self, release: impl Into<String>) -> Self {
         self.release = Some(release.into());
         self
     }
 
-    /// Starts a program that is not a node. Pass a path, a name in `PATH`, or a pair of a program and its leading
-    /// arguments. Like a node, the program is linked to the scope, and has a console, a state and an exit status. It
-    /// has no calls, mailboxes or barriers. A wrapper command must replace itself with the program, as
-    /// `("prlimit", ["--nofile=77", "mydb"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
+    /// Starts a program that is not a node. Pass a path, a name in `PATH`, or a pair of a program
+    /// and its leading arguments. Like a node, the program is linked to the scope, and has a
+    /// console, a state and an exit status. It has no calls, mailboxes or barriers. A wrapper
+    /// command must replace itself with the program, as `("prlimit", ["--nofile=77", "mydb"])` and
+    /// `("sh", ["-c", "exec ..."])` do. OTP has no such option.
     ///
-    /// A name that is not in `PATH` is also looked up in the `sbin` directories, unless the options change `PATH`.
+    /// A name that is not in `PATH` is also looked up in the `sbin` directories, unless the options
+    /// change `PATH`.
     ///
-    /// [`ready`](Self::ready) sets when the program counts as started. [`stop`](crate::Peer::stop) ends the program
-    /// with SIGTERM; see [`Shutdown`].
+    /// [`ready`](Self::ready) sets when the program counts as started. [`stop`](crate::Peer::stop)
+    /// ends the program with SIGTERM; see [`Shutdown`].
     ///
-    /// A program without `ready` is a *tool*, which is meant to exit. Its exit with status 0 is silent. If the test has
-    /// read its output, another exit status is only a [warning](crate::Warning::Exit), unless it comes from a panic, an
-    /// exception or a crash signal. `output`, `all_output`, `next_line`, `wait_for_line` and `end_input` count as
+    /// A program without `ready` is a *tool*, which is meant to exit. Its exit with status 0 is
+    /// silent. If the test has read its output, another exit status is only a
+    /// [warning](crate::Warning::Exit), unless it comes from a panic, an exception or a crash
+    /// signal. `output`, `all_output`, `next_line`, `wait_for_line` and `end_input` count as
     /// reading. To run a tool to its end and get its output, use [`run`](crate::run).
     ///
-    /// The start fails with `is_boot_failed` if the program cannot run or ends before it is ready. It fails with
-    /// `is_bad_option` if you also set an option that applies only to nodes: `exec`, `connection`, `detached` or
-    /// `frame_limit`. If the program's file is still open for writing, the start retries for a second.
+    /// The start fails with `is_boot_failed` if the program cannot run or ends before it is ready.
+    /// It fails with `is_bad_option` if you also set an option that applies only to nodes: `exec`,
+    /// `connection`, `detached` or `frame_limit`. If the program's file is still open for writing,
+    /// the start retries for a second.
     ///
     /// See [`Ready`] for an example.
     pub fn program(mut self, program: impl Into<Exec>) -> Self {
@@ -334,8 +354,8 @@ impl StartOptions {
         self.program(program)
     }
 
-    /// Starts an Erlang or Elixir node instead of a Rust node. Needs the feature `erlang`. In OTP, every peer is an
-    /// Erlang node.
+    /// Starts an Erlang or Elixir node instead of a Rust node. Needs the feature `erlang`. In OTP,
+    /// every peer is an Erlang node.
     ///
     /// See [`Erlang`] for an example.
     #[cfg(feature = "erlang")]
@@ -344,11 +364,11 @@ impl StartOptions {
         self
     }
 
-    /// Sets when a [`program`](Self::program) counts as started. By default, the start returns as soon as the process
-    /// runs, and the program counts as a tool. OTP has no such option.
+    /// Sets when a [`program`](Self::program) counts as started. By default, the start returns as
+    /// soon as the process runs, and the program counts as a tool. OTP has no such option.
     ///
-    /// The option also applies to a node that is started with [`exec`](Self::exec). Such a node must both report that
-    /// it has started and satisfy this condition.
+    /// The option also applies to a node that is started with [`exec`](Self::exec). Such a node
+    /// must both report that it has started and satisfy this condition.
     pub fn ready(mut self, ready: Ready) -> Self {
         self.ready = Some(ready);
         self
@@ -360,9 +380,9 @@ impl StartOptions {
         self
     }
 
-    /// Sets extra command line arguments, which replace those set before, also those of a `Command`. They are passed
-    /// without escaping or quoting: [`node::args`](crate::node::args) returns exactly these. Default: none. OTP's
-    /// `args`.
+    /// Sets extra command line arguments, which replace those set before, also those of a
+    /// `Command`. They are passed without escaping or quoting: [`node::args`](crate::node::args)
+    /// returns exactly these. Default: none. OTP's `args`.
     pub fn args<I: IntoIterator<Item: Into<OsString>>>(mut self, args: I) -> Self {
         self.args = args.into_iter().map(Into::into).collect();
         self
@@ -374,8 +394,9 @@ impl StartOptions {
         self
     }
 
-    /// Edits the arguments that [`args`](Self::args) and [`arg`](Self::arg) have set so far. Use this method to remove
-    /// or replace an argument for [`Peer::restart_with`](crate::Peer::restart_with). OTP has no such function.
+    /// Edits the arguments that [`args`](Self::args) and [`arg`](Self::arg) have set so far. Use
+    /// this method to remove or replace an argument for
+    /// [`Peer::restart_with`](crate::Peer::restart_with). OTP has no such function.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -388,18 +409,20 @@ impl StartOptions {
         self
     }
 
-    /// Sets or removes one environment variable, and keeps those set before. See [`env`](Self::env).
+    /// Sets or removes one environment variable, and keeps those set before. See
+    /// [`env`](Self::env).
     #[doc(alias = "env_remove")]
     pub fn env_var(mut self, name: impl Into<OsString>, value: impl Into<EnvValue>) -> Self {
         self.env.push((name.into(), value.into()));
         self
     }
 
-    /// Sets environment variables, or removes them ([`EnvValue::Remove`], `None`). The peer inherits all others. The
-    /// list replaces the one set before, also that of a `Command`. Default: none. OTP's `env`.
+    /// Sets environment variables, or removes them ([`EnvValue::Remove`], `None`). The peer
+    /// inherits all others. The list replaces the one set before, also that of a `Command`.
+    /// Default: none. OTP's `env`.
     ///
-    /// The start fails with `is_bad_option` if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`: the variables
-    /// would not reach the node.
+    /// The start fails with `is_bad_option` if `exec` is `ssh`, `docker`, `podman`, `kubectl` or
+    /// `srun`: the variables would not reach the node.
     ///
     /// See [`EnvValue`] for an example.
     #[doc(alias = "envs")]
@@ -416,26 +439,29 @@ impl StartOptions {
         self
     }
 
-    /// Sets the working directory of the peer. A relative path is resolved against the origin's working directory when
-    /// the peer starts. The paths in `exec` and `program` stay relative to the origin's directory. Default: the
-    /// origin's directory. OTP has no such option; it is named after
-    /// [`Command::current_dir`](std::process::Command::current_dir).
+    /// Sets the working directory of the peer. A relative path is resolved against the origin's
+    /// working directory when the peer starts. The paths in `exec` and `program` stay relative to
+    /// the origin's directory. Default: the origin's directory. OTP has no such option; it is named
+    /// after [`Command::current_dir`](std::process::Command::current_dir).
     ///
-    /// Like [`env`](Self::env), this option is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
+    /// Like [`env`](Self::env), this option is invalid if `exec` is `ssh`, `docker`, `podman`,
+    /// `kubectl` or `srun`.
     pub fn current_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.current_dir = Some(directory.into());
         self
     }
 
-    /// Gives the peer its own working directory, `<priv_dir>/<name>`, inside the [`priv_dir`](crate::priv_dir) of its
-    /// scope. In the node, `priv_dir` returns this directory. The first start creates the directory, and a
-    /// [`restart`](crate::Peer::restart) keeps its files. The directory is removed or kept together with the scope's
-    /// directory. Default: `false`. OTP has no such option.
+    /// Gives the peer its own working directory, `<priv_dir>/<name>`, inside the
+    /// [`priv_dir`](crate::priv_dir) of its scope. In the node, `priv_dir` returns this directory.
+    /// The first start creates the directory, and a [`restart`](crate::Peer::restart) keeps its
+    /// files. The directory is removed or kept together with the scope's directory. Default:
+    /// `false`. OTP has no such option.
     ///
-    /// A new peer with the [`name`](Self::name) of a stopped peer of the same scope gets that peer's directory, with
-    /// its files.
+    /// A new peer with the [`name`](Self::name) of a stopped peer of the same scope gets that
+    /// peer's directory, with its files.
     ///
-    /// Like [`env`](Self::env), this option is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
+    /// Like [`env`](Self::env), this option is invalid if `exec` is `ssh`, `docker`, `podman`,
+    /// `kubectl` or `srun`.
     #[doc(alias = "tempdir")]
     pub fn own_dir(mut self, own_dir: bool) -> Self {
         self.own_dir = own_dir;
@@ -443,29 +469,32 @@ impl StartOptions {
         self
     }
 
-    /// Gives the peer an empty temporary directory of its own, in the variable `TMPDIR`. Default: `false`. OTP has no
-    /// such option.
+    /// Gives the peer an empty temporary directory of its own, in the variable `TMPDIR`. Default:
+    /// `false`. OTP has no such option.
     ///
-    /// The directory is below the system's temporary directory, and never on a simulated [`disk`](Self::disk). Its path
-    /// has room for a Unix socket. A [`restart`](crate::Peer::restart) keeps its files. It is removed when the scope
-    /// ends, also if the test has failed or was killed. If the origin's keeper is killed too, or the origin is a node,
-    /// it can stay until a later scope uses this option or [`user`](Self::user).
+    /// The directory is below the system's temporary directory, and never on a simulated
+    /// [`disk`](Self::disk). Its path has room for a Unix socket. A
+    /// [`restart`](crate::Peer::restart) keeps its files. It is removed when the scope ends, also
+    /// if the test has failed or was killed. If the origin's keeper is killed too, or the origin is
+    /// a node, it can stay until a later scope uses this option or [`user`](Self::user).
     ///
-    /// The start fails with `is_bad_option` for a peer on another host, and if [`env`](Self::env) sets `TMPDIR`.
+    /// The start fails with `is_bad_option` for a peer on another host, and if [`env`](Self::env)
+    /// sets `TMPDIR`.
     pub fn own_tmp(mut self, own_tmp: bool) -> Self {
         self.own_tmp = own_tmp;
         self.turned_off.extend((!own_tmp).then_some("own_tmp"));
         self
     }
 
-    /// Runs the peer and its [`Ready::Probe`] as the user with this name or number, for a server that refuses to run as
-    /// root. Default: the origin's user. OTP has no such option.
+    /// Runs the peer and its [`Ready::Probe`] as the user with this name or number, for a server
+    /// that refuses to run as root. Default: the origin's user. OTP has no such option.
     ///
-    /// Naming the origin's user needs no root, and changes no group, capability, variable or directory. It is still
-    /// refused for an Erlang node and for a peer on another host.
+    /// Naming the origin's user needs no root, and changes no group, capability, variable or
+    /// directory. It is still refused for an Erlang node and for a peer on another host.
     ///
-    /// The peer has the user's groups and no capabilities. `HOME`, `USER` and `LOGNAME` describe the user, unless
-    /// [`env`](Self::env) sets them. A number without an account is also the peer's group, and sets no variable.
+    /// The peer has the user's groups and no capabilities. `HOME`, `USER` and `LOGNAME` describe
+    /// the user, unless [`env`](Self::env) sets them. A number without an account is also the
+    /// peer's group, and sets no variable.
     ///
     /// ```no_run
     /// # #[tokio::main] async fn main() -> peer::Result {
@@ -474,49 +503,50 @@ impl StartOptions {
     /// ```
     ///
     /// # Files
-    /// The user owns the directory of [`own_tmp`](Self::own_tmp). Each start also gives the user the peer's directory
-    /// with all its files, except those with several hard links.
+    /// The user owns the directory of [`own_tmp`](Self::own_tmp). Each start also gives the user
+    /// the peer's directory with all its files, except those with several hard links.
     ///
-    /// The user cannot enter the [`priv_dir`](crate::priv_dir) of the scope. So the peer's directory is below the
-    /// system's temporary directory, and `<priv_dir>/<name>` is a link to it. [`Peer::priv_dir`](crate::Peer::priv_dir)
-    /// returns a path that the user can reach. If the scope's directory is kept, the peer's directory takes the place of
-    /// the link; a file `<name>.incomplete` says why if some files could not be moved. If the test is killed, the peer's
-    /// directory is removed. [`files`](Self::files) refuses to follow a link of the user to
+    /// The user cannot enter the [`priv_dir`](crate::priv_dir) of the scope. So the peer's
+    /// directory is below the system's temporary directory, and `<priv_dir>/<name>` is a link to
+    /// it. [`Peer::priv_dir`](crate::Peer::priv_dir) returns a path that the user can reach. If the
+    /// scope's directory is kept, the peer's directory takes the place of the link; a file
+    /// `<name>.incomplete` says why if some files could not be moved. If the test is killed, the
+    /// peer's directory is removed. [`files`](Self::files) refuses to follow a link of the user to
     /// what the user does not own.
     ///
-    /// Without [`own_dir`](Self::own_dir), the peer inherits the origin's working directory, which its user may be unable
-    /// to read.
+    /// Without [`own_dir`](Self::own_dir), the peer inherits the origin's working directory, which
+    /// its user may be unable to read.
     ///
-    /// On Linux with glibc, the executable may be below a directory that the user cannot enter. A script or a shared
-    /// library may not.
+    /// On Linux with glibc, the executable may be below a directory that the user cannot enter. A
+    /// script or a shared library may not.
     ///
     /// # Limits
-    /// The start fails with `is_bad_option` if the origin is not root, for an Erlang node, and for a peer on another
-    /// host. It also does if the origin lacks `CAP_SYS_PTRACE` for a [`clock`](Self::clock), or `CAP_SYS_ADMIN` for a
-    /// [`network`](Self::network), as in a default Docker container. Without `CAP_SYS_PTRACE`, reports lack the stacks
-    /// of the peer.
+    /// The start fails with `is_bad_option` if the origin is not root, for an Erlang node, and for
+    /// a peer on another host. It also does if the origin lacks `CAP_SYS_PTRACE` for a
+    /// [`clock`](Self::clock), or `CAP_SYS_ADMIN` for a [`network`](Self::network), as in a default
+    /// Docker container. Without `CAP_SYS_PTRACE`, reports lack the stacks of the peer.
     #[doc(alias = "uid")]
     pub fn user(mut self, user: impl fmt::Display) -> Self {
         self.user = Some(user::User::Named(user.to_string()));
         self
     }
 
-    /// Gives the peer and its descendants a clock of their own, for `Peer::clock`. Default: `false`. OTP has no such
-    /// option.
+    /// Gives the peer and its descendants a clock of their own, for `Peer::clock`. Default:
+    /// `false`. OTP has no such option.
     ///
-    /// It needs the feature `faults`, Linux 5.19 with glibc on x86-64, permission for `ptrace`, and a peer on this
-    /// machine. Otherwise the start fails with `is_bad_option`.
+    /// It needs the feature `faults`, Linux 5.19 with glibc on x86-64, permission for `ptrace`, and
+    /// a peer on this machine. Otherwise the start fails with `is_bad_option`.
     pub fn clock(mut self, clock: bool) -> Self {
         self.clock = clock;
         self.turned_off.extend((!clock).then_some("clock"));
         self
     }
 
-    /// Starts the peer with its wall clock at this time, from which it runs on. Implies [`clock`](Self::clock). OTP has
-    /// no such option.
+    /// Starts the peer with its wall clock at this time, from which it runs on. Implies
+    /// [`clock`](Self::clock). OTP has no such option.
     ///
-    /// This is a jump just before the first start. So it lasts over restarts, and `heal` undoes it. The start fails with
-    /// `is_bad_option` for a time outside the years 1970 to 2199.
+    /// This is a jump just before the first start. So it lasts over restarts, and `heal` undoes it.
+    /// The start fails with `is_bad_option` for a time outside the years 1970 to 2199.
     ///
     /// ```
     /// use std::time::{Duration, SystemTime};
@@ -527,31 +557,33 @@ impl StartOptions {
         self
     }
 
-    /// Puts the peer's directory on a simulated disk, for `Peer::power_off` and `Peer::disk`. Implies
-    /// [`own_dir`](Self::own_dir). Default: `false`. OTP has no such option.
+    /// Puts the peer's directory on a simulated disk, for `Peer::power_off` and `Peer::disk`.
+    /// Implies [`own_dir`](Self::own_dir). Default: `false`. OTP has no such option.
     ///
-    /// The start fails with `is_bad_option` without the feature `faults`, and for a peer on another host.
+    /// The start fails with `is_bad_option` without the feature `faults`, and for a peer on another
+    /// host.
     pub fn disk(mut self, disk: bool) -> Self {
         self.disk = disk;
         self.turned_off.extend((!disk).then_some("disk"));
         self
     }
 
-    /// Allows the test to simulate a full disk for this peer. Implies [`disk`](Self::disk). The origin then intercepts
-    /// every `write` system call of the peer, even a write to a socket, which slows these calls down. Default: `false`.
-    /// OTP has no such option.
+    /// Allows the test to simulate a full disk for this peer. Implies [`disk`](Self::disk). The
+    /// origin then intercepts every `write` system call of the peer, even a write to a socket,
+    /// which slows these calls down. Default: `false`. OTP has no such option.
     pub fn fillable(mut self, fillable: bool) -> Self {
         self.fillable = fillable;
         self.turned_off.extend((!fillable).then_some("fillable"));
         self
     }
 
-    /// Speeds up the syncs of large files and directories. Implies [`disk`](Self::disk). A sync then reads only the
-    /// pages and names that the kernel reports as used, instead of the whole file or directory.
+    /// Speeds up the syncs of large files and directories. Implies [`disk`](Self::disk). A sync
+    /// then reads only the pages and names that the kernel reports as used, instead of the whole
+    /// file or directory.
     ///
-    /// Such a sync can miss a write, for example if another process evicts a part of the file from the page cache. A
-    /// power loss then undoes data that the peer has synced. Files gain only on ext4 with Linux 6.5 or later. Default:
-    /// `false`. OTP has no such option.
+    /// Such a sync can miss a write, for example if another process evicts a part of the file from
+    /// the page cache. A power loss then undoes data that the peer has synced. Files gain only on
+    /// ext4 with Linux 6.5 or later. Default: `false`. OTP has no such option.
     pub fn incremental_syncs(mut self, incremental_syncs: bool) -> Self {
         self.incremental_syncs = incremental_syncs;
         self.turned_off
@@ -559,14 +591,15 @@ impl StartOptions {
         self
     }
 
-    /// Copies files and directories from this machine into the peer's own directory before the first start, keeping
-    /// their names. For a peer on this machine, the copy also has the empty directories and the permissions of the
-    /// original. The list replaces the one set before. An existing file is never overwritten; if its content differs,
-    /// the console shows a note. Needs [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
+    /// Copies files and directories from this machine into the peer's own directory before the
+    /// first start, keeping their names. For a peer on this machine, the copy also has the empty
+    /// directories and the permissions of the original. The list replaces the one set before. An
+    /// existing file is never overwritten; if its content differs, the console shows a note. Needs
+    /// [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
     ///
-    /// A link to a file is copied as a file. Any other link stays a link, and leads to the copy of its target. If that
-    /// target is outside the listed paths, the link is left out with a [warning](crate::Warning::Files). A socket, a pipe
-    /// or a device is refused.
+    /// A link to a file is copied as a file. Any other link stays a link, and leads to the copy of
+    /// its target. If that target is outside the listed paths, the link is left out with a
+    /// [warning](crate::Warning::Files). A socket, a pipe or a device is refused.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -584,31 +617,35 @@ impl StartOptions {
         self
     }
 
-    /// Sets how long the start waits until the peer has started. Default: [`WaitBoot::For`] 15 s. OTP's `wait_boot`.
+    /// Sets how long the start waits until the peer has started. Default: [`WaitBoot::For`] 15 s.
+    /// OTP's `wait_boot`.
     ///
-    /// If the boot takes longer, the start fails with `is_timeout` and `is_boot_failed`. A `PEER_TIMETRAP_FACTOR` above 1
-    /// multiplies this limit, and that of any [`shutdown`](Self::shutdown) except `Graceful`.
+    /// If the boot takes longer, the start fails with `is_timeout` and `is_boot_failed`. A
+    /// `PEER_TIMETRAP_FACTOR` above 1 multiplies this limit, and that of any
+    /// [`shutdown`](Self::shutdown) except `Graceful`.
     pub fn wait_boot(mut self, wait_boot: WaitBoot) -> Self {
         self.wait_boot = wait_boot;
         self
     }
 
-    /// Sets how [`stop`](crate::Peer::stop) stops the peer. Default: [`Shutdown::Halt`]. OTP's `shutdown`.
+    /// Sets how [`stop`](crate::Peer::stop) stops the peer. Default: [`Shutdown::Halt`]. OTP's
+    /// `shutdown`.
     pub fn shutdown(mut self, shutdown: Shutdown) -> Self {
         (self.shutdown, self.has_shutdown) = (shutdown, true);
         self
     }
 
-    /// Sets whether the node is detached from the origin's terminal. With `false`, the node reads from and writes to
-    /// the terminal, the origin does not get its output, and the control connection must be TCP. Default: `true`.
-    /// Corresponds to `-detached` in OTP's `connection()`.
+    /// Sets whether the node is detached from the origin's terminal. With `false`, the node reads
+    /// from and writes to the terminal, the origin does not get its output, and the control
+    /// connection must be TCP. Default: `true`. Corresponds to `-detached` in OTP's `connection()`.
     pub fn detached(mut self, detached: bool) -> Self {
         self.detached = Some(detached);
         self
     }
 
-    /// Sets a function that rewrites all command line arguments after the executable. Use it to quote the arguments if
-    /// a wrapper command passes them to a shell. Default: none. OTP's `post_process_args`.
+    /// Sets a function that rewrites all command line arguments after the executable. Use it to
+    /// quote the arguments if a wrapper command passes them to a shell. Default: none. OTP's
+    /// `post_process_args`.
     pub fn post_process_args(
         mut self,
         post: impl Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync + 'static,
@@ -617,15 +654,17 @@ impl StartOptions {
         self
     }
 
-    /// Sets whether the test can write to the peer's standard input. Default: [`Input::Empty`]. OTP has no such option.
+    /// Sets whether the test can write to the peer's standard input. Default: [`Input::Empty`]. OTP
+    /// has no such option.
     #[doc(alias = "stdin")]
     pub fn input(mut self, input: Input) -> Self {
         self.input = input;
         self
     }
 
-    /// Captures standard error separately from standard output, so that [`Line::is_stderr`](crate::Line::is_stderr) can
-    /// tell them apart. The relative order of lines from the two streams may then be lost. Valid only with the option
+    /// Captures standard error separately from standard output, so that
+    /// [`Line::is_stderr`](crate::Line::is_stderr) can tell them apart. The relative order of lines
+    /// from the two streams may then be lost. Valid only with the option
     /// [`program`](Self::program). Default: `false`. OTP has no such option.
     ///
     /// ```
@@ -645,8 +684,8 @@ impl StartOptions {
         self
     }
 
-    /// Sets the maximum size of a message on the control connection, in both directions. The valid range is 4096 to
-    /// 4294967295 bytes. Default: 64 MiB. OTP has no such option.
+    /// Sets the maximum size of a message on the control connection, in both directions. The valid
+    /// range is 4096 to 4294967295 bytes. Default: 64 MiB. OTP has no such option.
     ///
     /// A larger message fails with `is_too_large`.
     pub fn frame_limit(mut self, bytes: usize) -> Self {
@@ -654,7 +693,8 @@ impl StartOptions {
         self
     }
 
-    /// Fails if these options were converted from a `Command` with a setting that peers do not support.
+    /// Fails if these options were converted from a `Command` with a setting that peers do not
+    /// support.
     fn verify_command(&self) -> Result<(), Error> {
         if let Some(command::Unsupported { what, hint }) = self.unsupported {
             return Err(Error::bad_option(format!(
@@ -716,12 +756,12 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// | `arg0`, a file or another process's pipe as a standard stream | the start fails with `is_bad_option` |
 /// | `pre_exec` | **lost**: a `Command` does not show whether it has such a closure |
 ///
-/// A `Command` exposes `env_clear`, the standard streams, `uid`, `gid` and `arg0` only in its `Debug` output, so this
-/// library reads them from that output. For tokio's `Command`, pass `command.as_std()`. For a peer on another host,
-/// `env_clear` is refused.
+/// A `Command` exposes `env_clear`, the standard streams, `uid`, `gid` and `arg0` only in its
+/// `Debug` output, so this library reads them from that output. For tokio's `Command`, pass
+/// `command.as_std()`. For a peer on another host, `env_clear` is refused.
 ///
-/// `ct_peer!`, [`start`](crate::start) and [`start_link`](crate::start_link) also take a `Command` directly. In place
-/// of `pre_exec`, use a wrapper command such as `prlimit`.
+/// `ct_peer!`, [`start`](crate::start) and [`start_link`](crate::start_link) also take a `Command`
+/// directly. In place of `pre_exec`, use a wrapper command such as `prlimit`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -773,7 +813,8 @@ impl From<Command> for StartOptions {
     }
 }
 
-/// Shows the options that differ from the defaults. The output is one line, in the syntax of `ct_peer!({ .. })`.
+/// Shows the options that differ from the defaults. The output is one line, in the syntax of
+/// `ct_peer!({ .. })`.
 impl fmt::Display for StartOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let defaults = Self::default();
@@ -907,7 +948,8 @@ pub(crate) fn date(time: std::time::SystemTime) -> String {
     }
 }
 
-/// Whether the process may listen on a fixed address, or read a configuration file that names its directory.
+/// Whether the process may listen on a fixed address, or read a configuration file that names its
+/// directory.
 pub fn is_server(options: &StartOptions) -> bool {
     options.ready.is_some()
         || options.exec.is_some()

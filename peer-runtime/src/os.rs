@@ -1,7 +1,8 @@
-//! The operating-system layer of this crate. All unsafe code, and all code that needs more than POSIX, is in this
-//! module.
+//! The operating-system layer of this crate. All unsafe code, and all code that needs more than
+//! POSIX, is in this module.
 //!
-//! It extends the modules `os` of `peer-base` and `peer-keeper`, and has the same two back ends, `linux` and `portable`.
+//! It extends the modules `os` of `peer-base` and `peer-keeper`, and has the same two back ends,
+//! `linux` and `portable`.
 #![allow(
     unsafe_code,
     reason = "this is the one place for it; each block says why it is sound"

@@ -1,5 +1,6 @@
-//! What peers print. The `journal` of a peer stores the bytes; a `line_reader` serves the waits of a test from it, and
-//! the `transcript` of a scope its report. `crashes` finds crash reports while the bytes arrive.
+//! What peers print. The `journal` of a peer stores the bytes; a `line_reader` serves the waits of
+//! a test from it, and the `transcript` of a scope its report. `crashes` finds crash reports while
+//! the bytes arrive.
 //!
 //! It may use `resources`. It cannot see the `state` of a peer, and decides no verdict.
 

@@ -1,5 +1,5 @@
-//! Detects when a peer has finished starting. This applies to peers that are not nodes, called *programs* here, and to
-//! nodes with the option `ready`.
+//! Detects when a peer has finished starting. This applies to peers that are not nodes, called
+//! *programs* here, and to nodes with the option `ready`.
 //!
 //! It may use `calls`, and the subjects before that one in `lib.rs`.
 //! `control` acts on its result.
@@ -63,8 +63,8 @@ pub(crate) struct Readiness {
 }
 
 impl Readiness {
-    /// Runs the checks that must happen before `request` is spawned. Returns `None` for a node without the option
-    /// `ready`.
+    /// Runs the checks that must happen before `request` is spawned. Returns `None` for a node
+    /// without the option `ready`.
     pub(crate) async fn before(
         launch_spec: &LaunchSpec,
         host: Option<&Arc<HostConnection>>,
@@ -111,7 +111,8 @@ impl Readiness {
         self.observe(context, stdout, console, tasks)
     }
 
-    /// Starts tasks that forward the peer's output to its console and check whether the peer is ready.
+    /// Starts tasks that forward the peer's output to its console and check whether the peer is
+    /// ready.
     pub(crate) fn observe(
         self: &Arc<Self>,
         context: ConnectionContext,
@@ -141,7 +142,8 @@ impl Readiness {
         Ok(())
     }
 
-    /// Forwards the peer's output to its console. For `Ready::Line`, also searches the output for the awaited text.
+    /// Forwards the peer's output to its console. For `Ready::Line`, also searches the output for
+    /// the awaited text.
     async fn relay(self: Arc<Self>, context: ConnectionContext, source: Source, reader: Reader) {
         let mut search = match &self.attempts.condition {
             ReadyCondition::Line(text) => Some(Search::new(text)),
@@ -170,8 +172,8 @@ impl Readiness {
         }
     }
 
-    /// Polls the condition until the program is ready or has exited. Polling is needed because no event reports this
-    /// condition.
+    /// Polls the condition until the program is ready or has exited. Polling is needed because no
+    /// event reports this condition.
     async fn watch(self: Arc<Self>, context: ConnectionContext) {
         let (mut ending, mut open) = (context.ending.clone(), Pending::new());
         loop {
@@ -181,7 +183,8 @@ impl Readiness {
             tokio::select! {
                 biased;
                 () = io_thread::is_set(&mut ending) => {
-                    // After a failure, a file or an answer may be left over, or come from another server.
+                    // After a failure, a file or an answer may be left over, or come from another
+                    // server.
                     if !self.is_concluded() && context.peer.process.exit_status().is_some_and(|it| it.success()) {
                         io_thread::within(Deadline::after(PATIENCE), self.look_after_exit(&mut open, &context)).await;
                     }
@@ -206,7 +209,8 @@ impl Readiness {
         while io_thread::next(&mut open).await.is_some() {}
     }
 
-    /// Lets the open attempts finish, and then makes a last one if the condition can outlast the program.
+    /// Lets the open attempts finish, and then makes a last one if the condition can outlast the
+    /// program.
     async fn look_after_exit(
         self: &Arc<Self>,
         open: &mut Pending<(u64, ReadyStatus)>,
@@ -249,7 +253,8 @@ impl Readiness {
         running
     }
 
-    /// Records the result of an attempt. Returns the event to report if that result ends the search.
+    /// Records the result of an attempt. Returns the event to report if that result ends the
+    /// search.
     fn finish(
         &self,
         findings: &mut Findings,
@@ -286,8 +291,8 @@ impl Readiness {
         (!findings.is_concluded).then(|| observe(&mut findings))
     }
 
-    /// Ends the search. Call it before acting on a program that is not ready, because anything that is observed
-    /// afterwards may be an effect of that action.
+    /// Ends the search. Call it before acting on a program that is not ready, because anything that
+    /// is observed afterwards may be an effect of that action.
     pub(crate) fn conclude(&self) {
         self.record(|findings| findings.conclude(self.elapsed(), &self.attempts));
     }
@@ -296,8 +301,8 @@ impl Readiness {
         self.findings.lock().is_concluded
     }
 
-    /// Finds out whether the server expects another protocol. This can disturb the program, so call it last before the
-    /// kill that follows a time-out.
+    /// Finds out whether the server expects another protocol. This can disturb the program, so call
+    /// it last before the kill that follows a time-out.
     pub(crate) async fn identify_protocol(&self, peer: &Incarnation) {
         let Some(at) = self
             .findings
@@ -322,12 +327,14 @@ impl Readiness {
         }
     }
 
-    /// The last output before [`identify_protocol`](Self::identify_protocol) sent anything, if it did.
+    /// The last output before [`identify_protocol`](Self::identify_protocol) sent anything, if it
+    /// did.
     pub(crate) fn undisturbed_output(&self) -> Option<String> {
         self.undisturbed.get().cloned()
     }
 
-    /// Returns the hint about another test's server, if the program has printed that its address is in use.
+    /// Returns the hint about another test's server, if the program has printed that its address is
+    /// in use.
     pub(crate) fn port_hint(&self, peer: &Incarnation) -> Option<&str> {
         let hint = self.port_holder.as_deref()?;
         let output = peer.console.newest(false).text().to_lowercase();

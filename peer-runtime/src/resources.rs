@@ -31,8 +31,8 @@ pub struct Resources {
 }
 
 impl Resources {
-    /// Creates the resources for the test or group named `owner`. If `owner` is `None`, they belong to the whole
-    /// process. `runner` returns the process whose exit ends the run.
+    /// Creates the resources for the test or group named `owner`. If `owner` is `None`, they belong
+    /// to the whole process. `runner` returns the process whose exit ends the run.
     pub(crate) fn new(owner: Option<&str>, runner: fn() -> u32) -> Self {
         // Each test also has descriptors of its own, such as those of its runtime.
         crate::os::open_files::make_room();

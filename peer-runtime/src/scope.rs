@@ -1,5 +1,5 @@
-//! A scope owns the peers, mailboxes, transcript and directory of a test, and cleans them up when it ends. Code outside
-//! any test uses the root scope, which lasts as long as the process.
+//! A scope owns the peers, mailboxes, transcript and directory of a test, and cleans them up when
+//! it ends. Code outside any test uses the root scope, which lasts as long as the process.
 //!
 //! It may use every other subject.
 

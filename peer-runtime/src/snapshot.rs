@@ -1,4 +1,5 @@
-//! Describes a peer for the reader of a report. This is where `peer-harness` gets the facts about a peer.
+//! Describes a peer for the reader of a report. This is where `peer-harness` gets the facts about a
+//! peer.
 //!
 //! It may use `erlang`, and the subjects before that one in `lib.rs`.
 //! It collects facts, and `peer-report` ranks them.
@@ -58,8 +59,8 @@ impl Snapshot {
         }
     }
 
-    /// Returns the state at the time of the snapshot. If the origin has since learned that the peer was already exiting
-    /// then, the state is `Down`.
+    /// Returns the state at the time of the snapshot. If the origin has since learned that the peer
+    /// was already exiting then, the state is `Down`.
     fn state(&self) -> PeerState {
         self.peer
             .life
@@ -106,7 +107,8 @@ impl Snapshot {
                     timeouts::tenths(self.at.saturating_duration_since(self.peer.identity.since))
                 )
             }
-            // Only a node can be reported as idle. The origin does not know what other peers are doing.
+            // Only a node can be reported as idle. The origin does not know what other peers are
+            // doing.
             PeerState::Running
                 if doing.is_empty()
                     && !self.paused
@@ -130,8 +132,8 @@ impl Snapshot {
         self.description_with_places(|_| None)
     }
 
-    /// Describes the peer. `place_of` takes the function name of a call in flight, and returns where that call is
-    /// waiting.
+    /// Describes the peer. `place_of` takes the function name of a call in flight, and returns
+    /// where that call is waiting.
     pub fn description_with_places<'a>(
         &self,
         mut place_of: impl FnMut(&str) -> Option<&'a str>,
@@ -190,7 +192,8 @@ pub(crate) fn command_line(peer: &Incarnation) -> String {
     sanitize::without_cookies(&words.join(" "))
 }
 
-/// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the state.
+/// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the
+/// state.
 pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Description {
     let host = address::other_host(peer)
         .map(|host| format!(" on {host}"))

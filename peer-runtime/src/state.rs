@@ -1,5 +1,6 @@
-//! What the origin knows of a peer. A `handle` lasts across restarts, and each process is an `incarnation`, whose
-//! `machine` decides the steps of its life without I/O. Its `timeline` records the past, for reports.
+//! What the origin knows of a peer. A `handle` lasts across restarts, and each process is an
+//! `incarnation`, whose `machine` decides the steps of its life without I/O. Its `timeline` records
+//! the past, for reports.
 //!
 //! It may use `faults`, and the subjects before that one in `lib.rs`.
 //! It sees a scope only through the traits `Owner` and `Adopter`.

@@ -1,5 +1,5 @@
-//! Whether what happened to a peer fails its test. A peer reports each `incident` to its `owner`, and `verdict` turns
-//! it into a failure, a warning, or something that the test asked for.
+//! Whether what happened to a peer fails its test. A peer reports each `incident` to its `owner`,
+//! and `verdict` turns it into a failure, a warning, or something that the test asked for.
 //!
 //! It may use `options` and `output`. It touches no process.
 

@@ -1,6 +1,7 @@
 //! Runs blocking work and short commands on threads, so that any executor can await them.
 //!
-//! The commands are no peers: they would crowd the test's report, and some run after its scope has ended.
+//! The commands are no peers: they would crowd the test's report, and some run after its scope has
+//! ended.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -46,8 +47,8 @@ impl Drop for Tether {
     }
 }
 
-/// Returns a command for [`output`] that ends with this process, even after SIGKILL. Its standard error is a socket, and
-/// a subshell kills its process group when the other side closes.
+/// Returns a command for [`output`] that ends with this process, even after SIGKILL. Its standard
+/// error is a socket, and a subshell kills its process group when the other side closes.
 pub(super) fn tethered(program: impl AsRef<OsStr>) -> Command {
     let script = r#"{ read _; kill -9 0; } <&2 & "$0" "$@"; code=$?; exec 2>&-; kill -9 $!; wait; exit $code"#;
     let mut command = Command::new("/bin/sh");

@@ -6,8 +6,8 @@ use std::path::Path;
 
 pub(super) type Result<T = ()> = std::result::Result<T, Error>;
 
-/// Says why a server or a database is not available, or why a statement has failed. `Debug` shows the same text as
-/// `Display`.
+/// Says why a server or a database is not available, or why a statement has failed. `Debug` shows
+/// the same text as `Display`.
 #[derive(Clone)]
 pub struct Error(String);
 

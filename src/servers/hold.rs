@@ -7,8 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::{Error, Result};
 
-/// Each handle has a clone. Once a handle has been serialized, the clones no longer count: a shared function never drops
-/// its result, but its database must end with the run.
+/// Each handle has a clone. Once a handle has been serialized, the clones no longer count: a shared
+/// function never drops its result, but its database must end with the run.
 #[derive(Clone, Default)]
 pub(super) struct Hold {
     is_serialized: Arc<AtomicBool>,

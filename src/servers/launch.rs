@@ -18,7 +18,8 @@ impl fmt::Debug for Edits {
     }
 }
 
-/// Starts a server in a directory of its own. `options` receives the server's address if it joins a test network.
+/// Starts a server in a directory of its own. `options` receives the server's address if it joins a
+/// test network.
 pub(super) async fn launch(
     name: &str,
     port: u16,
@@ -45,7 +46,8 @@ pub(super) async fn launch(
 macro_rules! stands_for_peer {
     ($server:ty) => {
         impl $server {
-            /// Returns the server's peer, for example for the list of a nemesis. Its port has the name `db`.
+            /// Returns the server's peer, for example for the list of a nemesis. Its port has the
+            /// name `db`.
             pub fn peer(&self) -> crate::Peer {
                 self.peer.clone()
             }

@@ -1,4 +1,5 @@
-//! PostgreSQL. Shared functions find the programs, run `initdb`, start the run's server and prepare each template.
+//! PostgreSQL. Shared functions find the programs, run `initdb`, start the run's server and prepare
+//! each template.
 
 mod builder;
 mod database;

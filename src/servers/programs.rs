@@ -101,7 +101,8 @@ impl Product {
     }
 }
 
-/// Returns the output of a tethered command with one more argument. It blocks, so only shared functions call it.
+/// Returns the output of a tethered command with one more argument. It blocks, so only shared
+/// functions call it.
 pub(super) fn ask(mut command: Command, argument: &str) -> Result<String> {
     command.arg(argument).current_dir("/").env("LC_ALL", "C");
     let output = crate::block_on(blocking::output(

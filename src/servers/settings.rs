@@ -73,7 +73,8 @@ impl fmt::Debug for Settings {
     }
 }
 
-/// Fails if one of these options is set, because they cannot apply to the existing server of `variable`.
+/// Fails if one of these options is set, because they cannot apply to the existing server of
+/// `variable`.
 pub(super) fn refuse_for_existing(variable: &str, options: &[(&str, bool)]) -> Result {
     let Some((name, _)) = options.iter().find(|(_, is_set)| *is_set) else {
         return Ok(());

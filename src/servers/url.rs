@@ -123,7 +123,8 @@ impl Url {
         }
     }
 
-    /// Translates the query for `psql`, which rejects the parameters of other clients, and may run in another directory.
+    /// Translates the query for `psql`, which rejects the parameters of other clients, and may run
+    /// in another directory.
     pub(super) fn for_libpq(&self) -> Self {
         let mut query = Vec::new();
         for pair in &self.query {

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::error::{Error, Result};
 
-/// The major versions of a server that a test accepts: a number such as `15`, or a range such as `15..` or `12..=16`.
-/// The default accepts all.
+/// The major versions of a server that a test accepts: a number such as `15`, or a range such as
+/// `15..` or `12..=16`. The default accepts all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
     first: u32,

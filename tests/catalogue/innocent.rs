@@ -1,6 +1,7 @@
 //! Nodes that look suspicious, in tests that fail for another reason. No report may accuse them.
 //!
-//! The ranking accuses more after a time-out than after an assertion, so only one test fails with the latter.
+//! The ranking accuses more after a time-out than after an assertion, so only one test fails with
+//! the latter.
 
 use std::panic::catch_unwind;
 use std::sync::{Condvar, Mutex};
@@ -54,7 +55,8 @@ fn log_errors() {
     eprintln!("fatal: the leader was killed by signal 9");
 }
 
-/// Has threads that wait, as a server does: for work, and for a lock that another thread holds for a moment.
+/// Has threads that wait, as a server does: for work, and for a lock that another thread holds for
+/// a moment.
 #[remote]
 fn serve() {
     static QUEUE: Mutex<Vec<u64>> = Mutex::new(Vec::new());

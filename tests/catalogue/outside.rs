@@ -32,7 +32,8 @@ fn count() -> usize {
 async fn stopped_from_outside(nodes: Nodes) -> peer::Result {
     let pid = nodes[1].os_pid().unwrap();
     signal("STOP", pid);
-    // The node answers calls until one of its threads has received the signal and stopped the others.
+    // The node answers calls until one of its threads has received the signal and stopped the
+    // others.
     let status = || std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     until("the node to stop", async || status().contains("State:\tT")).await;
     nodes[1].call(count, ()).timeout(HOPELESS).await?;

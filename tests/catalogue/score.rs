@@ -26,7 +26,8 @@ enum Blame {
     Stuck(usize),
     /// The line at which a remote function waits.
     Path(usize),
-    /// The line at which a remote function computes. That is a path, or a proof if the scheduler lets the spin show.
+    /// The line at which a remote function computes. That is a path, or a proof if the scheduler
+    /// lets the spin show.
     Busy(usize),
 }
 
@@ -347,7 +348,8 @@ fn a_failed_start_heads_the_report_if_the_failure_quotes_it() {
     });
 }
 
-/// A part of each fact about an innocent node: what it has logged, its state, and what the test has done to it.
+/// A part of each fact about an innocent node: what it has logged, its state, and what the test has
+/// done to it.
 fn facts(way: &str) -> Vec<String> {
     let node = || "`nodes[1]`".to_owned();
     match way {
@@ -370,7 +372,8 @@ fn no_report_accuses_an_innocent_node() {
     judge_all(INNOCENT, |way| {
         let (summary, facts) = (fail(&format!("innocent::{way}")), facts(way));
         let (cause, comments) = (&summary["first_cause"], summary["comments"].to_string());
-        // A fault that has ended does not stand out, and so follows the failure. A candidate would add lines.
+        // A fault that has ended does not stand out, and so follows the failure. A candidate would
+        // add lines.
         let (own, stands_out) = (
             first_block(failure(&summary)),
             !facts.is_empty() && !["is_restarted", "is_paused"].contains(way),

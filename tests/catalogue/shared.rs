@@ -22,7 +22,8 @@ fn deadlocks(stacks: &Stacks) -> usize {
     stacks.hang().cycles.len()
 }
 
-/// Each sample wakes the threads, which must not look like progress to the report of the other test.
+/// Each sample wakes the threads, which must not look like progress to the report of the other
+/// test.
 #[peer_test(nodes = 1)]
 async fn a_deadlock_is_found_while_another_test_samples_its_node(nodes: Nodes) {
     let sample = || Stacks::of(vec![(NodeId::named("bank"), nodes[0].os_pid())], |_| None);

@@ -20,7 +20,8 @@ pub(crate) async fn time_out_after_end(pid: u32) -> peer::Result {
     time_out().await
 }
 
-/// Waits until the node has done all that it can: all of its threads sleep, and none has run between two looks.
+/// Waits until the node has done all that it can: all of its threads sleep, and none has run
+/// between two looks.
 pub(crate) async fn at_rest(node: &Peer) -> peer::Result {
     let pid = node.os_pid().unwrap();
     let status = |tid| {

@@ -1,4 +1,5 @@
-//! Skipped time and the faults of wall clocks. CI runs this executable as an ordinary user, so it needs no file of the repository.
+//! Skipped time and the faults of wall clocks. CI runs this executable as an ordinary user, so it
+//! needs no file of the repository.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

@@ -1,5 +1,5 @@
-//! Jumps reach the programs of each language. For each line of input, such a program sleeps for 20 ms, and then prints
-//! its wall clock and the length of that sleep.
+//! Jumps reach the programs of each language. For each line of input, such a program sleeps for
+//! 20 ms, and then prints its wall clock and the length of that sleep.
 
 use std::time::{Instant, SystemTime};
 
@@ -9,7 +9,8 @@ use support::{command, run};
 
 use crate::subject::{HOUR, ask, in_c, millis, source, start};
 
-/// Checks the answers to `questions` with a true clock, after each of two jumps, after a restart, and after healing.
+/// Checks the answers to `questions` with a true clock, after each of two jumps, after a restart,
+/// and after healing.
 async fn follows_jumps(subject: Peer, questions: &[&str]) -> peer::Result {
     let is_ahead_by = async |hours: i64| {
         for question in questions {

@@ -1,5 +1,6 @@
-//! A skip ends the waits of each language. For each line of input, a program begins waits of an hour, and prints their
-//! number. At the end of each wait, it prints the index of that wait and the seconds that it took.
+//! A skip ends the waits of each language. For each line of input, a program begins waits of an
+//! hour, and prints their number. At the end of each wait, it prints the index of that wait and the
+//! seconds that it took.
 
 use peer::prelude::*;
 use support::installed::installed;

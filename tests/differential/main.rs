@@ -1,7 +1,9 @@
-//! Healthy programs behave alike under `std::process::Command` and as peers, and only real crashes are reported.
+//! Healthy programs behave alike under `std::process::Command` and as peers, and only real crashes
+//! are reported.
 //!
-//! The program is `subject/main.rs`. Before a run of this target alone: `cargo build --example differential_subject`.
-//! With `DIFFERENTIAL_CLOCKS=1`, each peer has a clock of its own, without a fault.
+//! The program is `subject/main.rs`. Before a run of this target alone:
+//! `cargo build --example differential_subject`. With `DIFFERENTIAL_CLOCKS=1`, each peer has a
+//! clock of its own, without a fault.
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 

@@ -1,4 +1,5 @@
-//! A test fails for a program that is in its crash handler when the test ends, and for no healthy one.
+//! A test fails for a program that is in its crash handler when the test ends, and for no healthy
+//! one.
 
 use peer::prelude::*;
 use support::*;

@@ -17,8 +17,8 @@ enum Cut {
     Torn,
 }
 
-/// Cuts the power in each round. `count` returns a peer that prints the stored number, and then each acknowledged
-/// increment. Returns how many acknowledged increments were lost.
+/// Cuts the power in each round. `count` returns a peer that prints the stored number, and then
+/// each acknowledged increment. Returns how many acknowledged increments were lost.
 async fn lost_writes(
     server: &Peer,
     cut: Cut,
@@ -146,7 +146,8 @@ async fn sqlite_loses_writes_unless_it_syncs_each_commit() -> peer::Result {
     Ok(())
 }
 
-/// PostgreSQL refuses to run as root. Its user needs a capability to enter the directory of root's test.
+/// PostgreSQL refuses to run as root. Its user needs a capability to enter the directory of root's
+/// test.
 fn unprivileged_shell() -> (&'static str, Vec<&'static str>) {
     let drop = "--reuid=postgres --regid=postgres --clear-groups --inh-caps=+dac_override --ambient-caps=+dac_override sh";
     if rustix::process::geteuid().is_root() {

@@ -82,12 +82,14 @@ async fn put(port: u16, value: &str) -> bool {
     .is_ok_and(|reply| reply.contains("200 OK"))
 }
 
-/// Overwrites a value while syncs are held, and cuts the power. Returns whether the lost write was acknowledged.
+/// Overwrites a value while syncs are held, and cuts the power. Returns whether the lost write was
+/// acknowledged.
 async fn acknowledges_a_lost_write(etcd: &Path) -> peer::Result<bool> {
     // The database file is not synced meanwhile: a held sync of it would block the write.
     let member = start(etcd, "--backend-batch-interval=1h").await?;
     let port = member.port("client");
-    // etcd writes its log in order, so the first write is synced once the second one is acknowledged.
+    // etcd writes its log in order, so the first write is synced once the second one is
+    // acknowledged.
     assert!(put(port, "old0").await && put(port, "old0").await);
     // A linearizable read waits for the sync of the second one.
     let get = async || post(port, "range", r#"{"key":"akey"}"#.to_owned()).await;

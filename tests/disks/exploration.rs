@@ -40,7 +40,8 @@ fn commits(has_barrier: bool, acks: Acks<u8>) -> peer::Result {
     Ok(())
 }
 
-/// Returns the number of commits. If the middle page of the second commit is missing, it fails in the given way.
+/// Returns the number of commits. If the middle page of the second commit is missing, it fails in
+/// the given way.
 #[remote]
 fn recover(failure: String) -> peer::Result<u8> {
     let bytes = fs::read("db").unwrap_or_default();
@@ -147,8 +148,9 @@ async fn each_kind_of_failure_is_found_and_shrunk_to_its_page() {
     }
 }
 
-/// Calls `free` from the frame that then syncs. That leaves a return address into glibc's `free` in an unused variable of
-/// `File::sync_all`, at a place from which the stack also unwinds to its bottom.
+/// Calls `free` from the frame that then syncs. That leaves a return address into glibc's `free` in
+/// an unused variable of `File::sync_all`, at a place from which the stack also unwinds to its
+/// bottom.
 #[remote]
 #[allow(unsafe_code, reason = "`drop` would call `free` from a deeper frame")]
 fn syncs_after_free() -> peer::Result {
@@ -603,7 +605,8 @@ async fn a_file_that_was_truncated_and_written_again_can_be_empty() -> peer::Res
     Ok(())
 }
 
-/// Writes a counter to the start and then to the end of a file with `O_DSYNC`, while another thread syncs.
+/// Writes a counter to the start and then to the end of a file with `O_DSYNC`, while another thread
+/// syncs.
 #[remote]
 fn count_synchronously(acks: Acks<u64>) -> peer::Result {
     fs::write("db", vec![0; 400_008])?;

@@ -1,4 +1,5 @@
-//! Syncs of large files and directories, which read all of them by default, and only a part with `incremental_syncs`.
+//! Syncs of large files and directories, which read all of them by default, and only a part with
+//! `incremental_syncs`.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -8,7 +9,8 @@ use support::DEADLINE;
 
 use crate::shell::{options, run};
 
-/// A shell with a file of 4 MiB that was synced often enough for incremental syncs to stop reading all of it.
+/// A shell with a file of 4 MiB that was synced often enough for incremental syncs to stop reading
+/// all of it.
 async fn with_large_file(is_incremental: bool) -> Peer {
     let shell = ct_peer!(options().incremental_syncs(is_incremental))
         .await
@@ -17,7 +19,8 @@ async fn with_large_file(is_incremental: bool) -> Peer {
     shell
 }
 
-/// Syncs the file, overwrites a part of it, and checks that a power loss leaves exactly the synced bytes.
+/// Syncs the file, overwrites a part of it, and checks that a power loss leaves exactly the synced
+/// bytes.
 async fn assert_saved(shell: &Peer, what: &str) -> peer::Result {
     let path = shell.priv_dir()?.join("a");
     run(shell, "sync a").await;

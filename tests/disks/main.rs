@@ -1,7 +1,7 @@
 //! Power loss and the other faults of a disk.
 //!
-//! `DISK_ROUNDS=100` cuts the power of each database that many times, and `DISK_SEED` selects other moments.
-//! `DISK_STATES=5000` explores at least that many crash states of SQLite.
+//! `DISK_ROUNDS=100` cuts the power of each database that many times, and `DISK_SEED` selects other
+//! moments. `DISK_STATES=5000` explores at least that many crash states of SQLite.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

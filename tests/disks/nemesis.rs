@@ -204,7 +204,8 @@ fn sync_and_mark(mark: std::path::PathBuf) -> peer::Result {
     Ok(std::fs::write(mark, "")?)
 }
 
-/// Lets the fault hit that sync, and checks that the node has not passed it. Returns whether the file has survived.
+/// Lets the fault hit that sync, and checks that the node has not passed it. Returns whether the
+/// file has survived.
 async fn is_saved_at(nodes: &Nodes, fault: Fault) -> peer::Result<bool> {
     let (mark, hour) = (priv_dir()?.join("mark"), Duration::from_secs(3600));
     let workload = async {

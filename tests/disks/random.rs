@@ -81,7 +81,8 @@ fn make_the_disk_index() -> peer::Result {
     Ok(fs::remove_dir_all("many").and(sync("."))?)
 }
 
-/// With every other seed, the disk uses its index. With every fourth, it also takes the changed names from it.
+/// With every other seed, the disk uses its index. With every fourth, it also takes the changed
+/// names from it.
 async fn start(seed: u64) -> peer::Result<Peer> {
     let node = ct_peer!({ disk: true, incremental_syncs: seed % 4 == 1 }).await?;
     if seed % 2 == 1 {
@@ -169,7 +170,8 @@ async fn a_file_that_exists_keeps_exactly_its_synced_bytes() -> peer::Result {
     Ok(())
 }
 
-/// Syncs directories while other threads move a file and a directory between them, and replace a file.
+/// Syncs directories while other threads move a file and a directory between them, and replace a
+/// file.
 #[remote]
 fn race(syncs: u64) -> peer::Result {
     fn repeat(step: fn() -> io::Result<()>) {

@@ -123,8 +123,8 @@ async fn a_sync_by_the_test_outlasts_a_held_sync() -> peer::Result {
     Ok(())
 }
 
-/// Overwrites two pages of `a`, fails their sync, runs `script`, and syncs. Returns the first byte of each page after a
-/// power loss, and its report.
+/// Overwrites two pages of `a`, fails their sync, runs `script`, and syncs. Returns the first byte
+/// of each page after a power loss, and its report.
 async fn after_dropped_pages(script: &str) -> peer::Result<(String, String)> {
     let page = "page() { printf $2 | dd of=a bs=4096 seek=$1 conv=notrunc; }";
     let shell = after(&format!(
@@ -177,7 +177,8 @@ async fn a_later_sync_saves_a_dropped_page_only_if_it_was_written_again() -> pee
 
 #[peer_test]
 async fn a_truncation_discards_dropped_pages_and_old_blocks() -> peer::Result {
-    // The columns are the text of the failed sync, what follows it, and what survives the next sync.
+    // The columns are the text of the failed sync, what follows it, and what survives the next
+    // sync.
     for (text, retry, left) in [
         ("new", "printf new >a", "a=new"),
         ("new", "printf new >a; sync a; put a er", "a=newer"),

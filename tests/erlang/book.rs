@@ -1,5 +1,5 @@
-//! The examples of the book and the API documentation that need Erlang. The doctests only compile them, so that they
-//! pass without it.
+//! The examples of the book and the API documentation that need Erlang. The doctests only compile
+//! them, so that they pass without it.
 
 use peer::erlang::{self, Atom, Caller, Class, Erlang};
 use peer::prelude::*;

@@ -1,4 +1,5 @@
-//! Erlang nodes and nodes of this process in one cluster. It needs `erl`, or a command for it in `PEER_TEST_ERL`.
+//! Erlang nodes and nodes of this process in one cluster. It needs `erl`, or a command for it in
+//! `PEER_TEST_ERL`.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -300,7 +301,8 @@ async fn a_restarted_node_is_connected_again() -> peer::Result {
 
 #[peer_test]
 async fn simultaneous_attempts_become_one_connection() -> peer::Result {
-    // The first one asks the Erlang node to connect to the second one, which connects at the same time.
+    // The first one asks the Erlang node to connect to the second one, which connects at the same
+    // time.
     let asks = erlang::node().start().await?;
     let beam = beam(&asks, "middle", &[]).await?;
     for name in ["a", "z"] {

@@ -31,7 +31,8 @@ impl Origin {
         Ok(Self { node, cluster })
     }
 
-    /// Starts a peer. `options` changes its map `O`, and may use its executable `E`. Returns its process id.
+    /// Starts a peer. `options` changes its map `O`, and may use its executable `E`. Returns its
+    /// process id.
     async fn peer(&self, executable: &Path, args: &str, options: &str) -> peer::Result<u32> {
         let args =
             format!("-hidden -start_epmd false {args} -kernel inet_dist_use_interface loopback");

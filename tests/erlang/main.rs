@@ -1,6 +1,7 @@
 //! Nodes of Erlang and Elixir as peers, and nodes of Rust as peers of Erlang, with the real `erl`.
 //!
-//! `peer::main!()` runs them: it reports a test whose program is missing as ignored, with the name of the package.
+//! `peer::main!()` runs them: it reports a test whose program is missing as ignored, with the name
+//! of the package.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

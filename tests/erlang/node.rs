@@ -1,4 +1,5 @@
-//! The node that OTP's `peer` starts in `tests/erlang/otp`. The README there says what its functions do.
+//! The node that OTP's `peer` starts in `tests/erlang/otp`. The README there says what its
+//! functions do.
 #![allow(
     missing_docs,
     clippy::print_stdout,

@@ -236,7 +236,8 @@ async fn names_and_arguments_reach_the_node_or_fail() -> peer::Result {
 #[peer_test(weight = 3)]
 async fn any_bytes_may_be_printed_between_messages() -> peer::Result {
     let node = peer::start_link(erlang(Connection::StandardIo)).await?;
-    // `display` writes to the descriptor itself. The first character begins with a byte that messages use, too.
+    // `display` writes to the descriptor itself. The first character begins with a byte that
+    // messages use, too.
     let print = "spawn(fun() -> [os:cmd(\"printf '\\\\303\\\\251\\\\337\\\\n' >/proc/\" ++ os:getpid() ++ \"/fd/1\") || _ <- lists:seq(1, 50)] end)";
     let _: Term = node.eval(print).await?;
     // These look like the length of a long message.
@@ -425,7 +426,8 @@ async fn nothing_survives_a_killed_origin() -> peer::Result {
             .await?;
         assert!(marked(&mark).len() >= 3, "{:?}", marked(&mark));
         origin.kill().await?;
-        // None of these processes ends by itself within the deadline, and the scope of this test is still open.
+        // None of these processes ends by itself within the deadline, and the scope of this test is
+        // still open.
         peer::eventually(DEADLINE, async || match marked(&mark) {
             left if left.is_empty() => Ok(()),
             left => Err(format!("still running: {left:?}")),

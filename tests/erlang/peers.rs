@@ -1,4 +1,5 @@
-//! Rust nodes as peers of Erlang: a Common Test suite with the cases of OTP's own, on each release of Erlang that is here.
+//! Rust nodes as peers of Erlang: a Common Test suite with the cases of OTP's own, on each release
+//! of Erlang that is here.
 
 use std::path::{Path, PathBuf};
 
@@ -49,7 +50,8 @@ async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
     Ok(())
 }
 
-/// The command that runs others with the Erlang of another Debian. Ignores the test if that is not here.
+/// The command that runs others with the Erlang of another Debian. Ignores the test if that is not
+/// here.
 fn debian_prefix(debian: &str) -> [PathBuf; 2] {
     let debians =
         std::env::var_os("DEBIANS").map_or_else(|| "/var/cache/peer-debian".into(), PathBuf::from);
@@ -99,7 +101,8 @@ async fn a_crash_has_a_dump() -> peer::Result {
     let wait =
         "(fun Wait() -> case peer:get_state(P) of {down, Reason} -> Reason; _ -> timer:sleep(10), Wait() end end)(),
         {ok, Dump} = file:read_file(FILE), binary_to_list(Dump)";
-    // It prints nothing: OTP's control process crashes if it answers an I/O request of a node that has ended.
+    // It prints nothing: OTP's control process crashes if it answers an I/O request of a node that
+    // has ended.
     let aborted = from_erlang(&format!(
         "{start} peer:cast(P, peer_node, abort, []), {wait}"
     ))

@@ -48,7 +48,8 @@ pub(crate) fn assert_interrupted(ran: &Ran, failed: u32, not_begun: u32) {
     assert_eq!(counts, [0, failed, 0, not_begun], "{}", ran.text());
 }
 
-/// Runs one failing test under either harness. Returns its full report, and the summary of its bundle.
+/// Runs one failing test under either harness. Returns its full report, and the summary of its
+/// bundle.
 #[track_caller]
 pub(crate) fn failure(command: Command) -> (Ran, Value) {
     let folder = Folder::new();

@@ -1,6 +1,8 @@
-//! Reduces a run to the facts that the golden files of behaviour hold: the typed fields of its results, and its trace.
+//! Reduces a run to the facts that the golden files of behaviour hold: the typed fields of its
+//! results, and its trace.
 //!
-//! Some fields are prose, such as `cause`. Of those only the data remains, in braces, so a rewording changes nothing.
+//! Some fields are prose, such as `cause`. Of those only the data remains, in braces, so a
+//! rewording changes nothing.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -23,7 +25,8 @@ pub(crate) const REASONS: [Reason; 6] = [
     Reason::BootTimeout,
 ];
 
-/// Texts that the suites provoke: errors of the standard library, and the command of a leaked process.
+/// Texts that the suites provoke: errors of the standard library, and the command of a leaked
+/// process.
 const PROVOKED: [&str; 4] = [
     "invalid digit found in string",
     "No such file or directory",
@@ -111,7 +114,8 @@ impl Scenario {
         }
         let mut lines = vec![head];
         lines.extend(self.fields(result, &["reason", "cause", "comments", "barriers"]));
-        // The state of a node may still change while a test passes, and a concurrent test may use the node.
+        // The state of a node may still change while a test passes, and a concurrent test may use
+        // the node.
         if result["event"] == "failed" {
             lines.extend(list(&result["nodes"]).iter().map(|node| self.node(node)));
         }
@@ -131,7 +135,8 @@ impl Scenario {
         lines.join("\n  ")
     }
 
-    /// The data in these fields, each of which is a text or a list of texts. Texts without data are left out.
+    /// The data in these fields, each of which is a text or a list of texts. Texts without data are
+    /// left out.
     fn fields(&self, object: &Value, fields: &[&str]) -> Vec<String> {
         let of_field = |field: &&str| {
             let texts = list(&object[field])
@@ -195,8 +200,8 @@ impl Scenario {
         line.split('"').enumerate().map(part).collect()
     }
 
-    /// The data in a text, sorted: source locations, the suite's own messages, names other than `subject`, time limits
-    /// and exit reasons.
+    /// The data in a text, sorted: source locations, the suite's own messages, names other than
+    /// `subject`, time limits and exit reasons.
     pub(crate) fn data(&self, prose: &str, subject: &str) -> String {
         let prose = golden::without_names(&golden::without_frames(prose));
         let words = prose.split(|c: char| c.is_whitespace() || "`(),;".contains(c));

@@ -17,15 +17,16 @@ pub(crate) fn traced(command: &mut Command) -> (Ran, String) {
     let folder = Folder::new();
     let trace = folder.path("trace");
     std::fs::write(&trace, "").unwrap();
-    // Gives the suite a budget of its own: a test that waits for the slots of other runs says so in the output.
+    // Gives the suite a budget of its own: a test that waits for the slots of other runs says so in
+    // the output.
     let ran = run(command
         .env("TRACE", &trace)
         .env("XDG_RUNTIME_DIR", folder.path("")));
     (ran, dumps::text(trace))
 }
 
-/// Replaces each source location in a suite by the name of its file and its code, so that it does not change when lines
-/// move.
+/// Replaces each source location in a suite by the name of its file and its code, so that it does
+/// not change when lines move.
 pub(crate) fn with_source(text: &str) -> String {
     let mut parts = text.split(SUITES);
     let first = parts.next().unwrap_or_default().to_owned();
@@ -34,8 +35,9 @@ pub(crate) fn with_source(text: &str) -> String {
     })
 }
 
-/// Turns `groups/a.rs:7:4` at the start of `text` into `groups/a.rs<Ok(^met?)>`, where `^` marks the column. If earlier
-/// lines of the file have the same code, a number follows: `#2` is the second such line.
+/// Turns `groups/a.rs:7:4` at the start of `text` into `groups/a.rs<Ok(^met?)>`, where `^` marks
+/// the column. If earlier lines of the file have the same code, a number follows: `#2` is the
+/// second such line.
 fn cite(text: &str) -> Option<String> {
     let (file, rest) = text.split_once(':')?;
     let (line, rest) = rest.split_once(':')?;

@@ -1,5 +1,5 @@
-//! Runs the suite `suite_groups` as a user does, and checks groups, hooks, rounds and verdicts. Golden files have the
-//! facts of its results, and then its trace: what happened in which order.
+//! Runs the suite `suite_groups` as a user does, and checks groups, hooks, rounds and verdicts.
+//! Golden files have the facts of its results, and then its trace: what happened in which order.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -24,7 +24,8 @@ fn outcome(scenario: &str, arguments: &[&str]) -> (Ran, String) {
     Scenario::new("groups", scenario).run(&mut groups(&[&[&*filter], arguments].concat()))
 }
 
-/// Runs a scenario one test at a time, and compares all lines. Then runs it concurrently, with tests in any order.
+/// Runs a scenario one test at a time, and compares all lines. Then runs it concurrently, with
+/// tests in any order.
 fn compare(scenario: &str, passes: bool) {
     compare_with(scenario, passes, &[]);
 }
@@ -554,7 +555,8 @@ fn a_shuffled_order_is_the_same_for_the_same_seed() {
     assert_eq!(place(": e").abs_diff(place(": f")), 1, "{first}");
 }
 
-/// Runs shuffled tests with these arguments and `PEER_SEED`. Returns their trace, and the seed that the run reports.
+/// Runs shuffled tests with these arguments and `PEER_SEED`. Returns their trace, and the seed that
+/// the run reports.
 fn shuffled_lines(
     filter: &str,
     arguments: &[&str],
@@ -636,7 +638,8 @@ fn a_group_uses_its_own_seed_unless_the_run_sets_one() {
     assert!((1..10).any(|seed| shuffled("own_seed", seed, "PEER_SEED").0 != own));
 }
 
-/// Runs the tests of this name in the order of a seed, which `by` sets. Returns their trace and the reported seed.
+/// Runs the tests of this name in the order of a seed, which `by` sets. Returns their trace and the
+/// reported seed.
 fn shuffled(name: &str, seed: u32, by: &str) -> (String, Option<u64>) {
     if by == "--shuffle" {
         return traced(groups(&[name, &format!("--shuffle={seed}")]));

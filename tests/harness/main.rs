@@ -1,9 +1,12 @@
-//! Tests of the harness: they run suites as child processes, as a user does, and check what these print.
+//! Tests of the harness: they run suites as child processes, as a user does, and check what these
+//! print.
 //!
-//! The suites are in `tests/suites/`, and their expected output is in `golden/`. `UPDATE_GOLDEN=1 cargo test --test harness`
-//! writes the golden files again; read every line of the difference.
+//! The suites are in `tests/suites/`, and their expected output is in `golden/`.
+//! `UPDATE_GOLDEN=1 cargo test --test harness` writes the golden files again; read every line of
+//! the difference.
 //!
-//! Only `wording.rs` pins the sentences of a report. Other tests check typed fields and the data of their suite.
+//! Only `wording.rs` pins the sentences of a report. Other tests check typed fields and the data of
+//! their suite.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! How the stock harness reports a test body that runs in every node. `groups.rs` does the same for `peer::main!()`.
+//! How the stock harness reports a test body that runs in every node. `groups.rs` does the same for
+//! `peer::main!()`.
 
 use std::process::Command;
 
@@ -26,7 +27,8 @@ fn case(name: &str) -> Ran {
     run(&mut stock(name))
 }
 
-/// Runs a case whose report must blame the node of this rank for `cause`. Returns its output and its summary.
+/// Runs a case whose report must blame the node of this rank for `cause`. Returns its output and
+/// its summary.
 #[track_caller]
 fn fails_in(name: &str, rank: usize, cause: &str) -> (Ran, Value) {
     let (ran, summary) = failure(stock(name));

@@ -1,4 +1,5 @@
-//! Runs the suite `suite_main` as a user does, and checks what it writes for other programs and shows on a terminal.
+//! Runs the suite `suite_main` as a user does, and checks what it writes for other programs and
+//! shows on a terminal.
 
 use std::fs::File;
 use std::io::Write;
@@ -78,7 +79,8 @@ fn json_has_a_line_for_every_event() {
     );
 }
 
-/// Removes times and the number of tests in other scenarios from the value of `field`, and reduces prose to its data.
+/// Removes times and the number of tests in other scenarios from the value of `field`, and reduces
+/// prose to its data.
 fn stable(scenario: &Scenario, field: &str, value: &Value) -> Value {
     match value {
         Value::Number(number) if number.is_f64() => "TIME".into(),
@@ -301,7 +303,8 @@ fn crashing(tests: &[&str]) -> Vec<String> {
         .collect()
 }
 
-/// Runs one passing test with this argument. Every write to its standard output fails, since the disk is full.
+/// Runs one passing test with this argument. Every write to its standard output fails, since the
+/// disk is full.
 fn on_full(argument: &str) -> Ran {
     let full = File::options().write(true).open("/dev/full").unwrap();
     run_on(

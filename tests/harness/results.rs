@@ -1,7 +1,8 @@
-//! Runs both harnesses as a user does, and checks which tests run, what is printed, and the exit status.
+//! Runs both harnesses as a user does, and checks which tests run, what is printed, and the exit
+//! status.
 //!
-//! The cases are linked into `suite_main_stock`, which has the stock harness, and into `suite_main`, which runs under
-//! `peer::main!()`.
+//! The cases are linked into `suite_main_stock`, which has the stock harness, and into
+//! `suite_main`, which runs under `peer::main!()`.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -45,8 +46,9 @@ fn place(text: &str) -> String {
     location_in("cases/cases.rs", &[text])
 }
 
-/// Runs a failing case under both harnesses, and checks its verdict and the states of its nodes: `None` stands for a
-/// running node. The printed report must have the cause and the nodes of the summary. Returns both.
+/// Runs a failing case under both harnesses, and checks its verdict and the states of its nodes:
+/// `None` stands for a running node. The printed report must have the cause and the nodes of the
+/// summary. Returns both.
 fn reports(name: &str, verdict: &str, nodes: &[Option<Reason>]) -> [(Ran, Value); 2] {
     [stock(), suite()].map(|exe| {
         let (ran, summary) = failure(harness(
@@ -124,7 +126,8 @@ fn the_list_is_the_list() {
     listed.sort_unstable();
     names.sort_unstable();
     assert_eq!(listed, names);
-    // `--list` starts no node and prints nothing else: `PEER_BOOT_DEBUG` would show the steps of a boot.
+    // `--list` starts no node and prints nothing else: `PEER_BOOT_DEBUG` would show the steps of a
+    // boot.
     let debugged = run(harness(suite(), &["--list"]).env("PEER_BOOT_DEBUG", "1")).passed();
     assert_eq!(
         (debugged.stdout, debugged.stderr),
@@ -222,7 +225,8 @@ fn tests_run_beside_each_other_or_one_after_the_other() {
         ran.passed().says(&["2 passed"]);
     }
     for ran in both(&["--ignored", "cases::meets", "--test-threads=1"]) {
-        // The first test times out. The second one may pass, since the barrier still counts the first.
+        // The first test times out. The second one may pass, since the barrier still counts the
+        // first.
         has_line(&ran.failed().text(), &["cases::meets_one", "3s"]);
     }
 }
@@ -478,7 +482,8 @@ fn a_group_with_hooks_runs_under_every_runner() {
     }
 }
 
-/// Runs a test with rounds under stock libtest. Returns its output, and the numbers of the rounds that ran.
+/// Runs a test with rounds under stock libtest. Returns its output, and the numbers of the rounds
+/// that ran.
 fn rounds(name: &str) -> (Ran, Vec<u32>) {
     let ran = run(&mut harness(
         stock(),
@@ -608,7 +613,8 @@ fn an_invalid_variable_is_refused() {
         let ran = run(harness(suite(), &["--exact", "cases::passes"]).env(name, value));
         assert_eq!((ran.code, &*ran.stdout), (Some(2), ""), "{}", ran.text());
         has_line(&ran.stderr, &[&reported, valid, ", or unset it"]);
-        // Under the stock harness, the test that reads the variable fails, even with `should_panic`.
+        // Under the stock harness, the test that reads the variable fails, even with
+        // `should_panic`.
         for test in ["cases::passes", "cases::passes_by_any_panic"] {
             let ran = run(harness(stock(), &["--exact", test]).env(name, value)).failed();
             has_line(&ran.text(), &[&reported, valid]);

@@ -1,5 +1,5 @@
-//! Checks how hanging and interrupted runs end, under stock libtest and `peer::main!()`. Cargo starts both.
-//! `tests/programs` checks the same under nextest.
+//! Checks how hanging and interrupted runs end, under stock libtest and `peer::main!()`. Cargo
+//! starts both. `tests/programs` checks the same under nextest.
 
 mod endings;
 

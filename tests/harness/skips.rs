@@ -1,4 +1,5 @@
-//! A skip is visible, and `PEER_FAIL_ON_SKIP` turns it into a failure. `tests/programs` checks the same under nextest.
+//! A skip is visible, and `PEER_FAIL_ON_SKIP` turns it into a failure. `tests/programs` checks the
+//! same under nextest.
 
 use support::suite::{executable, suite};
 use support::{command, run};

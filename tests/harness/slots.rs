@@ -23,7 +23,8 @@ fn four_executables_share_one_budget() {
     });
 }
 
-/// Each run holds slots and needs more for its tests. If they block each other, `timeout` kills them, and this fails.
+/// Each run holds slots and needs more for its tests. If they block each other, `timeout` kills
+/// them, and this fails.
 #[test]
 fn nodes_of_groups_are_in_the_budget_of_all_executables() {
     fill_the_budget(|| {
@@ -80,7 +81,8 @@ fn an_interrupt_ends_the_wait_of_a_group_for_the_room_around_it() {
     );
 }
 
-/// No other run uses the budget here, so tests of a group that reserves slots run concurrently and fill it.
+/// No other run uses the budget here, so tests of a group that reserves slots run concurrently and
+/// fill it.
 #[test]
 fn tests_of_a_group_use_slots_that_the_group_leaves() {
     let folder = Folder::new();

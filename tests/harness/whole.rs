@@ -1,5 +1,5 @@
-//! Runs the suite `suite_whole` as a user does, and checks the hooks and the time limit of a whole target. Golden files
-//! have the facts of its results, and its trace.
+//! Runs the suite `suite_whole` as a user does, and checks the hooks and the time limit of a whole
+//! target. Golden files have the facts of its results, and its trace.
 
 use crate::facts::Scenario;
 use crate::golden;

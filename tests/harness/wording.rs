@@ -144,14 +144,16 @@ fn each_exit_reason_has_its_words() {
     }
 }
 
-/// Removes what differs from run to run: times, process ids, and the names of nodes and of this machine.
+/// Removes what differs from run to run: times, process ids, and the names of nodes and of this
+/// machine.
 fn plain(text: &str) -> String {
     let mut lines = Vec::new();
     // Exit reasons have their own test.
     let text = REASONS.iter().fold(without_frames(text), |text, it| {
         text.replace(&it.to_string(), &format!("{it:?}"))
     });
-    // The place of the mark of the failure among the lines of the nodes depends on timing. `lanes.rs` checks it.
+    // The place of the mark of the failure among the lines of the nodes depends on timing.
+    // `lanes.rs` checks it.
     for line in text.lines().filter(|line| !line.contains(FAILURE_MARK)) {
         let mut line = line.to_owned();
         for (before, after) in [

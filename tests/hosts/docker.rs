@@ -30,7 +30,8 @@ impl Image {
         Self::import(engine, &[0; 1024], &[])
     }
 
-    /// Makes a Docker image with `/busybox`, the files that `script` creates, and these instructions of a Dockerfile.
+    /// Makes a Docker image with `/busybox`, the files that `script` creates, and these
+    /// instructions of a Dockerfile.
     pub(crate) fn busybox(script: &str, instructions: &[&str]) -> peer::Result<Self> {
         drop(Self::empty()?);
         let root = Folder::new();

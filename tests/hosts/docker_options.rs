@@ -24,8 +24,8 @@ async fn driven() -> peer::Result {
     Ok(())
 }
 
-/// Docker copies the files of a volume while it creates the container. `HOSTS_FILES` sets their number for the
-/// kills at random times.
+/// Docker copies the files of a volume while it creates the container. `HOSTS_FILES` sets their
+/// number for the kills at random times.
 #[peer_test(timetrap = "5m", weight = 4)]
 async fn nothing_survives_kills_during_a_slow_creation_with_a_volume() -> peer::Result {
     let with_files = |count| {

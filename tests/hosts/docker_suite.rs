@@ -1,5 +1,5 @@
-//! The Docker example of OTP's manual: nodes in two containers form a cluster. They learn of each other by their control
-//! connections alone.
+//! The Docker example of OTP's manual: nodes in two containers form a cluster. They learn of each
+//! other by their control connections alone.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::process::Command;

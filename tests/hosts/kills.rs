@@ -1,6 +1,7 @@
 //! Kills origins while they start a container, a pod or a job.
 //!
-//! `HOSTS_ROUNDS` sets how many, and `HOSTS_SEED` chooses other delays. Many rounds need `PEER_TIMETRAP_FACTOR`.
+//! `HOSTS_ROUNDS` sets how many, and `HOSTS_SEED` chooses other delays. Many rounds need
+//! `PEER_TIMETRAP_FACTOR`.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -13,7 +14,8 @@ use support::*;
 
 use crate::survivors::{host_of_variables, select};
 
-/// Begins the line about a container, a pod or a job that is left. Nothing else reports it for a killed origin.
+/// Begins the line about a container, a pod or a job that is left. Nothing else reports it for a
+/// killed origin.
 pub(crate) const NOT_REMOVED: &str = "cannot remove";
 
 const STARTED: &str = "the node has started";
@@ -97,7 +99,8 @@ impl Origin {
     }
 }
 
-/// Kills one origin after its start, and others at random times of theirs. `list` prints what they have created.
+/// Kills one origin after its start, and others at random times of theirs. `list` prints what they
+/// have created.
 pub(crate) async fn nothing_remains(
     host: &str,
     args: &[&str],

@@ -23,7 +23,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the cluster, with a pod `db-0`. Ignores the test if it is not installed, or if this user may not start it.
+    /// Starts the cluster, with a pod `db-0`. Ignores the test if it is not installed, or if this
+    /// user may not start it.
     async fn start() -> peer::Result<Self> {
         for program in ["etcd", "kube-apiserver", "kubelet", "kubectl"] {
             installed_by(program, INSTALL);

@@ -1,6 +1,8 @@
-//! Nodes on other hosts: behind real servers of `ssh`, in real containers, in jobs of a real batch system.
+//! Nodes on other hosts: behind real servers of `ssh`, in real containers, in jobs of a real batch
+//! system.
 //!
-//! `peer::main!()` runs them: it reports a test whose program is missing as ignored, with the name of the package.
+//! `peer::main!()` runs them: it reports a test whose program is missing as ignored, with the name
+//! of the package.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

@@ -7,7 +7,8 @@ use support::*;
 
 use crate::docker::{Image, docker};
 
-/// Copies the Erlang of this machine with its libraries, in place of the manual's release and base image.
+/// Copies the Erlang of this machine with its libraries, in place of the manual's release and base
+/// image.
 const ERLANG: &str = r#"
 root=$(erl -noshell -eval 'io:format("~s", [code:root_dir()]), halt().')
 mkdir -p ".$root/lib" bin

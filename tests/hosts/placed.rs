@@ -1,4 +1,5 @@
-//! Runs the suite of `unchanged` on other hosts, and compares its verdicts with those on this machine.
+//! Runs the suite of `unchanged` on other hosts, and compares its verdicts with those on this
+//! machine.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -15,7 +16,8 @@ fn verdicts(
         Command::new(std::env::current_exe().unwrap()),
         Folder::new(),
     );
-    // With the usual 256 slots, the containers of all tests would start at once, and starve each other's calls.
+    // With the usual 256 slots, the containers of all tests would start at once, and starve each
+    // other's calls.
     without_harness(&mut command)
         .env("PEER_JOBS", "16")
         .env("XDG_RUNTIME_DIR", slots.path(""));
@@ -36,8 +38,8 @@ fn verdicts(
     (verdicts, ran.text())
 }
 
-/// Runs the suite on the hosts that `placement` names. `set` prepares the environment. This can take a minute,
-/// so the calling test needs a longer `timetrap` than the default.
+/// Runs the suite on the hosts that `placement` names. `set` prepares the environment. This can
+/// take a minute, so the calling test needs a longer `timetrap` than the default.
 pub(crate) fn all_is_the_same(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) {
     let ((there, output_there), (here, output_here)) =
         (verdicts(placement, set), verdicts("", |command| command));

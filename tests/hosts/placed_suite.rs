@@ -1,4 +1,5 @@
-//! A suite of some forty tests that knows nothing of hosts. It runs here, and by `PEER_PLACEMENT` on each kind of host.
+//! A suite of some forty tests that knows nothing of hosts. It runs here, and by `PEER_PLACEMENT`
+//! on each kind of host.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

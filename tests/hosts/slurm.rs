@@ -19,7 +19,8 @@ pub(crate) struct Slurm {
 }
 
 impl Slurm {
-    /// Starts the daemons. Ignores the test if they are not installed, or if this user may not start them.
+    /// Starts the daemons. Ignores the test if they are not installed, or if this user may not
+    /// start them.
     pub(crate) async fn start() -> peer::Result<Self> {
         let [munged, slurmctld, slurmd] = [
             ("munged", "munge"),

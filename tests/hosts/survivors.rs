@@ -1,5 +1,5 @@
-//! Nothing that a node on another host has started survives, whatever ends first: the test, the origin, the connection,
-//! or a process there.
+//! Nothing that a node on another host has started survives, whatever ends first: the test, the
+//! origin, the connection, or a process there.
 //!
 //! `HOSTS_ROUNDS=1000` runs random cells instead of the table.
 
@@ -111,7 +111,8 @@ async fn driven() -> peer::Result {
     Ok(())
 }
 
-/// Runs one cell. Returns how long the end of everything took; fails if something is left after [`LIMIT`].
+/// Runs one cell. Returns how long the end of everything took; fails if something is left after
+/// [`LIMIT`].
 async fn run_cell(parts: &[String], end: End) -> peer::Result<Duration> {
     // A number of seconds that no other test sleeps.
     let number = format!(

@@ -1,4 +1,5 @@
-//! What a host receives before its first node starts. Each host is this machine, in a mount namespace.
+//! What a host receives before its first node starts. Each host is this machine, in a mount
+//! namespace.
 
 use std::fs;
 use std::path::PathBuf;

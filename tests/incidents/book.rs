@@ -41,7 +41,8 @@ pub(crate) fn verdict(words: &str) -> IncidentVerdict {
     }
 }
 
-/// Returns what is wrong with a run that should have this verdict, and name the incident with `evidence`.
+/// Returns what is wrong with a run that should have this verdict, and name the incident with
+/// `evidence`.
 pub(crate) fn mistake(
     ran: &Ran,
     expected: &IncidentVerdict,

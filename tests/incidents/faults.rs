@@ -91,7 +91,8 @@ async fn a_node_that_leaves_must_not_crash() -> peer::Result {
     Ok(())
 }
 
-/// Runs a nemesis on a store that refuses writes after its restart, and also reads if `answers_reads` is false.
+/// Runs a nemesis on a store that refuses writes after its restart, and also reads if
+/// `answers_reads` is false.
 async fn broken_by_a_kill(answers_reads: bool) -> peer::Result<String> {
     let nodes = [ct_peer!().await?];
     let (history, first) = (History::<Registers<u64>>::new(), nodes[0].os_pid());

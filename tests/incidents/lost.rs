@@ -206,7 +206,8 @@ fn each_lost_error_warns_and_fails_a_strict_test() {
     }
 }
 
-/// Asserts that the test fails, and that its headline and a node's entry in the timeline have `evidence`.
+/// Asserts that the test fails, and that its headline and a node's entry in the timeline have
+/// `evidence`.
 #[track_caller]
 fn is_blamed(test: std::process::Command, evidence: &str) {
     let folder = Folder::new();

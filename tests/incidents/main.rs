@@ -1,6 +1,8 @@
-//! Every incident fails its test or is a warning, in each kind of scope, and a healthy server causes none.
+//! Every incident fails its test or is a warning, in each kind of scope, and a healthy server
+//! causes none.
 //!
-//! `matrix` takes its expectations from the first table of `docs/src/crashes.md`. `tests/verdicts` covers the second one.
+//! `matrix` takes its expectations from the first table of `docs/src/crashes.md`. `tests/verdicts`
+//! covers the second one.
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
 mod answers;

@@ -1,4 +1,5 @@
-//! Real servers that die slowly, die while they stop, or survive an incident, each followed by every request.
+//! Real servers that die slowly, die while they stop, or survive an incident, each followed by
+//! every request.
 
 use std::path::PathBuf;
 
@@ -147,7 +148,8 @@ fn python() {
             [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""],
         ),
         ("m", &exited(1), [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""]),
-        // At the end of the test, this is a warning or a failure, depending on when the process exits.
+        // At the end of the test, this is a warning or a failure, depending on when the process
+        // exits.
         ("q", &exited(3), [CRASH, CRASH, "", ""]),
         ("t", "RuntimeError: no quorum", [SURVIVED; 4]),
     ];

@@ -1,4 +1,5 @@
-//! Makes a server misbehave, and then makes a request. The variables `SERVER`, `WAY` and `REQUEST` say how.
+//! Makes a server misbehave, and then makes a request. The variables `SERVER`, `WAY` and `REQUEST`
+//! say how.
 //!
 //! The test executable and the example `own_main` share this file.
 

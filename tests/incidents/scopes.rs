@@ -32,7 +32,8 @@ fn plain_that_panics() {
 #[test]
 #[ignore = "other tests run it"]
 fn thread_without_scope() {
-    // A thread that the initializer of a static starts belongs to no test, unless the process runs only one.
+    // A thread that the initializer of a static starts belongs to no test, unless the process runs
+    // only one.
     static STARTED: std::sync::Once = std::sync::Once::new();
     STARTED.call_once(|| {
         std::thread::spawn(|| drop(play(server(), peer::start_link)))
@@ -87,7 +88,8 @@ fn unlinked_static() {
     SHARED.get_or_init(|| play(server(), peer::start));
 }
 
-/// Tries a crash, a crash in the final stop, and two warnings. `crash` is the verdict on the crashes.
+/// Tries a crash, a crash in the final stop, and two warnings. `crash` is the verdict on the
+/// crashes.
 #[track_caller]
 fn check(scope: impl Fn() -> Command, crash: &IncidentVerdict, stops_peers: bool) {
     let warns = |kind: &str| IncidentVerdict::Warns(kind.to_owned());
@@ -215,7 +217,8 @@ fn run_both(first: &str, second: &str, is_strict: bool) -> Ran {
         .env("PEER_STRICT", is_strict.to_string()))
 }
 
-/// Asserts that both tests passed, and that one line of `peer` about `incident` then failed the run.
+/// Asserts that both tests passed, and that one line of `peer` about `incident` then failed the
+/// run.
 #[track_caller]
 fn fails_after_its_tests(ran: Ran, incident: &str) {
     let ran = ran.failed();
@@ -274,7 +277,8 @@ fn the_test_that_starts_a_static_can_allow_only_its_last_stop() {
     fails_after_its_tests(ran, &Reason::Exited(3).to_string());
 }
 
-/// A static that waits at a barrier when its test ends, and panics about that only during a later test.
+/// A static that waits at a barrier when its test ends, and panics about that only during a later
+/// test.
 mod abandoned {
     use super::*;
 
@@ -345,7 +349,8 @@ fn a_panic_about_a_wait_that_began_after_the_test_is_not_silent() {
     }
 }
 
-/// Two statics of different tests. The second is never idle, and aborts as soon as the first has gone.
+/// Two statics of different tests. The second is never idle, and aborts as soon as the first has
+/// gone.
 mod dependent {
     use super::*;
 

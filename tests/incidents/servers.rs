@@ -13,7 +13,8 @@ pub(crate) fn source(name: &str) -> PathBuf {
     root().join("tests/incidents/servers").join(name)
 }
 
-/// Returns the folder into which `compile` has built the source `name`. Each version of a source is built once.
+/// Returns the folder into which `compile` has built the source `name`. Each version of a source is
+/// built once.
 fn built(name: &str, variant: &str, compile: impl FnOnce(&Path, &Path) -> Command) -> PathBuf {
     let mut hasher = std::hash::DefaultHasher::new();
     (std::fs::read(source(name)).unwrap(), variant).hash(&mut hasher);
@@ -42,7 +43,8 @@ pub(crate) fn c(sanitizer: &str) -> PathBuf {
     folder.join("victim")
 }
 
-/// Skips the test where the C compiler lacks this sanitizer, or the kernel does not suit it. In CI it must work.
+/// Skips the test where the C compiler lacks this sanitizer, or the kernel does not suit it. In CI
+/// it must work.
 pub(crate) fn needs_sanitizer(sanitizer: &str) {
     let folder = Folder::new();
     let script = r#"echo 'int main() { return 0; }' | cc -fsanitize="$0" -x c -o "$1" - && "$1""#;

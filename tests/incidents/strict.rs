@@ -1,4 +1,5 @@
-//! Strict mode, the allowing of warnings, and the warnings about ends that the test has not really expected.
+//! Strict mode, the allowing of warnings, and the warnings about ends that the test has not really
+//! expected.
 
 use std::fs::File;
 

@@ -1,4 +1,5 @@
-//! Starting nodes: options, executables, names, what a node knows about itself, and boots that fail.
+//! Starting nodes: options, executables, names, what a node knows about itself, and boots that
+//! fail.
 
 mod exec;
 mod identity;

@@ -71,7 +71,8 @@ async fn a_barrier_is_passed_by_all_or_none_and_again(rank: Rank) -> peer::Resul
     Ok(())
 }
 
-/// With `multi_thread` the body may block its thread, since the runtime has others. This also holds in a node.
+/// With `multi_thread` the body may block its thread, since the runtime has others. This also holds
+/// in a node.
 #[peer_test(nodes = 2, everywhere, flavor = "multi_thread", worker_threads = 2)]
 async fn the_body_has_the_runtime_that_it_asks_for(rank: Rank) -> peer::Result {
     let (sender, receiver) = std::sync::mpsc::channel();

@@ -1,4 +1,5 @@
-//! The keeper: what it kills, what peers get from their origin through it, and what happens when it is killed.
+//! The keeper: what it kills, what peers get from their origin through it, and what happens when it
+//! is killed.
 
 use std::collections::HashSet;
 use std::os::unix::process::CommandExt;
@@ -9,8 +10,8 @@ use std::time::Duration;
 use peer::prelude::*;
 use support::{Lifeline, hold, run, says, signal, wording};
 
-/// Starts a daemon and returns its pid. The daemon leaves the node's process group, session and environment, loses its
-/// parent, and holds no descriptor of the node.
+/// Starts a daemon and returns its pid. The daemon leaves the node's process group, session and
+/// environment, loses its parent, and holds no descriptor of the node.
 #[remote]
 fn start_daemon() -> u32 {
     shell("setsid env -i sleep 1000 </dev/null >/dev/null 2>&1 & echo $!")
@@ -120,7 +121,8 @@ async fn daemons_are_gone_after_a_crash() -> peer::Result {
     Ok(())
 }
 
-/// A C program that leaves its session and prints its pid. Its first thread ends, and another one keeps running.
+/// A C program that leaves its session and prints its pid. Its first thread ends, and another one
+/// keeps running.
 const LEADERLESS: &str = r#"
 #include <pthread.h>
 #include <stdio.h>
@@ -190,7 +192,8 @@ async fn driven_lost() -> peer::Result {
         let error = peer.call(start_child, ()).await.unwrap_err();
         says(&error, &["killed with the keeper"]);
     }
-    // Another process is their parent now, and may reap them late. So one that is not reaped yet counts as ended.
+    // Another process is their parent now, and may reap them late. So one that is not reaped yet
+    // counts as ended.
     let alive = |pid: &u32| {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
         stat.rsplit_once(") ")
@@ -298,7 +301,8 @@ fn descriptors() -> Vec<String> {
 #[peer_test]
 #[ignore = "run by `a_peer_inherits_three_descriptors_and_no_more`"]
 async fn driven_inheriting() -> peer::Result {
-    // Every child would inherit these two files. One is opened before the keeper starts, and one after.
+    // Every child would inherit these two files. One is opened before the keeper starts, and one
+    // after.
     let folder = support::Folder::new();
     let open = |name: &str| {
         let file = std::fs::File::create(folder.path(name)).unwrap();
@@ -422,7 +426,8 @@ fn a_peer_has_the_priority_of_its_origin() {
     run(support::without_harness(&mut nice)).passed();
 }
 
-/// Starts a process that holds a [`Lifeline`] and has changed the resource limit by which the keeper recognizes it.
+/// Starts a process that holds a [`Lifeline`] and has changed the resource limit by which the
+/// keeper recognizes it.
 #[remote]
 fn shed_the_mark(port: u16) {
     let exe = std::env::current_exe().unwrap();

@@ -1,7 +1,8 @@
-//! Limits: many peers at once, a thousand restarts, too few descriptors and processes, and many strangers on a port.
+//! Limits: many peers at once, a thousand restarts, too few descriptors and processes, and many
+//! strangers on a port.
 //!
-//! The default run is short. `LIMITS_FULL=1` runs every test at its full length, and prints figures:
-//! `LIMITS_FULL=1 cargo test --test it limits:: -- --nocapture --test-threads=1`.
+//! The default run is short. `LIMITS_FULL=1` runs every test at its full length, and prints
+//! figures: `LIMITS_FULL=1 cargo test --test it limits:: -- --nocapture --test-threads=1`.
 
 mod boots;
 mod restarts;

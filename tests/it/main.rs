@@ -3,7 +3,8 @@
 //! A test that needs its own process runs this executable again: see [`driven!`].
 //!
 //! Many tests come from OTP's `peer_SUITE.erl`. These cases of that suite are missing here:
-//! - distribution, ssh, Docker and earlier releases: see the targets `erlang`, `hosts` and `programs`;
+//! - distribution, ssh, Docker and earlier releases: see the targets `erlang`, `hosts` and
+//!   `programs`;
 //! - adding a code path: an executable contains all its code;
 //! - killing the channel handler of a peer: a thread cannot be killed alone.
 #![allow(

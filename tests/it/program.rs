@@ -1,4 +1,5 @@
-//! Programs that are not nodes: when they are ready, their console, their input, their options, and how they end.
+//! Programs that are not nodes: when they are ready, their console, their input, their options, and
+//! how they end.
 
 mod check;
 mod cli;

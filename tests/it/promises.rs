@@ -87,7 +87,8 @@ fn listing_starts_nothing() {
     let exe = std::env::current_exe().unwrap();
     let boot_debug =
         |command: &mut std::process::Command| run(command.env("PEER_BOOT_DEBUG", "1")).passed();
-    // Check first that boots are visible here; otherwise the empty output below would prove nothing.
+    // Check first that boots are visible here; otherwise the empty output below would prove
+    // nothing.
     let ran = boot_debug(&mut driven!("driven_three_nodes"));
     assert_eq!(ran.text().matches(": started").count(), 3, "{}", ran.text());
     for arguments in [

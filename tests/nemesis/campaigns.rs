@@ -13,7 +13,8 @@ use support::{Folder, run, says, until, without_harness};
 
 const BOTH: [&str; 2] = ["suite_network", "suite_network_stock"];
 
-/// Runs ignored tests without a wrapper that would repeat a signal. A shell may have made interrupts ignored.
+/// Runs ignored tests without a wrapper that would repeat a signal. A shell may have made
+/// interrupts ignored.
 fn bare(runner: &str) -> Command {
     let mut command = Command::new("env");
     without_harness(&mut command)

@@ -287,7 +287,8 @@ async fn leaves_late(nodes: Nodes) -> peer::Result {
         node.cast(exit_with, (7,));
         Ok(())
     };
-    // The pause delays the exit, and ends only when the workload does, which is after `end` has run.
+    // The pause delays the exit, and ends only when the workload does, which is after `end` has
+    // run.
     let (has_ended, mut ended) = tokio::sync::mpsc::unbounded_channel();
     let leave = Fault::custom("leave", begin, async move |_| Ok(has_ended.send(())?)).stops_node();
     let nemesis = playing(&nodes, "start pause 0 for 1h\ncustom leave 0 for 1ms").faults([leave]);

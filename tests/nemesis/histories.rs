@@ -26,7 +26,8 @@ pub(crate) fn explanation<C: Checker>(history: &History<C>) -> Vec<String> {
         .collect()
 }
 
-/// Asserts that the check fails because the history is vacuous, with all of `parts` in its explanation.
+/// Asserts that the check fails because the history is vacuous, with all of `parts` in its
+/// explanation.
 async fn is_vacuous<C: Checker>(history: &History<C>, parts: &[&str]) {
     let Verdict::Vacuous(why) = history.verdict() else {
         panic!("{:?}", history.verdict())

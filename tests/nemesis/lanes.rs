@@ -14,7 +14,8 @@ use tokio::sync::Notify;
 
 use crate::faults::{idle, playing, server};
 
-/// Plays `lines`, and runs `check` while their last faults are still in effect. The workload then ends.
+/// Plays `lines`, and runs `check` while their last faults are still in effect. The workload then
+/// ends.
 async fn check_after(
     nodes: &[Peer],
     lines: &str,

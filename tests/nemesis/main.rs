@@ -1,5 +1,5 @@
-//! Histories and the nemesis. `tests/porcupine` compares verdicts with another checker, and `examples/raft` has
-//! planted bugs.
+//! Histories and the nemesis. `tests/porcupine` compares verdicts with another checker, and
+//! `examples/raft` has planted bugs.
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
 mod campaigns;

@@ -38,7 +38,8 @@ impl Page {
         }
     }
 
-    /// Replaces the timeline with one of ten seconds that has these bands: the start, the duration and the text.
+    /// Replaces the timeline with one of ten seconds that has these bands: the start, the duration
+    /// and the text.
     fn set_bands(&self, bands: &[(f64, f64, &str)]) {
         let band = |(at, took, text): &(f64, f64, &str)| json!({ "at": at, "took": took, "kind": "band", "node": "", "text": text, "nodes": [] });
         let failure = json!({ "at": 10, "kind": "failure", "node": "", "text": "failed" });

@@ -197,7 +197,8 @@ fn panic_in_a_thread() {
         .unwrap_err();
 }
 
-/// A kill makes the node panic, which shows at another line in every second run. A pause alone fails in another way.
+/// A kill makes the node panic, which shows at another line in every second run. A pause alone
+/// fails in another way.
 #[peer_test(nodes = 1)]
 #[ignore = "another test runs it"]
 async fn one_cause_at_two_lines(nodes: Nodes) -> peer::Result {

@@ -1,4 +1,5 @@
-//! Saved histories. The files in `pinned` are those that users have stored: do not write them again.
+//! Saved histories. The files in `pinned` are those that users have stored: do not write them
+//! again.
 
 use std::future::ready;
 

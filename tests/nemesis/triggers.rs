@@ -73,7 +73,8 @@ async fn a_trigger_can_aim_elsewhere_and_fire_during_another_fault() -> peer::Re
         .await
 }
 
-/// Fails if the node is killed exactly twice. Neither fault does that alone, in any of the shrinker's numbers of passes.
+/// Fails if the node is killed exactly twice. Neither fault does that alone, in any of the
+/// shrinker's numbers of passes.
 #[peer_test]
 #[ignore = "other tests run it"]
 async fn fragile_after_a_restart() -> peer::Result {

@@ -1,4 +1,5 @@
-//! Child processes of the test as clients: with event loops, with signals, and with memory that the test may not read.
+//! Child processes of the test as clients: with event loops, with signals, and with memory that the
+//! test may not read.
 
 use peer::Net;
 use peer::prelude::*;
@@ -40,8 +41,8 @@ fn refuse(call: i64, rules: Vec<SeccompRule>, errno: i32) -> peer::Result {
     Ok(seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?)
 }
 
-/// Runs a client whose packets a bug could send out of the machine. Its origin has no route out, may trace only what an
-/// ordinary user may, and lacks the system calls `missing`.
+/// Runs a client whose packets a bug could send out of the machine. Its origin has no route out,
+/// may trace only what an ordinary user may, and lacks the system calls `missing`.
 async fn run_without_a_route(name: &str, missing: &[i64]) -> peer::Result {
     installed("python3", "python3");
     installed("ip", "iproute2");

@@ -1,4 +1,5 @@
-//! Three etcd members under the nemesis. `NEMESIS_SECONDS=600` makes the test of default reads longer.
+//! Three etcd members under the nemesis. `NEMESIS_SECONDS=600` makes the test of default reads
+//! longer.
 
 use std::io;
 

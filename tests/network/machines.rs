@@ -16,8 +16,8 @@ fn require_root() {
     }
 }
 
-/// Starts a node that has private mounts and no route out. It runs the script `setup` first, and then starts through
-/// the command `wrapper`.
+/// Starts a node that has private mounts and no route out. It runs the script `setup` first, and
+/// then starts through the command `wrapper`.
 pub(crate) async fn origin_after(setup: &str, wrapper: &str) -> peer::Result<Peer> {
     require_root();
     let (script, tests) = (
@@ -139,7 +139,8 @@ async fn a_reset_does_not_depend_on_challenge_acks(nodes: Nodes, net: Net) -> pe
     Ok(())
 }
 
-/// Opens a connection and closes it first, which leaves its port in `TIME_WAIT`. Returns whether a port was free.
+/// Opens a connection and closes it first, which leaves its port in `TIME_WAIT`. Returns whether a
+/// port was free.
 #[remote]
 fn connect_briefly(to: SocketAddr) -> bool {
     TcpStream::connect(to)

@@ -6,7 +6,8 @@ use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use support::{DEADLINE, SHORT, says};
 
-/// Sends a datagram with this node's rank to all nodes, again and again. Returns the ranks of those that arrive.
+/// Sends a datagram with this node's rank to all nodes, again and again. Returns the ranks of those
+/// that arrive.
 #[remote]
 fn hears(rank: u8, all: Vec<SocketAddr>) -> peer::Result<Vec<u8>> {
     let socket = UdpSocket::bind(all[usize::from(rank)])?;

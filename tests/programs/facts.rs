@@ -1,4 +1,5 @@
-//! The facts in the report of a failure that has no certain cause: limits, logged errors and returned errors.
+//! The facts in the report of a failure that has no certain cause: limits, logged errors and
+//! returned errors.
 
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 
@@ -14,7 +15,8 @@ const LIMIT: u64 = 96;
 /// The clients that connect after it has used them up.
 const WAITING: usize = 12;
 
-/// Runs a test of this file that fails. Returns its report without the output of its nodes, and its `summary.json`.
+/// Runs a test of this file that fails. Returns its report without the output of its nodes, and its
+/// `summary.json`.
 fn fail(name: &str) -> (String, Value) {
     let (folder, mut command) = (Folder::new(), command(std::env::current_exe().unwrap()));
     command
@@ -203,8 +205,8 @@ fn so_is_a_program_that_is_not_written_in_rust() {
     shows_the_leak("leaking_program", 0);
 }
 
-/// Starts a healthy server with a connection in its queue. Its thread is runnable but does not accept at once, as on a
-/// busy machine.
+/// Starts a healthy server with a connection in its queue. Its thread is runnable but does not
+/// accept at once, as on a busy machine.
 #[remote]
 fn serve_after_some_work() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

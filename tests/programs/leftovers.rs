@@ -1,4 +1,5 @@
-//! What is left of System V segments and directories after a test has passed, failed or been killed.
+//! What is left of System V segments and directories after a test has passed, failed or been
+//! killed.
 //!
 //! Most tests here run themselves in a second process, which is the subject.
 
@@ -49,7 +50,8 @@ fn exists(segment: &str) -> bool {
         .any(|row| row.split_whitespace().nth(1) == Some(segment))
 }
 
-/// Starts a peer whose child creates a segment. Returns the peer, the segment and the pid of the keeper.
+/// Starts a peer whose child creates a segment. Returns the peer, the segment and the pid of the
+/// keeper.
 async fn creator() -> peer::Result<(Peer, String, u32)> {
     let script =
         r#""$0" -e '$| = 1; print 0 + shmget(0, 64, 0600), " $ARGV[0]\n"; sleep' $PPID; exit"#;

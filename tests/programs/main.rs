@@ -1,6 +1,8 @@
-//! Tests that need a program besides Rust and the C linker: real servers, cargo-nextest, a validator.
+//! Tests that need a program besides Rust and the C linker: real servers, cargo-nextest, a
+//! validator.
 //!
-//! `peer::main!()` runs them: it reports a test whose program is missing as ignored, with the name of the package.
+//! `peer::main!()` runs them: it reports a test whose program is missing as ignored, with the name
+//! of the package.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! Runs suites under cargo-nextest: checks reports of failed, hanging and interrupted tests, and the budget of nodes.
+//! Runs suites under cargo-nextest: checks reports of failed, hanging and interrupted tests, and
+//! the budget of nodes.
 
 use std::collections::HashMap;
 use std::process::Command;
@@ -86,7 +87,8 @@ async fn under_nextest_an_interrupted_campaign_leaves_its_summary() {
     }
 }
 
-/// Returns the failure messages in nextest's JUnit report, by suite and test. nextest takes them from standard error.
+/// Returns the failure messages in nextest's JUnit report, by suite and test. nextest takes them
+/// from standard error.
 fn reasons_by_nextest(suites: &[&str], tests: &[&str]) -> HashMap<String, String> {
     let folder = Folder::new();
     let (config, report) = (folder.path("nextest.toml"), folder.path("junit.xml"));
@@ -237,7 +239,8 @@ async fn under_nextest_a_failed_test_of_a_sequence_reports_that_it_ran_alone() {
     assert_eq!(ran.text().matches("ran alone").count(), 1, "{}", ran.text());
 }
 
-/// The panic is printed twice: once for a reader, and once on a line of its own that nextest searches for.
+/// The panic is printed twice: once for a reader, and once on a line of its own that nextest
+/// searches for.
 #[peer_test(timetrap = "off")]
 async fn under_nextest_a_panic_is_in_the_report_and_the_reason() {
     let suites = ["suite_main", "suite_groups"];
@@ -332,7 +335,8 @@ async fn groups_that_exceed_the_budget_still_run() {
     assert!(most >= 4, "{most} nodes at once");
 }
 
-/// Runs the cells of `tests/survival` that need nextest. Exclusive, since their deadlines are two seconds.
+/// Runs the cells of `tests/survival` that need nextest. Exclusive, since their deadlines are two
+/// seconds.
 #[peer_test(timetrap = "off", exclusive)]
 async fn nothing_survives_the_end_of_nextest() {
     needs_nextest();

@@ -20,7 +20,8 @@ struct Cluster {
     port: u16,
 }
 
-/// Returns a program of PostgreSQL. These programs refuse to run as root, so root runs them as the user `postgres`.
+/// Returns a program of PostgreSQL. These programs refuse to run as root, so root runs them as the
+/// user `postgres`.
 fn as_user(program: &str) -> Exec {
     let program = installed(program, PACKAGE);
     if std::fs::metadata("/proc/self").unwrap().uid() == 0 {

@@ -28,7 +28,8 @@ package."*".debug = false
 [workspace]
 "#;
 
-/// A store whose rows have the format of its release. With an argument, it starts only together with so many nodes.
+/// A store whose rows have the format of its release. With an argument, it starts only together
+/// with so many nodes.
 const SOURCE: &str = r#"
 #[peer_node::remote]
 fn write(file: String, row: String) {
@@ -75,7 +76,8 @@ fn git(folder: &Path, args: &[&str]) {
     assert!(done.status.success(), "{done:?}");
 }
 
-/// Makes a repository with two tags. The second release reads rows of the first one, unless they are empty.
+/// Makes a repository with two tags. The second release reads rows of the first one, unless they
+/// are empty.
 fn repository() -> peer::Result<Folder> {
     installed("git", "git");
     let folder = Folder::new();

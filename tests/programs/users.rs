@@ -35,7 +35,8 @@ pub(crate) async fn output(options: impl Into<StartOptions>) -> peer::Result<Str
     Ok(last_words(&tool).await)
 }
 
-/// Returns a command that runs tests of this executable. As root, it has the capabilities of a default Docker container.
+/// Returns a command that runs tests of this executable. As root, it has the capabilities of a
+/// default Docker container.
 pub(crate) fn as_in_docker() -> Command {
     let capabilities = "--bounding-set=-all,+chown,+dac_override,+fowner,+fsetid,+kill,+setgid,+setuid,+setpcap,+sys_chroot";
     let mut tests = command(installed("setpriv", "util-linux"));

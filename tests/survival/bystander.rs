@@ -1,4 +1,5 @@
-//! A process of the same user and the same executable, with a peer of its own. The cells must not touch it.
+//! A process of the same user and the same executable, with a peer of its own. The cells must not
+//! touch it.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};

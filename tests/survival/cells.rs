@@ -1,4 +1,5 @@
-//! The matrix of cells: how the origin ends, what its peer is doing, and which descendants the peer has.
+//! The matrix of cells: how the origin ends, what its peer is doing, and which descendants the peer
+//! has.
 
 use std::fmt;
 use std::str::FromStr;
@@ -147,13 +148,14 @@ pub(crate) struct Cell {
     /// TCP instead of standard I/O.
     pub(crate) tcp: bool,
     pub(crate) linked: bool,
-    /// Ends the origin after this many milliseconds, whatever it has reached. They count from the start of the origin
-    /// or, below cargo, of its test.
+    /// Ends the origin after this many milliseconds, whatever it has reached. They count from the
+    /// start of the origin or, below cargo, of its test.
     pub(crate) after: Option<u64>,
 }
 
 impl Cell {
-    /// Returns the processes that have to start: their names in the ledger, and how many have each name.
+    /// Returns the processes that have to start: their names in the ledger, and how many have each
+    /// name.
     pub(crate) fn expected(&self) -> Vec<(&'static str, usize)> {
         let peers = if self.state == State::Stopping { 3 } else { 1 };
         let kin: &[(&str, usize)] = match self.kin {
@@ -179,7 +181,8 @@ impl Cell {
     pub(crate) fn makes_sense(&self) -> bool {
         // A peer that has not started cannot be an origin.
         let is_started = !matches!(self.state, State::BeforeHello | State::Booting);
-        // Below cargo, the origin gets no message when its descendants have started. These states need none.
+        // Below cargo, the origin gets no message when its descendants have started. These states
+        // need none.
         let needs_no_word = matches!(
             self.state,
             State::BeforeHello | State::Booting | State::Idle | State::Busy
@@ -188,7 +191,8 @@ impl Cell {
     }
 }
 
-/// Combines every state with every kind of descendant, in four ways each. Every way meets every state and every kind.
+/// Combines every state with every kind of descendant, in four ways each. Every way meets every
+/// state and every kind.
 pub(crate) fn table() -> Vec<Cell> {
     let mut cells = Vec::new();
     for (s, state) in State::ALL.iter().enumerate() {
@@ -231,7 +235,8 @@ pub(crate) fn below(way: Way) -> impl Iterator<Item = Cell> {
     cells.into_iter().map(cell).filter(Cell::makes_sense)
 }
 
-/// Returns random cells, the same ones for the same seed. Half of those that end by a signal end at a random moment.
+/// Returns random cells, the same ones for the same seed. Half of those that end by a signal end at
+/// a random moment.
 pub(crate) fn random(count: usize, seed: u64) -> Vec<Cell> {
     let mut random = StdRng::seed_from_u64(seed);
     let pick = |random: &mut StdRng| {

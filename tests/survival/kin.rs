@@ -1,4 +1,5 @@
-//! What a peer starts: shell scripts, which a peer can start before it is a node, and functions that a node runs.
+//! What a peer starts: shell scripts, which a peer can start before it is a node, and functions
+//! that a node runs.
 
 use std::fs::File;
 use std::io::Write;
@@ -19,7 +20,8 @@ pub(crate) const STATE: &str = "state";
 /// The entry in the ledger that reports that another program has replaced the origin.
 pub(crate) const REPLACED: &str = "replaced";
 
-/// Returns the script of a kind: `$1` is the ledger, `$2` this executable. Each script ends after two minutes at most.
+/// Returns the script of a kind: `$1` is the ledger, `$2` this executable. Each script ends after
+/// two minutes at most.
 ///
 /// The ledger is a fifo, opened in both directions so that no process waits for a reader.
 pub(crate) fn script(kin: Kin) -> &'static str {
@@ -39,14 +41,16 @@ pub(crate) fn script(kin: Kin) -> &'static str {
             r#"exec setsid sh -c 'sh -c "$2" sh "$1" &' sh "$1" '
                 echo "$$ holder" 1<>"$1"; exec sleep 120'"#
         }
-        // Each generation starts three programs, which takes some milliseconds. There are at most 3000 generations.
+        // Each generation starts three programs, which takes some milliseconds. There are at most
+        // 3000 generations.
         Kin::Forker => {
             r#"generation='
                 echo "$$ generation" 1<>"$1"
                 [ "$2" -le 0 ] || exec setsid --fork sh -c "$3" sh "$1" $(($2 - 1)) "$3"'
             exec setsid --fork sh -c "$generation" sh "$1" 3000 "$generation" </dev/null >/dev/null 2>&1"#
         }
-        // A shell forks a few hundred times a second, and its functions nest up to a thousand times.
+        // A shell forks a few hundred times a second, and its functions nest up to a thousand
+        // times.
         Kin::Swarm => {
             r#"chain='
                 next() {
@@ -68,7 +72,8 @@ pub(crate) fn script(kin: Kin) -> &'static str {
     }
 }
 
-/// Starts the descendants, then sleeps without becoming a node. `$1` and `$2` are as above, `$3` is their script.
+/// Starts the descendants, then sleeps without becoming a node. `$1` and `$2` are as above, `$3` is
+/// their script.
 pub(crate) const NEVER_ENTERS: &str =
     r#"sh -c "$3" sh "$1" "$2" </dev/null & echo "$$ peer" 1<>"$1"; exec sleep 120"#;
 /// Starts the descendants, and then runs the command in the further arguments in the same process.

@@ -1,8 +1,9 @@
-//! Checks that no process survives, however the origin ends, whatever its peers are doing, and whatever they started.
+//! Checks that no process survives, however the origin ends, whatever its peers are doing, and
+//! whatever they started.
 //!
-//! `cargo test --test survival` runs the table. `SURVIVAL_ROUNDS=1000` runs random cells instead, and `SURVIVAL_SEED`
-//! repeats them. `SURVIVAL_CELL` runs chosen cells, `SURVIVAL_ROUNDS` times. On a busy machine, lower the number of
-//! cells at once with `SURVIVAL_AT_ONCE`.
+//! `cargo test --test survival` runs the table. `SURVIVAL_ROUNDS=1000` runs random cells instead,
+//! and `SURVIVAL_SEED` repeats them. `SURVIVAL_CELL` runs chosen cells, `SURVIVAL_ROUNDS` times. On
+//! a busy machine, lower the number of cells at once with `SURVIVAL_AT_ONCE`.
 #![allow(
     missing_docs,
     clippy::unwrap_used,
@@ -104,7 +105,8 @@ fn all(found: &[Found], summary: &str, is_good: fn(&Found) -> bool) {
     );
 }
 
-/// Fifty peers are booting, each with a daemon. The origin is killed when `count` of them have started their daemons.
+/// Fifty peers are booting, each with a daemon. The origin is killed when `count` of them have
+/// started their daemons.
 #[test]
 fn nothing_survives_kill_9_while_fifty_peers_boot() {
     for (way, counts) in [
@@ -139,8 +141,9 @@ fn nothing_survives_the_end_of_nextest() {
     );
 }
 
-/// Without its keeper, the origin ends what is left of its peers. It searches all processes of the machine for that,
-/// which is slow, so few cells run at once. It misses processes that fork faster than that: they are left out.
+/// Without its keeper, the origin ends what is left of its peers. It searches all processes of the
+/// machine for that, which is slow, so few cells run at once. It misses processes that fork faster
+/// than that: they are left out.
 #[test]
 fn nothing_survives_the_keeper() {
     let finds = |kin: &&Kin| !matches!(kin, Kin::Forker | Kin::Swarm);

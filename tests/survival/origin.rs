@@ -1,4 +1,5 @@
-//! The origin of a cell, run as a user runs a test. It brings its peer to the state of the cell, and then ends.
+//! The origin of a cell, run as a user runs a test. It brings its peer to the state of the cell,
+//! and then ends.
 
 use std::fs::File;
 use std::io::BufRead;
@@ -128,7 +129,8 @@ async fn start(cell: &Cell, ledger: &str) -> peer::Result<Vec<Peer>> {
     Ok(peers)
 }
 
-/// Returns the program and the first arguments of a peer that starts its descendants before it is a node.
+/// Returns the program and the first arguments of a peer that starts its descendants before it is a
+/// node.
 pub(crate) fn prefix(script: &str, kin: Kin, ledger: &str) -> (String, Vec<String>) {
     let exe = std::env::current_exe()
         .unwrap()
@@ -154,8 +156,8 @@ fn fifo_of(ledger: &str) -> PathBuf {
     PathBuf::from(ledger).with_file_name("rows")
 }
 
-/// Starts a peer on a thread that belongs to no test, so that this process prints the peer's output as it reads it. A thread
-/// that a `OnceLock` starts is such a thread.
+/// Starts a peer on a thread that belongs to no test, so that this process prints the peer's output
+/// as it reads it. A thread that a `OnceLock` starts is such a thread.
 fn start_without_scope(options: StartOptions) -> Peer {
     let start = move || {
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -175,7 +177,8 @@ async fn reach(cell: &Cell, peers: &[Peer], ledger: &str) -> peer::Result<Option
     match cell.state {
         State::BeforeHello | State::Idle => report(ledger, STATE),
         State::Booting => {
-            // Opening blocks until the server reads the fifo. The server waits for more as long as this end is open.
+            // Opening blocks until the server reads the fifo. The server waits for more as long as
+            // this end is open.
             let rows = tokio::task::spawn_blocking({
                 let rows = fifo_of(ledger);
                 move || File::options().write(true).open(rows)
@@ -247,7 +250,8 @@ async fn driven_fifty() -> peer::Result {
     last_resort().await
 }
 
-/// Fails again and again because its peers hang, so that the origin looks at their stacks most of the time.
+/// Fails again and again because its peers hang, so that the origin looks at their stacks most of
+/// the time.
 #[peer_test(nodes = 2, retries = 100, timetrap = "off", crashes = "ignore")]
 #[ignore = "run by the warden of looks"]
 async fn driven_looks(nodes: Nodes) -> peer::Result {
@@ -280,7 +284,8 @@ async fn end(way: Way, ledger: &str) -> peer::Result {
             overflow(0);
             Ok(())
         }
-        // The standard library's handler takes the first signal and removes itself, so the next one kills the process.
+        // The standard library's handler takes the first signal and removes itself, so the next one
+        // kills the process.
         Way::Segv => loop {
             kill_process(getpid(), Signal::SEGV)?;
         },

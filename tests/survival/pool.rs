@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use support::{Folder, without_harness};
 
-/// The number of wardens at once. Most cells wait most of the time, for time limits and shutdown policies of a second
-/// and more, so this is far above the number of processors. With more wardens on two processors, cells would exceed
-/// their 2 s.
+/// The number of wardens at once. Most cells wait most of the time, for time limits and shutdown
+/// policies of a second and more, so this is far above the number of processors. With more wardens
+/// on two processors, cells would exceed their 2 s.
 pub(crate) const AT_ONCE: usize = 16;
 
 /// What a warden found.
@@ -103,7 +103,8 @@ fn warden(cell: &str) -> Found {
     let folder = Folder::new();
     folder.fifo("rows");
     let mut command = Command::new("env");
-    // Restores the default actions: ignored signals are inherited, and the origin may get one right after its start.
+    // Restores the default actions: ignored signals are inherited, and the origin may get one right
+    // after its start.
     command
         .arg("--default-signal=TERM,INT,HUP,QUIT")
         .arg(std::env::current_exe().unwrap());
@@ -201,7 +202,8 @@ pub(crate) fn say(text: &str) {
         .unwrap();
 }
 
-/// Returns the arguments with which cargo finds its earlier build, so that no cell compiles anything.
+/// Returns the arguments with which cargo finds its earlier build, so that no cell compiles
+/// anything.
 pub(crate) fn built() -> Vec<&'static str> {
     let mut arguments = vec!["--workspace", "--locked"];
     if !cfg!(debug_assertions) {

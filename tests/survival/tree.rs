@@ -65,7 +65,8 @@ impl Process {
         matches!(self.state, 'Z' | 'X') && self.threads <= 1
     }
 
-    /// Whether the process is stopped. An ended first thread counts, too: `/proc` then shows no thread that runs.
+    /// Whether the process is stopped. An ended first thread counts, too: `/proc` then shows no
+    /// thread that runs.
     pub(crate) fn is_stopped(&self) -> bool {
         matches!(self.state, 'T' | 't' | 'Z')
     }
@@ -117,8 +118,9 @@ fn children(pid: u32) -> Vec<u32> {
         .collect()
 }
 
-/// Returns all live processes below `root`. Processes that start or end concurrently may be missing, but unrelated ones
-/// are never included: pids are used again, so a child counts only if its parent is still the same afterwards.
+/// Returns all live processes below `root`. Processes that start or end concurrently may be
+/// missing, but unrelated ones are never included: pids are used again, so a child counts only if
+/// its parent is still the same afterwards.
 pub(crate) fn below(root: u32) -> Vec<Process> {
     let mut pending: Vec<Process> = Process::read(root).into_iter().collect();
     let mut found: HashMap<u32, Process> = HashMap::new();

@@ -1,7 +1,8 @@
-//! The warden of a cell: a process above the origin that adopts every process that leaves the origin's tree.
+//! The warden of a cell: a process above the origin that adopts every process that leaves the
+//! origin's tree.
 //!
-//! It is the child subreaper above the whole cell, so it needs no marker: every live process of the cell is below it,
-//! and none is left when it has no children.
+//! It is the child subreaper above the whole cell, so it needs no marker: every live process of the
+//! cell is below it, and none is left when it has no children.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -38,7 +39,8 @@ pub(crate) struct Plan {
     /// The test that the origin runs.
     test: &'static str,
     way: Way,
-    /// The processes that must have reported before the warden continues, by their names in the ledger.
+    /// The processes that must have reported before the warden continues, by their names in the
+    /// ledger.
     expected: Vec<(&'static str, usize)>,
     cell: Option<Cell>,
     /// Ends the origin after this many milliseconds, whatever it has reached.
@@ -46,8 +48,9 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// Parses a cell, or `fifty/WAY/PEERS`, which ends the origin when this many of the fifty peers have reported, or
-    /// `looks/WAY/MS`, which ends an origin that looks at the stacks of its peers all the time.
+    /// Parses a cell, or `fifty/WAY/PEERS`, which ends the origin when this many of the fifty peers
+    /// have reported, or `looks/WAY/MS`, which ends an origin that looks at the stacks of its peers
+    /// all the time.
     fn parse(text: &str) -> Result<Self, String> {
         if let Some(looks) = text.strip_prefix("looks/") {
             let (way, ms) = looks.split_once('/').ok_or("no number")?;
@@ -96,7 +99,8 @@ impl Plan {
         let exe = std::env::current_exe().unwrap();
         let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
         let test = self.test;
-        // With a single name, every thread would belong to the test, and a console could not fill up.
+        // With a single name, every thread would belong to the test, and a console could not fill
+        // up.
         let nocapture = [
             "--exact",
             "--ignored",
@@ -111,8 +115,9 @@ impl Plan {
             exe
         });
         if !self.way.has_cargo() {
-            // Cargo does not run this origin. With the inherited variable, each failing origin would start
-            // `cargo metadata` for its report, which takes many seconds among the spinning peers of all cells.
+            // Cargo does not run this origin. With the inherited variable, each failing origin
+            // would start `cargo metadata` for its report, which takes many seconds among the
+            // spinning peers of all cells.
             command.args(nocapture).env_remove("CARGO_PKG_NAME");
         } else {
             command.current_dir(env!("CARGO_MANIFEST_DIR"));
@@ -245,7 +250,8 @@ impl Warden {
         }
     }
 
-    /// Runs the cell up to the end of the origin. Fails if the origin ends in another way than planned.
+    /// Runs the cell up to the end of the origin. Fails if the origin ends in another way than
+    /// planned.
     fn run(&mut self) -> Result<(), String> {
         match self.plan.after {
             Some(after) => {
@@ -279,8 +285,9 @@ impl Warden {
             self.over = Some(Instant::now());
             return Ok(());
         }
-        // After a failure, the origin first reads the stacks of its peers for its report. It competes for the
-        // processors with the spinning peers of all other cells, which makes that many times slower.
+        // After a failure, the origin first reads the stacks of its peers for its report. It
+        // competes for the processors with the spinning peers of all other cells, which makes that
+        // many times slower.
         let has_report = matches!(
             self.plan.way,
             Way::Timetrap | Way::Assertion | Way::PanicInTask
@@ -318,7 +325,8 @@ impl Warden {
         ))
     }
 
-    /// Waits until `is_there` holds. Returns `false` at the deadline, and an error if the origin ends early.
+    /// Waits until `is_there` holds. Returns `false` at the deadline, and an error if the origin
+    /// ends early.
     fn until(&mut self, deadline: Instant, is_there: fn(&Self) -> bool) -> Result<bool, String> {
         while !is_there(self) {
             if let Some(status) = self.ended {
@@ -385,7 +393,8 @@ impl Warden {
                 keeper.send(Signal::KILL);
             }
             _ => {
-                // Reads the pipe again from now on, so that the log has what the origin prints at its end.
+                // Reads the pipe again from now on, so that the log has what the origin prints at
+                // its end.
                 if let Some(mut stderr) = self.stderr.take() {
                     let mut log = File::options().append(true).open(&self.output).unwrap();
                     thread::spawn(move || std::io::copy(&mut stderr, &mut log));
@@ -444,7 +453,8 @@ impl Warden {
         ))
     }
 
-    /// Waits until no child is left, or until the limit. Returns the processes that are left, and how long it waited.
+    /// Waits until no child is left, or until the limit. Returns the processes that are left, and
+    /// how long it waited.
     fn settle(&mut self, limit: Duration) -> (Vec<Process>, Duration) {
         let over = self.over.unwrap_or_else(Instant::now);
         let deadline = over + limit;
@@ -489,7 +499,8 @@ impl Warden {
     fn clean(&mut self) {
         let deadline = Instant::now() + DEADLINE;
         while !self.empty && Instant::now() < deadline {
-            // Stops all processes first, until no new one appears: one search does not find all that fork constantly.
+            // Stops all processes first, until no new one appears: one search does not find all
+            // that fork constantly.
             let mut left = below(std::process::id());
             while left.iter().any(|process| !process.is_stopped()) && Instant::now() < deadline {
                 left.iter().for_each(|process| process.send(Signal::STOP));

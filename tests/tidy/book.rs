@@ -1,4 +1,5 @@
-//! Checks the pages in Markdown: links resolve, the book has all of its pages, and it contains the code of the README.
+//! Checks the pages in Markdown: links resolve, the book has all of its pages, and it contains the
+//! code of the README.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -77,8 +78,9 @@ pub(crate) fn forgotten_pages() -> Violations {
     violations
 }
 
-/// Finds Rust code that no test compiles. The pages that `src/book.rs` lists are doc tests. Code that is marked as
-/// `ignore` must be in an example, and that of the README in a page. Hidden lines are refused: GitHub shows them.
+/// Finds Rust code that no test compiles. The pages that `src/book.rs` lists are doc tests. Code
+/// that is marked as `ignore` must be in an example, and that of the README in a page. Hidden lines
+/// are refused: GitHub shows them.
 pub(crate) fn code_without_a_test() -> Violations {
     let mut violations = Violations::default();
     let doc_tests = Source::read("src/book.rs")

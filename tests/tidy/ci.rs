@@ -5,7 +5,8 @@ use crate::source::{Source, Violations};
 const PAGE: &str = "docs/src/ci.md";
 const WORKFLOW: &str = ".github/workflows/linux.yml";
 
-/// Finds what our workflow does differently from the book: the kernel setting for networks, and the versions of actions.
+/// Finds what our workflow does differently from the book: the kernel setting for networks, and the
+/// versions of actions.
 pub(crate) fn departures_from_the_book() -> Violations {
     let mut violations = Violations::default();
     let [page, workflow] =

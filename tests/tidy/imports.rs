@@ -94,7 +94,8 @@ pub(crate) fn cycles() -> Violations {
     violations
 }
 
-/// The files that each file names through `crate`, `super` or `self`: in `use`, expressions, types and macro arguments.
+/// The files that each file names through `crate`, `super` or `self`: in `use`, expressions, types
+/// and macro arguments.
 fn imports(folder: &str) -> Vec<Import> {
     let files = rust_in(folder);
     let modules: Vec<_> = files

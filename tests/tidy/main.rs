@@ -1,5 +1,5 @@
-//! The rules of this repository that clippy, rustfmt and cargo-deny cannot check. Each prints its violations as
-//! `file:line: what; what to do`.
+//! The rules of this repository that clippy, rustfmt and cargo-deny cannot check. Each prints its
+//! violations as `file:line: what; what to do`.
 
 mod book;
 mod ci;

@@ -14,7 +14,8 @@ pub(crate) struct Written {
     pub(crate) line: usize,
 }
 
-/// Returns the module of a file: `["node", "serve"]` for `node/serve.rs`, and the root for `lib.rs`.
+/// Returns the module of a file: `["node", "serve"]` for `node/serve.rs`, and the root for
+/// `lib.rs`.
 pub(crate) fn module_of(folder: &str, path: &str) -> Vec<String> {
     let path = path
         .trim_start_matches(folder)

@@ -1,4 +1,5 @@
-//! Rules about the packages: their versions, their metadata, their change log, and the Rust version of their dependencies.
+//! Rules about the packages: their versions, their metadata, their change log, and the Rust version
+//! of their dependencies.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -51,7 +52,8 @@ fn built() -> Vec<Value> {
     metadata(&["--filter-platform", host])
 }
 
-/// Checks that all packages have one version, that they pin each other with `=`, and that the change log names it.
+/// Checks that all packages have one version, that they pin each other with `=`, and that the
+/// change log names it.
 pub(crate) fn versions() -> Violations {
     let mut violations = Violations::default();
     let packages = metadata(&["--no-deps"]);
@@ -226,8 +228,8 @@ pub(crate) fn rust_versions() -> Violations {
     violations
 }
 
-/// Finds the dependencies of `peer-runtime` whose features change with `faults`, `junit` or `servers`. Cargo would
-/// build them again, and the runtime with them.
+/// Finds the dependencies of `peer-runtime` whose features change with `faults`, `junit` or
+/// `servers`. Cargo would build them again, and the runtime with them.
 pub(crate) fn rebuilt_for_features() -> Violations {
     let mut violations = Violations::default();
     let tree = |arguments: &[&str]| {

@@ -37,7 +37,8 @@ impl Source {
         })
     }
 
-    /// Whether the file has only unit tests: its module, or one around it, is declared with `#[cfg(test)]`.
+    /// Whether the file has only unit tests: its module, or one around it, is declared with
+    /// `#[cfg(test)]`.
     pub(crate) fn is_unit_tests(&self) -> bool {
         let path = self.path.trim_end_matches(".rs").trim_end_matches("/mod");
         let Some((folder, module)) = path.rsplit_once('/') else {
@@ -75,7 +76,8 @@ impl Source {
     }
 }
 
-/// Returns every file with this extension, ordered by path, without build output and hidden folders.
+/// Returns every file with this extension, ordered by path, without build output and hidden
+/// folders.
 pub(crate) fn files(extension: &str) -> Vec<Source> {
     let mut found = Vec::new();
     let mut folders = vec![root().to_owned()];

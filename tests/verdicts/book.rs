@@ -15,7 +15,8 @@ pub(crate) enum OperationVerdict {
     Fails,
 }
 
-/// The methods that a row names, and its verdicts: in the body, in a history, and for a node of the nemesis.
+/// The methods that a row names, and its verdicts: in the body, in a history, and for a node of the
+/// nemesis.
 pub(crate) struct Row {
     pub(crate) methods: Vec<String>,
     pub(crate) verdicts: Vec<OperationVerdict>,
@@ -55,7 +56,8 @@ pub(crate) fn table() -> Vec<Row> {
         .collect()
 }
 
-/// Collects the public methods in the `impl Peer` blocks below `folder`. It relies on the layout of rustfmt.
+/// Collects the public methods in the `impl Peer` blocks below `folder`. It relies on the layout of
+/// rustfmt.
 fn collect_methods(folder: &Path, methods: &mut BTreeSet<String>) {
     for path in std::fs::read_dir(folder)
         .unwrap()

@@ -70,7 +70,8 @@ pub(crate) fn cells(kinds: &[Kind]) -> Vec<Cell> {
 }
 
 impl Cell {
-    /// Whether the test ends the peer before it can die. A peer on another host has no disk, and so no power.
+    /// Whether the test ends the peer before it can die. A peer on another host has no disk, and so
+    /// no power.
     pub(crate) fn prevents_death(&self) -> bool {
         let is_power_loss = self.methods == ["power_off"] && self.kind != Kind::Remote;
         self.timing == Timing::Before

@@ -25,7 +25,8 @@ fn ran(test: &str) -> Ran {
     run(driven!(test).env("PEER_DUMP_DIR", "off"))
 }
 
-/// Asserts that a test or its hook has the verdict `crashed`, because of `count` exits. Returns the JSON result.
+/// Asserts that a test or its hook has the verdict `crashed`, because of `count` exits. Returns the
+/// JSON result.
 #[track_caller]
 fn has_crashed(test: &str, reason: &Reason, count: usize) -> Value {
     let result = failed_result(&mut driven!(test));

@@ -1,4 +1,5 @@
-//! A Rust process that dies when its test says so. The test executable and the example `victim` share this file.
+//! A Rust process that dies when its test says so. The test executable and the example `victim`
+//! share this file.
 #![allow(unsafe_code, reason = "a crash handler is a signal handler")]
 
 use std::io::{Read, Write};

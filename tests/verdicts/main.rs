@@ -1,8 +1,9 @@
-//! The verdict on a test whose peer crashes, and the lines of a pass that proves less than it seems to.
+//! The verdict on a test whose peer crashes, and the lines of a pass that proves less than it seems
+//! to.
 //!
-//! The matrix combines ways to die, kinds of peers, operations, timings and contexts, and runs a seeded sample.
-//! `VERDICT_SEED=2` draws another one. `VERDICT_CELLS=all` runs all cells, and `VERDICT_CELLS="Remote kill"` those with
-//! these words.
+//! The matrix combines ways to die, kinds of peers, operations, timings and contexts, and runs a
+//! seeded sample. `VERDICT_SEED=2` draws another one. `VERDICT_CELLS=all` runs all cells, and
+//! `VERDICT_CELLS="Remote kill"` those with these words.
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
 mod book;

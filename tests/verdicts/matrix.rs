@@ -1,4 +1,5 @@
-//! Runs cells of the matrix in child processes, and compares their verdicts with the table in the book.
+//! Runs cells of the matrix in child processes, and compares their verdicts with the table in the
+//! book.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -14,7 +15,8 @@ use crate::book::{self, OperationVerdict, Row};
 use crate::cell::{Cell, Context, TOLD, cells};
 use crate::subject::{Kind, RUST_KINDS};
 
-/// How many cells one process runs, as the rounds of [`batch`]. It reads its debug information only once.
+/// How many cells one process runs, as the rounds of [`batch`]. It reads its debug information only
+/// once.
 const BATCH: usize = 40;
 
 fn all_cells() -> Vec<Cell> {

@@ -6,7 +6,8 @@ use support::DEADLINE;
 
 use crate::subject::{Kind, Subject, hang};
 
-/// The methods of each operation. Those that only read a field, and those that send without waiting, share one.
+/// The methods of each operation. Those that only read a field, and those that send without
+/// waiting, share one.
 pub(crate) const OPERATIONS: [&[&str]; 20] = [
     &[
         "name",

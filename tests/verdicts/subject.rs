@@ -25,7 +25,8 @@ pub(crate) enum Death {
     /// Erlang writes its crash dump instead.
     SlowHandler,
     OutsideKill,
-    /// A panic with a slow destructor. It ends only the kinds `Exec` and `Program`, whose main thread panics.
+    /// A panic with a slow destructor. It ends only the kinds `Exec` and `Program`, whose main
+    /// thread panics.
     Panic,
 }
 

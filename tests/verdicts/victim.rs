@@ -1,4 +1,5 @@
-//! The server of the verdict matrix, as a node or as a program. Its argument is the port of its test.
+//! The server of the verdict matrix, as a node or as a program. Its argument is the port of its
+//! test.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

@@ -1,6 +1,8 @@
-//! Measures peer beside procspawn, and prints a Markdown table: `cargo bench --profile test --bench calls`.
+//! Measures peer beside procspawn, and prints a Markdown table:
+//! `cargo bench --profile test --bench calls`.
 //!
-//! Values are medians. The two libraries take turns, so that other load on the machine affects both.
+//! Values are medians. The two libraries take turns, so that other load on the machine affects
+//! both.
 
 use std::time::Instant;
 
@@ -54,7 +56,8 @@ fn numbers(value: Vec<u64>) -> Vec<u64> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> peer::Result {
-    // SAFETY: every function that procspawn runs here is in this executable, and not in a shared library.
+    // SAFETY: every function that procspawn runs here is in this executable, and not in a shared
+    // library.
     unsafe { procspawn::assert_spawn_is_safe() };
     procspawn::init();
     println!("| what | peer | procspawn | ratio |\n|---|---|---|---|");

@@ -1,8 +1,8 @@
-//! The foundation that the other crates of `peer` share: locks, deadlines, the I/O thread, the operating-system calls of a
-//! node, and the plain data of diagnostics.
+//! The foundation that the other crates of `peer` share: locks, deadlines, the I/O thread, the
+//! operating-system calls of a node, and the plain data of diagnostics.
 //!
-//! This crate has no Cargo features, so it is the same in a server and in a test. Use it only through the crates `peer`
-//! or `peer-node`, because its own interface changes without notice.
+//! This crate has no Cargo features, so it is the same in a server and in a test. Use it only
+//! through the crates `peer` or `peer-node`, because its own interface changes without notice.
 //!
 //! Each module in this file imports only from the modules that are declared above it.
 

@@ -1,10 +1,13 @@
-//! The operating-system boundary: the only unsafe code of this crate, and the only code that uses more than POSIX.
+//! The operating-system boundary: the only unsafe code of this crate, and the only code that uses
+//! more than POSIX.
 //!
-//! `linux` and `portable` are two back ends with the same functions, and `build.rs` selects one of them. Both build on
-//! the modules `unix`, `processes`, `procfs` and `image`. Only `processes` and `image` contain macOS-specific files.
+//! `linux` and `portable` are two back ends with the same functions, and `build.rs` selects one of
+//! them. Both build on the modules `unix`, `processes`, `procfs` and `image`. Only `processes` and
+//! `image` contain macOS-specific files.
 //!
-//! Linux can run the whole portable back end, except the files named `macos.rs`, here and in `peer-runtime`. Those call
-//! libSystem directly, so that they link without Apple's SDK. They are based on the source code of XNU and dyld.
+//! Linux can run the whole portable back end, except the files named `macos.rs`, here and in
+//! `peer-runtime`. Those call libSystem directly, so that they link without Apple's SDK. They are
+//! based on the source code of XNU and dyld.
 #![allow(
     unsafe_code,
     reason = "this is the one place for it; each block says why it is sound"

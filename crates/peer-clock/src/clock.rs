@@ -37,7 +37,8 @@ impl Clock {
         service::start(Arc::clone(&self.0))
     }
 
-    /// Adds a fault of the wall clock to those in effect. Returns an error with the reason if the clock cannot have it.
+    /// Adds a fault of the wall clock to those in effect. Returns an error with the reason if the
+    /// clock cannot have it.
     pub fn inject(&self, fault: ClockFault) -> Result<(Injected, Witness), Refusal> {
         let (_turn, before) = (self.0.turn(), self.formula());
         let begin = || Injected {
@@ -104,8 +105,8 @@ impl Clock {
         errands.wait();
     }
 
-    /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. With `goes_on`, the time
-    /// passes in steps, for as long as that returns true.
+    /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. With
+    /// `goes_on`, the time passes in steps, for as long as that returns true.
     pub fn skip(
         clocks: &[&Self],
         by: Duration,
@@ -137,7 +138,8 @@ impl Clock {
             + Duration::from_nanos(self.formula().at(time::monotonic()).unsigned_abs())
     }
 
-    /// Returns the nanoseconds by which its faults have put the wall clock ahead, or `None` if it has none.
+    /// Returns the nanoseconds by which its faults have put the wall clock ahead, or `None` if it
+    /// has none.
     pub fn error(&self) -> Option<i64> {
         let (formula, now) = (self.formula(), time::monotonic());
         (!formula.is_true()).then(|| formula.error(now))

@@ -65,7 +65,8 @@ impl Errands {
         });
     }
 
-    /// Reports that the kernel has refused an access to a thread, unless the end of that thread explains it.
+    /// Reports that the kernel has refused an access to a thread, unless the end of that thread
+    /// explains it.
     pub(crate) fn refused(&self, tid: u32, escape: Escape) {
         if Proc::Task(tid, tid)
             .stat()

@@ -1,7 +1,7 @@
 //! A node's clocks as functions of the machine's monotonic clock. All times are nanoseconds.
 //!
-//! The true wall clock is no usable base. On a machine whose vDSO falls back to system calls, each reading of it would
-//! be intercepted.
+//! The true wall clock is no usable base. On a machine whose vDSO falls back to system calls, each
+//! reading of it would be intercepted.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ const ONE: i128 = 1 << 32;
 pub(crate) struct Formula {
     /// The true wall clock minus the monotonic clock.
     pub(crate) base: i64,
-    /// By how much the node's monotonic clock is ahead. The drift and the strobe count by that clock.
+    /// By how much the node's monotonic clock is ahead. The drift and the strobe count by that
+    /// clock.
     pub(crate) skipped: i64,
     /// The sum of all jumps, and of the drift before `drift_since`.
     pub(crate) offset: i64,
@@ -117,7 +118,8 @@ impl Formula {
         self.at(now) - now - self.skipped - self.base
     }
 
-    /// Returns the first reading of the monotonic clock, from `now` on, at which this clock has reached `deadline`.
+    /// Returns the first reading of the monotonic clock, from `now` on, at which this clock has
+    /// reached `deadline`.
     pub(crate) fn reaches(&self, deadline: i64, now: i64) -> i64 {
         let now = now + self.skipped;
         let [strobed, steady] = [deadline.saturating_sub(self.strobe), deadline].map(|time| {

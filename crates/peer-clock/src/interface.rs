@@ -37,10 +37,12 @@ pub enum Refusal {
 
 pub type Observer = Box<dyn Fn(Event) + Send + Sync>;
 
-/// Completes when the first program of a peer has been prepared. It has an error if that process cannot be traced.
+/// Completes when the first program of a peer has been prepared. It has an error if that process
+/// cannot be traced.
 pub type FirstExec = oneshot::Receiver<io::Result<()>>;
 
-/// Tells whether a process has read a wrong time, or has had a deadline on the clock, during a fault.
+/// Tells whether a process has read a wrong time, or has had a deadline on the clock, during a
+/// fault.
 pub type Witness = Box<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>;
 
 /// A fault, and the reading of the node's monotonic clock at which it began.

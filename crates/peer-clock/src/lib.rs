@@ -1,17 +1,21 @@
-//! The clocks of the `peer` library. A clock belongs to an unmodified process and its descendants, and needs no root.
+//! The clocks of the `peer` library. A clock belongs to an unmodified process and its descendants,
+//! and needs no root.
 //!
-//! 1. A seccomp filter suspends each `execve`, and the tracer of `peer-inspect` follows that one call (`exec`).
-//! 2. Before its first instruction, the new program maps shared memory with the clock's `formula` and the code that
-//!    evaluates it (`os::page`). The clock symbols of its vDSO then lead to that code (`vdso`). A fork inherits both.
+//! 1. A seccomp filter suspends each `execve`, and the tracer of `peer-inspect` follows that one
+//!    call (`exec`).
+//! 2. Before its first instruction, the new program maps shared memory with the clock's `formula`
+//!    and the code that evaluates it (`os::page`). The clock symbols of its vDSO then lead to that
+//!    code (`vdso`). A fork inherits both.
 //! 3. A fault is a store to the shared memory.
-//! 4. The filter also suspends the system calls that read a clock or wait for a time (`calls`, `timeouts`). The clock
-//!    notes the deadline of a wait, and lets the kernel run it (`waits`). Nothing else tells when a wait has begun.
-//! 5. If the kernel would end a wait at the wrong time, the tracer changes that one call (`edits`). A timerfd is set
-//!    through a copy of its descriptor (`timers`, `open_timers`).
+//! 4. The filter also suspends the system calls that read a clock or wait for a time (`calls`,
+//!    `timeouts`). The clock notes the deadline of a wait, and lets the kernel run it (`waits`).
+//!    Nothing else tells when a wait has begun.
+//! 5. If the kernel would end a wait at the wrong time, the tracer changes that one call (`edits`).
+//!    A timerfd is set through a copy of its descriptor (`timers`, `open_timers`).
 //!
-//! `LD_PRELOAD` would miss static programs and Go. Replacing or hiding the vDSO in the auxiliary vector would miss
-//! rustix, which asks the kernel for that vector. `SECCOMP_RET_TRACE` would need a tracer on every process for ever,
-//! which excludes debuggers and LeakSanitizer.
+//! `LD_PRELOAD` would miss static programs and Go. Replacing or hiding the vDSO in the auxiliary
+//! vector would miss rustix, which asks the kernel for that vector. `SECCOMP_RET_TRACE` would need
+//! a tracer on every process for ever, which excludes debuggers and LeakSanitizer.
 //!
 //! Use this crate only through `peer`: its own interface changes without notice.
 #![allow(

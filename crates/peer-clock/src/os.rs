@@ -1,4 +1,5 @@
-//! The shared memory of a clock, and the access to the callers of system calls. This is the only unsafe code of this crate.
+//! The shared memory of a clock, and the access to the callers of system calls. This is the only
+//! unsafe code of this crate.
 #![allow(
     unsafe_code,
     reason = "this is the one place for it; each block says why it is sound"

@@ -2,11 +2,11 @@
 
 use crate::formula::SECOND;
 
-/// A timer is late by at most this part of the whole time, a "grain". Otherwise, a server that ticks every few
-/// milliseconds would need millions of steps for a day.
+/// A timer is late by at most this part of the whole time, a "grain". Otherwise, a server that
+/// ticks every few milliseconds would need millions of steps for a day.
 const PARTS: i64 = 4000;
-/// Steps lead exactly to each timer as long as this many of them cover `GRAINS`. One tick can take several steps, since a
-/// timer wheel nears its deadline in several waits.
+/// Steps lead exactly to each timer as long as this many of them cover `GRAINS`. One tick can take
+/// several steps, since a timer wheel nears its deadline in several waits.
 const EXACT_STEPS: u32 = 16;
 const GRAINS: i64 = 4;
 /// After this many steps, exact ones are tried again.

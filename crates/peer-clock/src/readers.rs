@@ -1,4 +1,5 @@
-//! Finds out which faults a process has read. A read causes no event: it only leaves its version in the shared memory.
+//! Finds out which faults a process has read. A read causes no event: it only leaves its version in
+//! the shared memory.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +24,8 @@ impl Readers {
         })
     }
 
-    /// Publishes a formula, which contains all skips, and the earlier faults for which `stays` is true.
+    /// Publishes a formula, which contains all skips, and the earlier faults for which `stays` is
+    /// true.
     pub(crate) fn publish(
         &self,
         make: impl FnOnce() -> Formula,
@@ -36,7 +38,8 @@ impl Readers {
         formula
     }
 
-    /// Watches a fault that has just been published. The result does not keep the shared memory open.
+    /// Watches a fault that has just been published. The result does not keep the shared memory
+    /// open.
     pub(crate) fn watch(self: &Arc<Self>, fault: Injected) -> Witness {
         let (readers, is_read) = (Arc::downgrade(self), Arc::<AtomicBool>::default());
         self.unread.lock().push((fault, Arc::clone(&is_read)));

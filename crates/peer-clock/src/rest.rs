@@ -1,8 +1,9 @@
 //! Finds a moment at which a node can skip.
 //!
-//! A thread that has read the time, and is about to wait for a duration that it has computed from it, would miss a skip.
-//! So a skip freezes the clocks, and goes ahead if each thread is then asleep. In a node that never rests, the threads
-//! that run get a spurious wake-up from their next wait.
+//! A thread that has read the time, and is about to wait for a duration that it has computed from
+//! it, would miss a skip. So a skip freezes the clocks, and goes ahead if each thread is then
+//! asleep. In a node that never rests, the threads that run get a spurious wake-up from their next
+//! wait.
 
 use std::mem::replace;
 use std::time::Duration;
@@ -20,7 +21,8 @@ pub(crate) const PATIENCE: i64 = SECOND / 10;
 /// The real time of that wait is limited to this multiple, which leaves room for a busy machine.
 const SLOWDOWN: i64 = 50;
 
-/// Freezes the clocks when their nodes rest, or else when `patience` is used up. In that case, the next wait is half as long.
+/// Freezes the clocks when their nodes rest, or else when `patience` is used up. In that case, the
+/// next wait is half as long.
 pub(crate) fn freeze_at_rest<'a>(clocks: &[&'a Shared], patience: &mut i64) -> Vec<Node<'a>> {
     clocks.iter().for_each(|clock| clock.errands.wait());
     let (begun, mut used_before, mut was_unsure) = (time::monotonic(), None, false);
@@ -45,7 +47,8 @@ pub(crate) fn freeze_at_rest<'a>(clocks: &[&'a Shared], patience: &mut i64) -> V
                 .map(Node::rests)
                 .filter(|rests| !rests)
                 .count();
-            // The rest is certain only if no thread has run during the look, which a fast timer may never allow.
+            // The rest is certain only if no thread has run during the look, which a fast timer may
+            // never allow.
             let is_certain = nodes.iter().map(|node| node.used).sum::<i64>() == used;
             if restless == 0 && (is_certain || replace(&mut was_unsure, true)) || is_overdue {
                 *patience = if restless == 0 {
@@ -67,7 +70,8 @@ pub(crate) fn freeze_at_rest<'a>(clocks: &[&'a Shared], patience: &mut i64) -> V
 pub(crate) struct Node<'a> {
     pub(crate) clock: &'a Shared,
     pub(crate) processes: Processes,
-    /// Their processor time at the last look. While it stays the same, they have started no thread or process.
+    /// Their processor time at the last look. While it stays the same, they have started no thread
+    /// or process.
     used: i64,
     /// The threads that were in no wait at the last look, and whether each was paused.
     pub(crate) awake: Vec<(u32, bool)>,
@@ -122,7 +126,8 @@ impl<'a> Node<'a> {
         later.rests() && later.used == self.used
     }
 
-    /// A thread whose call is suspended seems to be asleep, although it waits only for its clock or its disk.
+    /// A thread whose call is suspended seems to be asleep, although it waits only for its clock or
+    /// its disk.
     fn is_served(&self) -> bool {
         self.clock
             .state

@@ -109,7 +109,8 @@ impl Node<'_> {
             .collect()
     }
 
-    /// A reply takes real time if it crosses a test network, or comes from a process with another clock.
+    /// A reply takes real time if it crosses a test network, or comes from a process with another
+    /// clock.
     fn may_await_reply(&self) -> bool {
         let sockets = |pid| {
             Proc::Id(pid)

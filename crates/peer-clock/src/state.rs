@@ -78,8 +78,8 @@ impl Shared {
         self.turn.lock()
     }
 
-    /// Replaces the formula, and moves the deadlines of the node as a change of a real clock does. `stays` selects
-    /// the earlier faults that the new formula contains.
+    /// Replaces the formula, and moves the deadlines of the node as a change of a real clock does.
+    /// `stays` selects the earlier faults that the new formula contains.
     pub(crate) fn change(
         &self,
         state: &mut State,

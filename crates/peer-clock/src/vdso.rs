@@ -1,7 +1,8 @@
-//! Edits the image of a vDSO, the library through which programs read the clocks without a system call.
+//! Edits the image of a vDSO, the library through which programs read the clocks without a system
+//! call.
 //!
-//! The clock symbols get the addresses of trampolines in the padding behind the image. The kernel's functions stay
-//! intact, because those of some kernels are too short to hold a jump.
+//! The clock symbols get the addresses of trampolines in the padding behind the image. The kernel's
+//! functions stay intact, because those of some kernels are too short to hold a jump.
 
 use std::mem::offset_of;
 
@@ -19,8 +20,8 @@ pub fn system_call(image: &[u8]) -> Option<usize> {
     image.windows(2).position(|bytes| bytes == SYSCALL)
 }
 
-/// Returns the image in which `clock_gettime`, `gettimeofday` and `time` jump to `targets`, or `None` if the image is
-/// not understood or has no room.
+/// Returns the image in which `clock_gettime`, `gettimeofday` and `time` jump to `targets`, or
+/// `None` if the image is not understood or has no room.
 pub fn redirect(image: &[u8], targets: [u64; 3]) -> Option<Vec<u8>> {
     let header = FileHeader64::<LE>::parse(image).ok()?;
     let sections = header.sections(LE, image).ok()?;

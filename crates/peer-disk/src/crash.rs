@@ -1,5 +1,5 @@
-//! Crash states as plain data. A [`Snapshot`] has the synced and the written version of each file. A list of [`Loss`]es
-//! selects one [`DiskState`] between these two versions.
+//! Crash states as plain data. A [`Snapshot`] has the synced and the written version of each file.
+//! A list of [`Loss`]es selects one [`DiskState`] between these two versions.
 //!
 //! Torn power losses, explorations, shrinking and reports all use that list.
 

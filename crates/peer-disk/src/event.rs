@@ -8,8 +8,8 @@ use peer_report::facts::disk::sync_fault::SyncFault;
 /// Receives the events of one disk, on the thread of that disk.
 pub type Observer = Box<dyn FnMut(Event) + Send>;
 
-/// Receives the relative path of each sync at both its moments, on the thread of the disk, for as long as it returns true.
-/// A clone of the hold makes the sync wait there.
+/// Receives the relative path of each sync at both its moments, on the thread of the disk, for as
+/// long as it returns true. A clone of the hold makes the sync wait there.
 pub type SyncFollower = Box<dyn FnMut(&Path, Moment, &Arc<SyncHold>) -> bool + Send>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,9 +1,10 @@
-//! The simulated disk of the `peer` library. It tracks which data a process has synced in its directory, so that a power
-//! loss can discard the rest.
+//! The simulated disk of the `peer` library. It tracks which data a process has synced in its
+//! directory, so that a power loss can discard the rest.
 //!
-//! A `Device` is the handle to one disk, and reports what happens to it as `Event`s. The module `crash` has the states
-//! that a power loss can leave, as plain data. Disks need Linux with glibc; elsewhere a `Device` cannot be created. Use
-//! this crate only through `peer`: its own interface changes without notice.
+//! A `Device` is the handle to one disk, and reports what happens to it as `Event`s. The module
+//! `crash` has the states that a power loss can leave, as plain data. Disks need Linux with glibc;
+//! elsewhere a `Device` cannot be created. Use this crate only through `peer`: its own interface
+//! changes without notice.
 #![allow(
     missing_docs,
     missing_debug_implementations,

@@ -1,5 +1,5 @@
-//! Kernel support for simulated disks: intercepts a peer's file system calls, and resolves the inodes that they refer
-//! to. This is the only unsafe code of this crate.
+//! Kernel support for simulated disks: intercepts a peer's file system calls, and resolves the
+//! inodes that they refer to. This is the only unsafe code of this crate.
 #![allow(
     unsafe_code,
     reason = "this is the one place for it; each block says why it is sound"

@@ -1,14 +1,15 @@
-//! The simulated disk. The peer works in a real directory. Each sync copies the synced data into an in-memory *image*,
-//! and a power loss restores the directory from that image.
+//! The simulated disk. The peer works in a real directory. Each sync copies the synced data into an
+//! in-memory *image*, and a power loss restores the directory from that image.
 //!
-//! FUSE is not an option, because users often may not open its device. Instead, a seccomp filter reports each sync to a
-//! thread of the origin. Writes and renames are not reported, because a signal can interrupt a reported system call,
-//! which would change the server's behaviour. The image follows renames by keeping each inode open.
+//! FUSE is not an option, because users often may not open its device. Instead, a seccomp filter
+//! reports each sync to a thread of the origin. Writes and renames are not reported, because a
+//! signal can interrupt a reported system call, which would change the server's behaviour. The
+//! image follows renames by keeping each inode open.
 //!
-//! A full disk is simulated with the filter, too. A small tmpfs would need a mount namespace, which would hide the
-//! directory from the test, from `Ready::File` and from bundles. Failing the writes needs no namespace, but the filter
-//! must then report every write. A filter cannot be added to a running process from outside, so the test requests this
-//! in advance with the option `fillable`.
+//! A full disk is simulated with the filter, too. A small tmpfs would need a mount namespace, which
+//! would hide the directory from the test, from `Ready::File` and from bundles. Failing the writes
+//! needs no namespace, but the filter must then report every write. A filter cannot be added to a
+//! running process from outside, so the test requests this in advance with the option `fillable`.
 
 mod capture;
 mod contents;

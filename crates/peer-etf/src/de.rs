@@ -1,7 +1,7 @@
 //! Reads serde values from terms.
 //!
-//! The deserializer accepts the forms that Erlang code commonly uses. A `String` can come from an atom, a string or a
-//! binary, and a struct can come from a map, a record or a list of pairs.
+//! The deserializer accepts the forms that Erlang code commonly uses. A `String` can come from an
+//! atom, a string or a binary, and a struct can come from a map, a record or a list of pairs.
 
 use std::borrow::Cow;
 
@@ -25,8 +25,8 @@ pub(crate) struct Deserializer<'de> {
     reader: Reader<'de>,
     /// The position of the reader before the most recent token.
     last: Reader<'de>,
-    /// Whether the term is the bare atom `ok` or `error`, read as a `Result`. The missing payload is then read as `()`,
-    /// so that `error` becomes `Err(())`.
+    /// Whether the term is the bare atom `ok` or `error`, read as a `Result`. The missing payload
+    /// is then read as `()`, so that `error` becomes `Err(())`.
     is_result: bool,
 }
 
@@ -80,7 +80,8 @@ impl<'de> Deserializer<'de> {
         }
     }
 
-    /// Visits the items of a list. If `length` is given, a tuple is also accepted, and the number of items must match.
+    /// Visits the items of a list. If `length` is given, a tuple is also accepted, and the number
+    /// of items must match.
     fn items<V: Visitor<'de>>(
         &mut self,
         token: Token<'de>,
@@ -234,8 +235,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         }
     }
 
-    /// Rejects the atoms `true`, `false`, `undefined` and `nil`, because Erlang functions return them in place of a
-    /// string.
+    /// Rejects the atoms `true`, `false`, `undefined` and `nil`, because Erlang functions return
+    /// them in place of a string.
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         if let Token::Atom(atom) = self.next()?
             && (is_none(&atom) || atom == "true" || atom == "false")
@@ -250,8 +251,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         }
     }
 
-    /// Reads a struct key. A key that is not text is converted to its printed form, so that serde treats it as an
-    /// unknown field.
+    /// Reads a struct key. A key that is not text is converted to its printed form, so that serde
+    /// treats it as an unknown field.
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let all = self.reader.clone();
         if let Some(text) = self.reader.text()? {
@@ -343,7 +344,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         self.pairs(&token, visitor)
     }
 
-    /// Besides maps and lists of pairs, accepts an Erlang record: a tuple of the struct's name followed by its fields.
+    /// Besides maps and lists of pairs, accepts an Erlang record: a tuple of the struct's name
+    /// followed by its fields.
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: &'static str,
@@ -434,8 +436,8 @@ enum Items<'a> {
 }
 
 impl<'a> Items<'a> {
-    /// Returns the items of a list, a string or a binary. A tuple is accepted only if the target type has a fixed
-    /// length (`is_fixed`).
+    /// Returns the items of a list, a string or a binary. A tuple is accepted only if the target
+    /// type has a fixed length (`is_fixed`).
     fn of(token: &Token<'a>, is_fixed: bool) -> Option<Self> {
         match *token {
             Token::Tuple(items) if is_fixed => Some(Self::Terms(items)),
@@ -459,10 +461,11 @@ struct PairAccess<'a, 'de> {
     of: &'a mut Deserializer<'de>,
     left: usize,
     is_map: bool,
-    /// Whether the current key is a bare atom without a value. For example, the atom `binary` in an option list is
-    /// short for `{binary, true}`.
+    /// Whether the current key is a bare atom without a value. For example, the atom `binary` in an
+    /// option list is short for `{binary, true}`.
     is_flag: bool,
-    /// A reader for the field names of a native record. The encoding lists all field names before the first value.
+    /// A reader for the field names of a native record. The encoding lists all field names before
+    /// the first value.
     field_names: Option<Reader<'de>>,
     /// The encoded current key, for error messages.
     key: &'de [u8],

@@ -93,7 +93,8 @@ fn list<T: Display>(f: &mut Formatter<'_>, items: impl IntoIterator<Item = T>) -
     Ok(())
 }
 
-/// Returns the list as a string if it is not empty and all its items are printable Latin-1 characters.
+/// Returns the list as a string if it is not empty and all its items are printable Latin-1
+/// characters.
 fn text(items: &[Term]) -> Option<String> {
     let char = |item: &Term| match item {
         Term::Integer(char) => u8::try_from(*char)
@@ -193,7 +194,8 @@ impl Display for Term {
     }
 }
 
-/// Implements `Debug` with Erlang's syntax, so that a failed `assert_eq!` shows terms as Erlang would.
+/// Implements `Debug` with Erlang's syntax, so that a failed `assert_eq!` shows terms as Erlang
+/// would.
 macro_rules! debug_as_term {
     ($($name:ident as $this:ident => $shown:expr),*) => {$(
         impl fmt::Debug for $name {
@@ -213,7 +215,8 @@ debug_as_term! {
     Pairs as pairs => &Term::Map(pairs.clone())
 }
 
-/// Formats a big integer. A value that does not fit in an `i128` is shown in Erlang's hexadecimal syntax.
+/// Formats a big integer. A value that does not fit in an `i128` is shown in Erlang's hexadecimal
+/// syntax.
 fn big(f: &mut Formatter<'_>, is_negative: bool, digits: &[u8]) -> fmt::Result {
     match magnitude(digits).and_then(|magnitude| signed(is_negative, magnitude)) {
         Some(number) => number.fmt(f),

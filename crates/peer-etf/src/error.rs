@@ -5,8 +5,8 @@ use std::fmt;
 use super::display::shown;
 use super::reader::{Problem, Reader};
 
-/// The error returned when a value cannot be converted to an Erlang term, or a term cannot be converted to the
-/// requested type.
+/// The error returned when a value cannot be converted to an Erlang term, or a term cannot be
+/// converted to the requested type.
 ///
 /// Needs the feature `erlang`.
 ///

@@ -1,14 +1,15 @@
-//! Erlang's external term format (ETF), the binary format in which Erlang nodes exchange data. This crate is part of
-//! the `peer` library.
+//! Erlang's external term format (ETF), the binary format in which Erlang nodes exchange data. This
+//! crate is part of the `peer` library.
 //!
-//! [`Term`] holds any term. [`append`] and [`decode`] convert between serde values and bytes without building a `Term`.
-//! The page `docs/src/erlang/data.md` says which term each Rust value becomes.
+//! [`Term`] holds any term. [`append`] and [`decode`] convert between serde values and bytes
+//! without building a `Term`. The page `docs/src/erlang/data.md` says which term each Rust value
+//! becomes.
 //!
-//! The modules `reader`, `writer` and `tag` let protocol code work on single tokens. The module `printed` parses the
-//! print requests of Erlang processes.
+//! The modules `reader`, `writer` and `tag` let protocol code work on single tokens. The module
+//! `printed` parses the print requests of Erlang processes.
 //!
-//! This crate does no I/O, and its decoders return an error for malformed bytes instead of panicking. Use it only
-//! through `peer::erlang`: its own interface changes without notice.
+//! This crate does no I/O, and its decoders return an error for malformed bytes instead of
+//! panicking. Use it only through `peer::erlang`: its own interface changes without notice.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -42,7 +43,8 @@ impl Term {
     /// Converts a serde value to a term.
     ///
     /// # Errors
-    /// Fails if the value contains a float that is not finite, or an atom of more than 255 characters.
+    /// Fails if the value contains a float that is not finite, or an atom of more than 255
+    /// characters.
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, InvalidTerm> {
         let mut bytes = Vec::new();
         ser::Serializer::new(&mut bytes).add(value)?;
@@ -52,7 +54,8 @@ impl Term {
     /// Converts the term to a serde value.
     ///
     /// # Errors
-    /// Fails if the term cannot be deserialized as a `T`, or if it is nested more than 128 levels deep.
+    /// Fails if the term cannot be deserialized as a `T`, or if it is nested more than 128 levels
+    /// deep.
     pub fn get<T: DeserializeOwned>(&self) -> Result<T, InvalidTerm> {
         let mut bytes = Vec::new();
         self.append(&mut bytes);
@@ -62,8 +65,8 @@ impl Term {
     /// Decodes a term from the bytes that Erlang's `term_to_binary` returns.
     ///
     /// # Errors
-    /// Fails if the bytes are not exactly one term, if the term is nested more than 512 levels deep, or if a compressed
-    /// term expands to more than 64 MiB.
+    /// Fails if the bytes are not exactly one term, if the term is nested more than 512 levels
+    /// deep, or if a compressed term expands to more than 64 MiB.
     ///
     /// ```
     /// use peer::erlang::Term;
@@ -87,7 +90,8 @@ impl Term {
 }
 
 impl Term {
-    /// Returns the text of a term that Erlang can print: a binary, or a list of characters, binaries and nested lists.
+    /// Returns the text of a term that Erlang can print: a binary, or a list of characters,
+    /// binaries and nested lists.
     #[doc(hidden)]
     pub fn characters(&self) -> Option<String> {
         let mut bytes = Vec::new();
@@ -96,16 +100,16 @@ impl Term {
     }
 }
 
-/// Returns the text of an encoded term that Erlang can print: a binary, or a list of characters, binaries and nested
-/// lists. The lists may be nested deeper than a [`Term`] allows.
+/// Returns the text of an encoded term that Erlang can print: a binary, or a list of characters,
+/// binaries and nested lists. The lists may be nested deeper than a [`Term`] allows.
 pub fn characters(chars: &[u8]) -> Option<String> {
     let mut reader = Reader::new(chars);
     let (mut text, mut left) = (String::new(), 1);
     while left > 0 {
         left -= 1;
         match reader.next().ok()? {
-            // Try UTF-8 first, even if the I/O request declares another encoding. `file:write/2` sends UTF-8 but
-            // declares it as `latin1`.
+            // Try UTF-8 first, even if the I/O request declares another encoding. `file:write/2`
+            // sends UTF-8 but declares it as `latin1`.
             Token::Binary(bytes) => {
                 for chunk in bytes.utf8_chunks() {
                     text.push_str(chunk.valid());
@@ -167,7 +171,8 @@ pub fn append_owned<T: Serialize + 'static>(
     }
 }
 
-/// Appends the arguments of a function as an Erlang list. `arguments` must be a tuple, a list, or `()`.
+/// Appends the arguments of a function as an Erlang list. `arguments` must be a tuple, a list, or
+/// `()`.
 pub fn append_arguments<T: Serialize + ?Sized>(
     arguments: &T,
     out: &mut Vec<u8>,
@@ -200,7 +205,8 @@ pub fn too_long(name: &str) -> Option<String> {
         .then(|| format!("a name has {length} characters, and Erlang allows {LONGEST_ATOM}"))
 }
 
-/// Returns the atom name of a module. An Elixir module name gets the prefix `Elixir.`, which Elixir users do not write.
+/// Returns the atom name of a module. An Elixir module name gets the prefix `Elixir.`, which Elixir
+/// users do not write.
 pub fn module(name: &str) -> Cow<'_, str> {
     let is_alias = name.starts_with(char::is_uppercase)
         && !name.starts_with("Elixir.")

@@ -2,15 +2,15 @@
 
 use super::reader::{Reader, Token};
 
-// The names of the newtypes that get special treatment in Erlang terms. Other serde formats treat them as ordinary
-// newtypes.
+// The names of the newtypes that get special treatment in Erlang terms. Other serde formats treat
+// them as ordinary newtypes.
 pub(super) const ATOM: &str = "peer::erlang::Atom";
 pub(super) const CHARLIST: &str = "peer::erlang::Charlist";
 pub(super) const NONE_AS_NIL: &str = "peer::erlang::NoneAsNil";
 pub(super) const TERM: &str = "peer::erlang::Term";
 
-/// Returns the atom for a variant or struct name: the name in `snake_case`, as serde's `rename_all` writes it. Only
-/// `CamelCase` names are converted, so `GET` and `Elixir.Shape` stay unchanged.
+/// Returns the atom for a variant or struct name: the name in `snake_case`, as serde's `rename_all`
+/// writes it. Only `CamelCase` names are converted, so `GET` and `Elixir.Shape` stay unchanged.
 pub(super) fn snake(name: &str) -> impl Iterator<Item = char> {
     let capitals = name.chars().filter(|char| char.is_uppercase()).count();
     let is_camel = name.chars().all(char::is_alphanumeric)
@@ -36,8 +36,8 @@ pub(super) fn is_none(atom: &str) -> bool {
     matches!(atom, "undefined" | "nil")
 }
 
-/// Whether an encoded value must be wrapped as `{some, Value}`. This is needed if the bare value looks like `None`, or
-/// itself has the form `{some, _}`.
+/// Whether an encoded value must be wrapped as `{some, Value}`. This is needed if the bare value
+/// looks like `None`, or itself has the form `{some, _}`.
 pub(super) fn needs_some(term: &[u8]) -> bool {
     let mut reader = Reader::new(term);
     match reader.next() {

@@ -1,4 +1,5 @@
-//! Parses the print requests of Erlang processes. See "The Erlang I/O Protocol" in the OTP documentation.
+//! Parses the print requests of Erlang processes. See "The Erlang I/O Protocol" in the OTP
+//! documentation.
 
 use super::reader::Reader;
 
@@ -7,7 +8,8 @@ use super::reader::Reader;
 pub enum Printed<'a> {
     /// The text to print, as an encoded term.
     Text(&'a [u8]),
-    /// The text to print is the result of this function call. The receiver of the request must make the call.
+    /// The text to print is the result of this function call. The receiver of the request must make
+    /// the call.
     Result {
         /// The module of the function.
         module: String,

@@ -1,17 +1,18 @@
 //! Reads encoded terms token by token, without copying.
 //!
-//! Every length in a token is checked against the remaining input, so a caller can safely allocate for that length.
+//! Every length in a token is checked against the remaining input, so a caller can safely allocate
+//! for that length.
 
 use std::borrow::Cow;
 
 use super::tag;
 
-/// The maximum nesting depth of a term. Once a term has been checked against this limit, recursive code needs no
-/// further depth check.
+/// The maximum nesting depth of a term. Once a term has been checked against this limit, recursive
+/// code needs no further depth check.
 pub(super) const DEPTH: usize = 512;
 
-/// The maximum nesting depth of a term that is deserialized into a Rust value. In an unoptimised build, each level
-/// needs several KiB of stack.
+/// The maximum nesting depth of a term that is deserialized into a Rust value. In an unoptimised
+/// build, each level needs several KiB of stack.
 pub(super) const DEPTH_OF_VALUES: usize = 128;
 
 /// The longest name of an atom, in characters.
@@ -72,7 +73,8 @@ pub enum Token<'a> {
     Text(&'a [u8]),
     /// The empty list.
     Nil,
-    /// A list with this many items. The items follow, and then the tail, which is `Nil` for a proper list.
+    /// A list with this many items. The items follow, and then the tail, which is `Nil` for a
+    /// proper list.
     List(usize),
     /// A tuple with this many items. The items follow.
     Tuple(usize),
@@ -141,7 +143,8 @@ impl<'a> Reader<'a> {
         Self(bytes)
     }
 
-    /// Creates a reader after checking that `bytes` is exactly one term, nested at most `depth` levels deep.
+    /// Creates a reader after checking that `bytes` is exactly one term, nested at most `depth`
+    /// levels deep.
     pub(super) fn whole(bytes: &'a [u8], depth: usize) -> Result<Self, Problem> {
         let mut reader = Self::new(bytes);
         reader.check_depth(depth)?;
@@ -191,7 +194,8 @@ impl<'a> Reader<'a> {
         Ok(self.u32()? as usize)
     }
 
-    /// Checks that the remaining input is long enough for `parts` elements of at least `each` bytes. Returns `parts`.
+    /// Checks that the remaining input is long enough for `parts` elements of at least `each`
+    /// bytes. Returns `parts`.
     fn count(&self, parts: usize, each: usize) -> Result<usize, Problem> {
         if parts.saturating_mul(each) <= self.0.len() {
             Ok(parts)
@@ -357,8 +361,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Reads the next token if it is an integer of at most 32 bits. This is much faster than [`Reader::next`], which
-    /// matters for long lists of integers.
+    /// Reads the next token if it is an integer of at most 32 bits. This is much faster than
+    /// [`Reader::next`], which matters for long lists of integers.
     pub(super) fn small_integer(&mut self) -> Option<i64> {
         match self.0 {
             [tag::SMALL_INTEGER, byte, rest @ ..] => {
@@ -417,7 +421,8 @@ impl<'a> Reader<'a> {
         Ok(&all[..all.len() - self.0.len()])
     }
 
-    /// Searches the maps in the remaining terms for a duplicate key, and returns the first one found.
+    /// Searches the maps in the remaining terms for a duplicate key, and returns the first one
+    /// found.
     pub(super) fn repeated_key(mut self) -> Result<Option<&'a [u8]>, Problem> {
         let mut keys = Vec::new();
         while !self.0.is_empty() {
@@ -491,7 +496,8 @@ fn finite(float: f64) -> Result<f64, Problem> {
     }
 }
 
-/// Returns the token for a big integer: `Token::Integer` if the value fits in an `i64`, and `Token::Big` otherwise.
+/// Returns the token for a big integer: `Token::Integer` if the value fits in an `i64`, and
+/// `Token::Big` otherwise.
 fn big(is_negative: bool, digits: &[u8]) -> Token<'_> {
     let used = digits
         .iter()

@@ -24,7 +24,8 @@ enum Style {
     Term,
 }
 
-/// The kind of the most recently written value, which can affect how the enclosing value is encoded.
+/// The kind of the most recently written value, which can affect how the enclosing value is
+/// encoded.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Last {
     /// A `u8`. A sequence that contains only `u8` values becomes a binary.
@@ -41,11 +42,13 @@ pub(crate) struct Serializer<'a> {
     out: &'a mut Vec<u8>,
     style: Style,
     last: Last,
-    /// Whether the next value is a Rust array. Serde presents an array as a tuple, but it must become an Erlang list.
+    /// Whether the next value is a Rust array. Serde presents an array as a tuple, but it must
+    /// become an Erlang list.
     is_array: bool,
     /// The atom for `None`.
     none: &'static str,
-    /// Whether the output may contain a map with duplicate keys. Structs never set this, because their keys are fixed.
+    /// Whether the output may contain a map with duplicate keys. Structs never set this, because
+    /// their keys are fixed.
     may_repeat_keys: bool,
 }
 
@@ -61,7 +64,8 @@ impl<'a> Serializer<'a> {
         }
     }
 
-    /// Writes a value. Arrays are recognised by their type name, because serde does not distinguish them from tuples.
+    /// Writes a value. Arrays are recognised by their type name, because serde does not distinguish
+    /// them from tuples.
     pub(crate) fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.is_array = std::any::type_name::<T>()
             .trim_start_matches('&')
@@ -69,8 +73,8 @@ impl<'a> Serializer<'a> {
         value.serialize(self)
     }
 
-    /// Writes a value, and rejects maps with duplicate keys. Another node would exit or disconnect if it received such
-    /// a map.
+    /// Writes a value, and rejects maps with duplicate keys. Another node would exit or disconnect
+    /// if it received such a map.
     pub(crate) fn add_checked<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         let start = self.out.len();
         self.add(value)?;
@@ -200,7 +204,8 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
 
     fn serialize_bytes(self, bytes: &[u8]) -> Result {
         match std::mem::take(&mut self.style) {
-            // Validate the bytes, because a `Term` can hold an invalid value, such as a float that is not finite.
+            // Validate the bytes, because a `Term` can hold an invalid value, such as a float that
+            // is not finite.
             Style::Term => self
                 .out
                 .extend_from_slice(Reader::whole(bytes, DEPTH)?.rest()),
@@ -210,7 +215,8 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result {
-        // Write a byte sequence as a binary, unless it is empty: every empty sequence becomes a list.
+        // Write a byte sequence as a binary, unless it is empty: every empty sequence becomes a
+        // list.
         if let Some(bytes) = byte_vec::bytes(&items).filter(|bytes| !bytes.is_empty()) {
             (self.style, self.last) = (Style::Binary, Last::Other);
             return self.serialize_bytes(bytes);
@@ -334,8 +340,8 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         Ok(tuple)
     }
 
-    /// Writes the string keys of a map of unknown length as atoms, like the keys of a struct. The reason is that serde
-    /// presents a struct with a `flatten` field as such a map.
+    /// Writes the string keys of a map of unknown length as atoms, like the keys of a struct. The
+    /// reason is that serde presents a struct with a `flatten` field as such a map.
     fn serialize_map(self, length: Option<usize>) -> Result<Parts<'s, 'a>> {
         self.may_repeat_keys = true;
         let keys = if length.is_none() {

@@ -1,4 +1,5 @@
-//! The tag bytes with which encoded terms begin. See "External Term Format" in the ERTS documentation.
+//! The tag bytes with which encoded terms begin. See "External Term Format" in the ERTS
+//! documentation.
 
 pub(super) const RECORD: u8 = 67;
 pub(super) const NEW_FLOAT: u8 = 70;

@@ -1,4 +1,5 @@
-//! Tests for the term that each Rust value becomes, the terms that each Rust type accepts, and malformed input.
+//! Tests for the term that each Rust value becomes, the terms that each Rust type accepts, and
+//! malformed input.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -88,7 +89,8 @@ fn term<T: Serialize + ?Sized>(value: &T) -> Term {
     Term::new(value).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Asserts that `value` becomes the term that prints as `text`, and that the term converts back to `value`.
+/// Asserts that `value` becomes the term that prints as `text`, and that the term converts back to
+/// `value`.
 #[track_caller]
 fn is<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T, text: &str) {
     let term = term(&value);
@@ -165,7 +167,8 @@ fn lists_tuples_and_maps() {
     is(vec!['a', 'b'], r#""ab""#);
     is(vec!['a', '日'], "[97,26085]");
     is(BTreeSet::from([7_u64]), "[7]");
-    // Bytes become a binary. An empty `Vec` becomes a list, because serde does not reveal its item type.
+    // Bytes become a binary. An empty `Vec` becomes a list, because serde does not reveal its item
+    // type.
     is(vec![1_u8, 2], "<<1,2>>");
     is(vec![vec![1_u8], vec![]], "[<<1>>,[]]");
     is(Vec::<u8>::new(), "[]");
@@ -523,8 +526,8 @@ fn an_error_names_the_field_and_shows_the_term() {
         &(atom("circle"), 1, 2),
         "expected an atom and a map, got {circle,1,2}",
     );
-    // Serde drops newtype names when it reads an untagged enum. A `Term` is recognised by its newtype name, so such an
-    // enum cannot contain one.
+    // Serde drops newtype names when it reads an untagged enum. A `Term` is recognised by its
+    // newtype name, so such an enum cannot contain one.
     #[derive(Debug, PartialEq, Deserialize)]
     #[serde(untagged)]
     enum Any {

@@ -24,8 +24,8 @@ use super::writer;
 pub struct Atom(Cow<'static, str>);
 
 impl Atom {
-    /// Creates the atom with this name. If the name has more than 255 characters, any call or message that contains the
-    /// atom fails.
+    /// Creates the atom with this name. If the name has more than 255 characters, any call or
+    /// message that contains the atom fails.
     pub fn new(name: impl Into<Cow<'static, str>>) -> Self {
         Self(name.into())
     }
@@ -54,8 +54,8 @@ impl PartialEq<&str> for Atom {
     }
 }
 
-/// Text that is encoded as an Erlang string, which is a list of characters. Use it for functions that expect such a
-/// string, because a plain `String` is encoded as a binary.
+/// Text that is encoded as an Erlang string, which is a list of characters. Use it for functions
+/// that expect such a string, because a plain `String` is encoded as a binary.
 ///
 /// Needs the feature `erlang`.
 ///
@@ -81,7 +81,8 @@ impl Charlist {
     }
 }
 
-/// A wrapper for values that are sent to Elixir: each `None` inside is encoded as `nil` instead of `undefined`.
+/// A wrapper for values that are sent to Elixir: each `None` inside is encoded as `nil` instead of
+/// `undefined`.
 ///
 /// Needs the feature `erlang`.
 ///
@@ -160,8 +161,9 @@ pub struct Reference {
 ///
 /// Needs the feature `erlang`.
 ///
-/// You rarely need a `Term`, because calls accept and return any serde type. Use it for terms that serde types cannot
-/// express, and for terms of unknown shape. `Display` formats a term as the Erlang shell does.
+/// You rarely need a `Term`, because calls accept and return any serde type. Use it for terms that
+/// serde types cannot express, and for terms of unknown shape. `Display` formats a term as the
+/// Erlang shell does.
 ///
 /// ```
 /// use peer::erlang::{Atom, Term};
@@ -173,8 +175,8 @@ pub struct Reference {
 ///
 /// # Limits
 ///
-/// A call or a message fails with `is_codec` if a received value is nested more than 128 levels deep, if an atom has
-/// more than 255 characters, or if a map to be sent has a key twice.
+/// A call or a message fails with `is_codec` if a received value is nested more than 128 levels
+/// deep, if an atom has more than 255 characters, or if a map to be sent has a key twice.
 ///
 /// A message that is received over distribution has at most 1 GiB.
 #[derive(Clone, PartialEq)]
@@ -280,8 +282,8 @@ impl Term {
         })
     }
 
-    /// Reads one term. The reader must come from [`Reader::whole`], which bounds the recursion depth and the memory
-    /// use.
+    /// Reads one term. The reader must come from [`Reader::whole`], which bounds the recursion
+    /// depth and the memory use.
     fn read(reader: &mut Reader<'_>) -> Result<Self, Problem> {
         if let Some(number) = reader.small_integer() {
             return Ok(Self::Integer(number));

@@ -7,7 +7,8 @@ use super::tag;
 /// The term `true`.
 pub(super) const TRUE: &[u8] = &[tag::SMALL_ATOM_UTF8, 4, b't', b'r', b'u', b'e'];
 
-/// The encoded integer term for each byte value. Used to deserialize the items of strings and binaries.
+/// The encoded integer term for each byte value. Used to deserialize the items of strings and
+/// binaries.
 pub(super) static BYTES: [[u8; 2]; 256] = {
     let mut bytes = [[tag::SMALL_INTEGER, 0]; 256];
     let mut byte = 0;
@@ -18,7 +19,8 @@ pub(super) static BYTES: [[u8; 2]; 256] = {
     bytes
 };
 
-/// Appends an atom. The length is not checked here, but decoders reject atoms of more than 255 characters.
+/// Appends an atom. The length is not checked here, but decoders reject atoms of more than 255
+/// characters.
 pub fn atom(out: &mut Vec<u8>, name: &str) {
     let name = &name.as_bytes()[..name.len().min(u16::MAX.into())];
     match u8::try_from(name.len()) {
@@ -49,12 +51,14 @@ pub fn nil(out: &mut Vec<u8>) {
     out.push(tag::NIL);
 }
 
-/// Appends the header of a map. The caller must then append `pairs` keys, each followed by its value.
+/// Appends the header of a map. The caller must then append `pairs` keys, each followed by its
+/// value.
 pub(crate) fn map(out: &mut Vec<u8>, pairs: usize) {
     long(out, tag::MAP, pairs);
 }
 
-/// Appends the beginning of a native record. Its module, its name, the field names and the values follow.
+/// Appends the beginning of a native record. Its module, its name, the field names and the values
+/// follow.
 pub(super) fn record(out: &mut Vec<u8>, fields: usize, is_exported: bool) {
     long(out, tag::RECORD, fields);
     out.push(is_exported.into());
@@ -88,7 +92,8 @@ pub fn integer(out: &mut Vec<u8>, number: i128) {
     }
 }
 
-/// Appends an integer that needs more than 32 bits. `digits` is its absolute value in little-endian order.
+/// Appends an integer that needs more than 32 bits. `digits` is its absolute value in little-endian
+/// order.
 pub(crate) fn big(out: &mut Vec<u8>, is_negative: bool, digits: &[u8]) {
     let used = digits
         .iter()
@@ -113,8 +118,8 @@ fn long(out: &mut Vec<u8>, tag: u8, length: usize) {
     out.extend(length_of(length));
 }
 
-/// Encodes a length as four big-endian bytes. A larger length saturates at `u32::MAX`. That is harmless, because such a
-/// term exceeds every limit on the size of a protocol frame.
+/// Encodes a length as four big-endian bytes. A larger length saturates at `u32::MAX`. That is
+/// harmless, because such a term exceeds every limit on the size of a protocol frame.
 pub(super) fn length_of(length: usize) -> [u8; 4] {
     u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes()
 }
@@ -125,7 +130,8 @@ pub(crate) fn bits(out: &mut Vec<u8>, bytes: &[u8], last: u8) {
     out.extend_from_slice(bytes);
 }
 
-/// Appends a pid. `numbers` holds its process number, its serial and the creation number of its node.
+/// Appends a pid. `numbers` holds its process number, its serial and the creation number of its
+/// node.
 pub fn pid(out: &mut Vec<u8>, node: &str, numbers: [u32; 3]) {
     out.push(tag::NEW_PID);
     atom(out, node);

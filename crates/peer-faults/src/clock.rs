@@ -1,4 +1,5 @@
-//! The clock of a node: its faults, their bands on the timeline, and the warnings about those that no process read.
+//! The clock of a node: its faults, their bands on the timeline, and the warnings about those that
+//! no process read.
 
 mod escapes;
 
@@ -193,7 +194,8 @@ fn band(text: &str, clocks: &[&NodeClock]) -> FaultBand {
     FaultBand::of_clocks(text, nodes, lists)
 }
 
-/// Lets time pass on these clocks. Returns the band, and the warning that no process has noticed it.
+/// Lets time pass on these clocks. Returns the band, and the warning that no process has noticed
+/// it.
 pub(crate) async fn skip(
     all: Vec<Arc<dyn ClockDevice>>,
     passage: Passage,

@@ -2,9 +2,10 @@
 //!
 //! Needs the feature `faults`.
 
-// The workload runs only once, while the disk takes a snapshot just before each sync completes. Each crash state is
-// then checked in a nested scope that is discarded afterwards. Of the states that a search finds, only the shrunk one
-// runs in the test's own scope, so that the usual report explains its crash or hang.
+// The workload runs only once, while the disk takes a snapshot just before each sync completes.
+// Each crash state is then checked in a nested scope that is discarded afterwards. Of the states
+// that a search finds, only the shrunk one runs in the test's own scope, so that the usual report
+// explains its crash or hang.
 
 mod acks;
 mod builder;

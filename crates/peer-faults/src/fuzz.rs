@@ -1,4 +1,5 @@
-//! The fuzz targets for the decoders of faults. They follow the rules of the module `fuzz` of `peer-runtime`.
+//! The fuzz targets for the decoders of faults. They follow the rules of the module `fuzz` of
+//! `peer-runtime`.
 
 mod files;
 pub mod packets;

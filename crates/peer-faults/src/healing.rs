@@ -9,7 +9,8 @@ use peer_runtime::verdicts::caveat::Doubt;
 use super::clock::NodeClock;
 use super::network::Net;
 
-/// Heals the network and the peers of the current scope. Leaves the peers of its groups alone, which other tests share.
+/// Heals the network and the peers of the current scope. Leaves the peers of its groups alone,
+/// which other tests share.
 pub(crate) async fn heal_all() -> Result<(), Error> {
     let scope = scope::scope();
     if let Some(net) = Net::current() {

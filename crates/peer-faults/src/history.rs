@@ -1,5 +1,5 @@
-//! Records the requests of clients and the replies that they received, and checks that a correct system could have
-//! given those replies.
+//! Records the requests of clients and the replies that they received, and checks that a correct
+//! system could have given those replies.
 //!
 //! Needs the feature `faults`.
 //!

@@ -27,7 +27,8 @@ pub(crate) async fn intercept(
             format!("cannot set up its `{option}`: {error}"),
         )
     };
-    // The disk comes first, because it refuses io_uring, and must learn of programs for another architecture.
+    // The disk comes first, because it refuses io_uring, and must learn of programs for another
+    // architecture.
     let mut services = Vec::new();
     if let Some(disk) = disk {
         services.push(disk::before_spawn(disk).await?);

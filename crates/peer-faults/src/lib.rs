@@ -1,7 +1,8 @@
 //! Implementation detail of the `peer` crate: what its feature `faults` adds.
 //!
-//! Use this crate only through the `peer` crate, because this crate's interface changes without notice. The runtime and
-//! the harness do not depend on it. They find it through the link-time tables in which `registration` has its entries.
+//! Use this crate only through the `peer` crate, because this crate's interface changes without
+//! notice. The runtime and the harness do not depend on it. They find it through the link-time
+//! tables in which `registration` has its entries.
 //!
 //! Each module below imports only the modules that are declared before it.
 

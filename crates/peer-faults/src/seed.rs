@@ -1,7 +1,8 @@
-//! Creates seeds. A seed also says how the nemesis draws from it, so that `PEER_SEED` alone repeats a schedule, and a new
-//! way of drawing changes no seed that was stored.
+//! Creates seeds. A seed also says how the nemesis draws from it, so that `PEER_SEED` alone repeats
+//! a schedule, and a new way of drawing changes no seed that was stored.
 //!
-//! A seed of versions 2 to 5 is its version times 10^15, plus a number below 2^32. Any other number has version 1.
+//! A seed of versions 2 to 5 is its version times 10^15, plus a number below 2^32. Any other number
+//! has version 1.
 
 use rand::rand_core::UnwrapErr;
 use rand::rngs::{SysRng, Xoshiro256PlusPlus};
@@ -17,11 +18,14 @@ pub(crate) enum Drawing {
     WithoutRoles,
     /// Version 2: the default faults include some on each role.
     WithRoles,
-    /// Version 3, for the rounds of a campaign: the seed also varies the mix of faults and their timing.
+    /// Version 3, for the rounds of a campaign: the seed also varies the mix of faults and their
+    /// timing.
     Varied,
-    /// Version 4: like version 2, but a trigger on a sync has no delay by default, and so holds that sync.
+    /// Version 4: like version 2, but a trigger on a sync has no delay by default, and so holds
+    /// that sync.
     Holding,
-    /// Version 5, for the rounds of a campaign: like versions 3 and 4 together, with the additions of `combination.rs`.
+    /// Version 5, for the rounds of a campaign: like versions 3 and 4 together, with the additions
+    /// of `combination.rs`.
     Combined,
 }
 

@@ -1,7 +1,8 @@
-//! Runs the attempts of a test with a nemesis: one at a time, again to shrink a schedule, or in the rounds of a campaign.
+//! Runs the attempts of a test with a nemesis: one at a time, again to shrink a schedule, or in the
+//! rounds of a campaign.
 //!
-//! Each of these runs needs fresh nodes, so the whole attempt is repeated. It receives its seed or its schedule in its
-//! `Trial`.
+//! Each of these runs needs fresh nodes, so the whole attempt is repeated. It receives its seed or
+//! its schedule in its `Trial`.
 
 mod agenda;
 pub(crate) mod attempt;

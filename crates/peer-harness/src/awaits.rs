@@ -20,7 +20,8 @@ impl Suspended {
     }
 }
 
-/// Runs a future. Each time `look` is notified, calls `say` with the place at which the future waits.
+/// Runs a future. Each time `look` is notified, calls `say` with the place at which the future
+/// waits.
 pub(crate) async fn observed<T>(
     mut future: Pin<Box<dyn Future<Output = T>>>,
     look: &Notify,

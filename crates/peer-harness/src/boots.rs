@@ -1,4 +1,5 @@
-//! Boots several peers concurrently, because a member of a cluster may not become ready without the others.
+//! Boots several peers concurrently, because a member of a cluster may not become ready without the
+//! others.
 
 use std::future::poll_fn;
 use std::pin::Pin;

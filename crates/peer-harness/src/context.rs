@@ -1,4 +1,5 @@
-//! What this process knows of its run: the runner, the selected and the concurrent tests, and the settings.
+//! What this process knows of its run: the runner, the selected and the concurrent tests, and the
+//! settings.
 
 pub(crate) mod concurrent;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]

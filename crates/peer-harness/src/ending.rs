@@ -1,7 +1,7 @@
 //! The exit handler of the harness, and the only place that decides the exit status.
 //!
-//! It ends the scopes that are left: those of open groups, of peers that have outlived their tests, and of the program.
-//! It also reports the results of plain tests.
+//! It ends the scopes that are left: those of open groups, of peers that have outlived their tests,
+//! and of the program. It also reports the results of plain tests.
 
 use std::ffi::{c_int, c_void};
 use std::sync::OnceLock;
@@ -36,16 +36,18 @@ static MAIN_HAS_FAILED: OnceLock<bool> = OnceLock::new();
 /// Closes the groups that are still open under libtest.
 static CLOSE_GROUPS: OnceLock<fn()> = OnceLock::new();
 
-/// The id of the process that installed the exit handler, or 0. A forked child has a different id, and therefore skips
-/// the handler.
+/// The id of the process that installed the exit handler, or 0. A forked child has a different id,
+/// and therefore skips the handler.
 static WATCHED: AtomicU32 = AtomicU32::new(0);
 
-/// Whether a peer has crashed and the crash cannot be attributed to a test. Such a crash fails the whole run.
+/// Whether a peer has crashed and the crash cannot be attributed to a test. Such a crash fails the
+/// whole run.
 static HAS_CRASH: AtomicBool = AtomicBool::new(false);
 
 static HAS_FAILED_TEST: AtomicBool = AtomicBool::new(false);
 
-/// The scopes of the plain tests that are running. At process exit, the list is empty unless a test has called `exit`.
+/// The scopes of the plain tests that are running. At process exit, the list is empty unless a test
+/// has called `exit`.
 static PLAIN_TESTS: Mutex<Vec<Scope>> = Mutex::new(Vec::new());
 
 /// Whether libtest or `peer::main!()` is known to run in this process.
@@ -82,12 +84,14 @@ pub(super) fn close_groups_with(close: fn()) {
     CLOSE_GROUPS.get_or_init(|| close);
 }
 
-/// Makes this process exit with a failure status because of a crash. The caller must print the crash.
+/// Makes this process exit with a failure status because of a crash. The caller must print the
+/// crash.
 pub(super) fn fail_run() {
     HAS_CRASH.store(true, Ordering::SeqCst);
 }
 
-/// Records that a test has failed or panicked, for a back end whose exit handler does not get the exit status.
+/// Records that a test has failed or panicked, for a back end whose exit handler does not get the
+/// exit status.
 pub(super) fn test_failed() {
     HAS_FAILED_TEST.store(true, Ordering::SeqCst);
 }
@@ -112,7 +116,8 @@ extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
     }
     let (running, sink) = (running::names(), MAIN_SINK.get());
     let is_early = MAIN_HAS_FAILED.get().is_none() && (sink.is_some() || !running.is_empty());
-    // Under `peer::main!()`, neither a test nor an abandoned thread can choose the status by calling `exit`.
+    // Under `peer::main!()`, neither a test nor an abandoned thread can choose the status by
+    // calling `exit`.
     let status = sink.map_or(passed, |_| {
         if MAIN_HAS_FAILED.get() == Some(&false) {
             0
@@ -120,8 +125,9 @@ extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
             FAILED.into()
         }
     });
-    // The exiting thread has already lost its thread-locals, so clean up on a new thread. Without the cleanup, the keeper
-    // still kills all peers. It is left out while the scheduler of `peer::main!()` could start further tests.
+    // The exiting thread has already lost its thread-locals, so clean up on a new thread. Without
+    // the cleanup, the keeper still kills all peers. It is left out while the scheduler of
+    // `peer::main!()` could start further tests.
     let clean_up = || _ = threads::run_apart("peer-exit", move || conclude(status));
     let has_late_crash = !(is_early && sink.is_some()) && scope::end_by_harness(clean_up);
     if is_early {
@@ -145,15 +151,16 @@ extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
 fn conclude(status: c_int) {
     CLOSE_GROUPS.get().inspect(|close| close());
     let seems_failed = || HAS_FAILED_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
-    // Only the Linux back end passes the real exit status to the exit handler. With the portable back end, rely on the
-    // recorded test failures instead.
+    // Only the Linux back end passes the real exit status to the exit handler. With the portable
+    // back end, rely on the recorded test failures instead.
     let has_failed = status != 0 || !os::IS_LINUX_BACKEND && seems_failed();
     let unfinished = std::mem::take(&mut *PLAIN_TESTS.lock());
     unfinished.iter().for_each(scope::settle_fully);
     let mut remaining = scope::remaining_scopes();
     let runs_tests = runs_tests(!remaining.is_empty());
     if !runs_tests {
-        // A program has no verdict that a crash could change, unless its user asks for one with strict mode.
+        // A program has no verdict that a crash could change, unless its user asks for one with
+        // strict mode.
         scope::root().incidents().add_policy(Policy {
             crashes: Crashes::Report,
             ..Policy::default()
@@ -207,7 +214,8 @@ fn conclude(status: c_int) {
     }
 }
 
-/// Whether this process is a test executable. It may have its own `main`, and it may be stripped and renamed.
+/// Whether this process is a test executable. It may have its own `main`, and it may be stripped
+/// and renamed.
 fn runs_tests(has_peers: bool) -> bool {
     HAS_HARNESS.load(Ordering::SeqCst)
         || cargo::has_name_of_test()

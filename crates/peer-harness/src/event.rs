@@ -15,12 +15,12 @@ use super::outcome::Finished;
 
 pub(crate) mod running;
 
-/// The maximum number of bytes of output that may be queued for display. Further lines are dropped, so that a stuck
-/// reader cannot block a test.
+/// The maximum number of bytes of output that may be queued for display. Further lines are dropped,
+/// so that a stuck reader cannot block a test.
 const OUTPUT_QUEUE: usize = 16 << 20;
 
-/// Whether a *unit*, which is anything that the harness runs and reports, is a test or a hook. A result is reported for
-/// a hook only if the hook did not pass.
+/// Whether a *unit*, which is anything that the harness runs and reports, is a test or a hook. A
+/// result is reported for a hook only if the hook did not pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnitKind {
     Test,
@@ -54,7 +54,8 @@ impl UnitKind {
 
 /// A message that is not a result. Reports show it in one line.
 pub enum Note {
-    /// A warning about an incident that has not failed its test. This note is shown even under nextest.
+    /// A warning about an incident that has not failed its test. This note is shown even under
+    /// nextest.
     Caveat(String),
     /// The directory of a test or a group is kept.
     DirectoryKept(PathBuf),
@@ -121,7 +122,8 @@ pub(crate) enum Event {
     UnitStarted { running: Arc<Running>, attempt: u32 },
     /// A hook passed. No `UnitFinished` event is sent for such a hook.
     HookPassed { name: String },
-    /// A test or a hook has been waiting a long time to start, because other test runs occupy the slots that it needs.
+    /// A test or a hook has been waiting a long time to start, because other test runs occupy the
+    /// slots that it needs.
     UnitWaiting {
         name: String,
         kind: UnitKind,
@@ -139,30 +141,33 @@ pub(crate) enum Event {
     Noted { name: String, note: Note },
     /// The run was interrupted for the first time.
     Interrupted,
-    /// An attempt of a test failed, and the test will be retried. The value holds only the failed attempt, with all its
-    /// evidence.
+    /// An attempt of a test failed, and the test will be retried. The value holds only the failed
+    /// attempt, with all its evidence.
     Retried(Box<Finished>),
-    /// While a schedule was shrunk, a run of the test failed in another way. That is no result of the test.
+    /// While a schedule was shrunk, a run of the test failed in another way. That is no result of
+    /// the test.
     FailedAside(Box<Finished>),
     /// The summary of a campaign has changed.
     Campaign(Box<Campaign>),
-    /// A round of a test has a result, or a hook did not pass. `done` tests of the run have a result by now.
+    /// A round of a test has a result, or a hook did not pass. `done` tests of the run have a
+    /// result by now.
     UnitFinished {
         finished: Box<Finished>,
         done: usize,
     },
     /// The last event of a run.
     RunFinished(Summary),
-    /// A test has called `exit`. `running` names the tests and hooks that were running at that time. Once the reporter
-    /// has written the reports, it wakes the exiting thread by sending on `printed` or by dropping that sender.
+    /// A test has called `exit`. `running` names the tests and hooks that were running at that
+    /// time. Once the reporter has written the reports, it wakes the exiting thread by sending on
+    /// `printed` or by dropping that sender.
     ProcessExits {
         running: Vec<String>,
         printed: mpsc::SyncSender<()>,
     },
 }
 
-/// The sending side of the event queue. If the receiver is closed, events are discarded and the run continues without
-/// reports.
+/// The sending side of the event queue. If the receiver is closed, events are discarded and the run
+/// continues without reports.
 #[derive(Clone)]
 pub struct EventSink {
     sender: mpsc::Sender<Event>,
@@ -230,7 +235,8 @@ impl EventSink {
 }
 
 impl Events {
-    /// Waits for the next event. Returns `None` after `timeout`, and an error if no further event can come.
+    /// Waits for the next event. Returns `None` after `timeout`, and an error if no further event
+    /// can come.
     pub(crate) fn next(&self, timeout: Duration) -> Result<Option<Event>, mpsc::RecvTimeoutError> {
         let event = match self.receiver.recv_timeout(timeout) {
             Err(mpsc::RecvTimeoutError::Timeout) => return Ok(None),

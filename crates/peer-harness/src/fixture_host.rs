@@ -1,10 +1,11 @@
-//! The *host* of shared servers: a process of a test executable that runs one shared function, or the hooks of one group,
-//! and owns their peers.
+//! The *host* of shared servers: a process of a test executable that runs one shared function, or
+//! the hooks of one group, and owns their peers.
 //!
-//! No test process lasts for the whole run, so the first one that needs the servers starts its executable again as the
-//! host. That happens under every runner, so that a suite behaves the same under all of them. The host watches the
-//! runner's process, and has its own keeper. The two kinds of hosts differ in their end: an end hook needs a test that
-//! reports its failure, while the servers of a function are just killed after the run.
+//! No test process lasts for the whole run, so the first one that needs the servers starts its
+//! executable again as the host. That happens under every runner, so that a suite behaves the same
+//! under all of them. The host watches the runner's process, and has its own keeper. The two kinds
+//! of hosts differ in their end: an end hook needs a test that reports its failure, while the
+//! servers of a function are just killed after the run.
 
 mod evidence;
 mod function;

@@ -1,10 +1,12 @@
 //! Implementation detail of the `peer` crate: the test harness.
 //!
-//! Use this crate only through the `peer` crate, because this crate's interface changes without notice.
+//! Use this crate only through the `peer` crate, because this crate's interface changes without
+//! notice.
 //!
-//! The core modules are layered in this order: `declare`, `plan`, `outcome`, `event`, `run`. None of them imports a
-//! later one. `report` turns events into text. `runners` connects `run` with `report`. `plain_test` supports the tests
-//! that libtest runs itself, and `ending` cleans up at process exit.
+//! The core modules are layered in this order: `declare`, `plan`, `outcome`, `event`, `run`. None
+//! of them imports a later one. `report` turns events into text. `runners` connects `run` with
+//! `report`. `plain_test` supports the tests that libtest runs itself, and `ending` cleans up at
+//! process exit.
 
 mod api;
 mod awaits;

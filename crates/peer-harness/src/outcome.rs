@@ -1,8 +1,8 @@
 //! The outcomes of tests and hooks, as data.
 //!
-//! These modules ask the scope and the peers, and `finished` ends with a `Report`, from which all formats are made.
-//! Errors and panics become data when they fail the test. Only backtraces are resolved later, and only if they are
-//! reported.
+//! These modules ask the scope and the peers, and `finished` ends with a `Report`, from which all
+//! formats are made. Errors and panics become data when they fail the test. Only backtraces are
+//! resolved later, and only if they are reported.
 
 mod attempt;
 #[cfg(feature = "harness")]

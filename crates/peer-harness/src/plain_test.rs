@@ -1,26 +1,30 @@
-//! Plain `#[test]` and `#[tokio::test]` functions, which libtest runs itself, and the threads that tests start.
+//! Plain `#[test]` and `#[tokio::test]` functions, which libtest runs itself, and the threads that
+//! tests start.
 //!
-//! Libtest runs each test on its own thread, and joins the thread before it prints the result. A test's scope is
-//! created when one of its threads first needs a scope. A thread-local destructor ends the scope.
+//! Libtest runs each test on its own thread, and joins the thread before it prints the result. A
+//! test's scope is created when one of its threads first needs a scope. A thread-local destructor
+//! ends the scope.
 //!
-//! Libtest does not tell this library whether a test passed. A panic or a returned `Failure` is therefore
-//! reported immediately, while libtest still captures the output.
-//! For any other failure, the peers' output goes into that capture as it arrives
-//! (`report/forwarded.rs`). All other evidence waits for the exit of the process, and is kept if the run fails.
+//! Libtest does not tell this library whether a test passed. A panic or a returned `Failure` is
+//! therefore reported immediately, while libtest still captures the output. For any other failure,
+//! the peers' output goes into that capture as it arrives (`report/forwarded.rs`). All other
+//! evidence waits for the exit of the process, and is kept if the run fails.
 //!
-//! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a line says so. The
-//! linked peer of a `#[peer_test]` always ends with its test.
+//! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a
+//! line says so. The linked peer of a `#[peer_test]` always ends with its test.
 //!
 //! # What a report lacks
-//! - After a failure that is neither a panic nor a `Failure`, the capture may lack the peers' last lines, which are in
-//!   a file beside the bundles. In a process with one test, it also gets a report and a bundle, usually without stacks.
-//! - What the test prints in a `Drop` follows the report of its panic. Under nextest, so do its warnings and the
-//!   headline.
-//! - After a panic that the test's thread catches, the peers' output goes only to the bundle, until that thread next
-//!   starts a peer or asks for a port.
-//! - A report lacks a server that another running test has started, if it came from `ct_peer!`, or if the failed test
-//!   has a peer with the same label. The starting test takes all lines of that server as its own. Other reports list
-//!   the server even if their tests did not use it, and may show its lines at 0 s.
+//! - After a failure that is neither a panic nor a `Failure`, the capture may lack the peers' last
+//!   lines, which are in a file beside the bundles. In a process with one test, it also gets a
+//!   report and a bundle, usually without stacks.
+//! - What the test prints in a `Drop` follows the report of its panic. Under nextest, so do its
+//!   warnings and the headline.
+//! - After a panic that the test's thread catches, the peers' output goes only to the bundle, until
+//!   that thread next starts a peer or asks for a port.
+//! - A report lacks a server that another running test has started, if it came from `ct_peer!`, or
+//!   if the failed test has a peer with the same label. The starting test takes all lines of that
+//!   server as its own. Other reports list the server even if their tests did not use it, and may
+//!   show its lines at 0 s.
 //! - The report of a test that nextest terminates needs the feature `harness`.
 
 pub(super) mod ended;
@@ -182,8 +186,8 @@ fn warn_if_not_followed() {
     }
 }
 
-/// A guard that prevents the calling thread from being treated as a plain test. The guard is needed because libtest's
-/// threads look the same for a `#[peer_test]` and for a plain test.
+/// A guard that prevents the calling thread from being treated as a plain test. The guard is needed
+/// because libtest's threads look the same for a `#[peer_test]` and for a plain test.
 pub(super) struct NotPlain {
     was_known: bool,
     founder: Option<Arc<Founder>>,
@@ -216,7 +220,8 @@ impl Drop for NotPlain {
     }
 }
 
-/// Passes the running plain test of the calling thread to `act`, and whether this is the test's own thread.
+/// Passes the running plain test of the calling thread to `act`, and whether this is the test's own
+/// thread.
 fn with_test<T>(act: impl FnOnce(&PlainTest, bool) -> T) -> Option<T> {
     match lineage::relation() {
         Relation::Founder(founder) => Some(act(founder.test.get()?.as_ref()?, true)),
@@ -246,10 +251,11 @@ pub(super) fn watch() {
     }
 }
 
-/// Called when a test fails. Reads the pending output of the test's peers, and waits briefly for exiting peers.
+/// Called when a test fails. Reads the pending output of the test's peers, and waits briefly for
+/// exiting peers.
 ///
-/// A test that has used a shared server only through its port has not called this crate, and so has no scope yet. This
-/// function creates the scope in that case, so that the test gets a report.
+/// A test that has used a shared server only through its port has not called this crate, and so has
+/// no scope yet. This function creates the scope in that case, so that the test gets a report.
 fn settle() {
     if scope::has_survivors() || !scope::stale_handles().is_empty() {
         scope::scope();
@@ -262,8 +268,8 @@ fn flush() {
     with_test(|test, _| test.flush());
 }
 
-/// Handles a panic. Always returns false, so that the previous panic hook prints the panic and libtest captures that
-/// output.
+/// Handles a panic. Always returns false, so that the previous panic hook prints the panic and
+/// libtest captures that output.
 fn panicked(record: &Record) -> bool {
     let (message, location) = (record.message.clone(), Location::parse(&record.location));
     let problem = Problem::Panicked(PanicProblem {
@@ -274,13 +280,14 @@ fn panicked(record: &Record) -> bool {
         backtrace: None,
     });
     let is_test = with_test(|test, is_own| test.failed(problem, is_own)).is_some();
-    // Record the failure only for a plain test. A `#[peer_test]` reports its own verdict, and its threads can be
-    // recognized by their scope.
+    // Record the failure only for a plain test. A `#[peer_test]` reports its own verdict, and its
+    // threads can be recognized by their scope.
     if is_test || scope::existing().is_none() && thread::runs_test() {
         ending::test_failed();
     }
-    // If a linked peer of a `#[peer_test]` has crashed, print the crash now, before the panic message. The test's
-    // report also shows the crash, but only after the panic message and a possibly long backtrace.
+    // If a linked peer of a `#[peer_test]` has crashed, print the crash now, before the panic
+    // message. The test's report also shows the crash, but only after the panic message and a
+    // possibly long backtrace.
     if !is_test && let Some(crash) = scope::unknown_crash() {
         report::print_captured(&crash.to_string());
     }
@@ -289,7 +296,8 @@ fn panicked(record: &Record) -> bool {
 
 /// Returns the report that follows the failure, if it is due now.
 fn printed_failure(failure: &Failure) -> Option<String> {
-    // Count the failure only if it is printed as the test's result. The test may also log a failure that it has handled.
+    // Count the failure only if it is printed as the test's result. The test may also log a failure
+    // that it has handled.
     let problem = || outcome::returned(BodyError::of_failure(failure));
     with_test(|test, is_own| {
         (is_own && thread::prints_result()).then(|| test.may_have_failed(problem()))?

@@ -1,4 +1,5 @@
-//! The plan of a run: the tree of groups, hooks and tests to run. It is built from the declarations without any I/O.
+//! The plan of a run: the tree of groups, hooks and tests to run. It is built from the declarations
+//! without any I/O.
 
 mod check;
 mod order;

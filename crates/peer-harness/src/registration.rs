@@ -15,8 +15,8 @@ static HARNESS: Harness = Harness {
     threads: plain_test::THREADS,
 };
 
-/// Returns whether this executable has tests. If it does, also registers the remote functions that run those tests in
-/// nodes.
+/// Returns whether this executable has tests. If it does, also registers the remote functions that
+/// run those tests in nodes.
 fn before_main() -> bool {
     let is_test = declare::is_test_executable();
     if is_test {

@@ -1,10 +1,11 @@
 //! Reports for people and for programs. No other module of the harness prints.
 //!
-//! Under `peer::main!()`, one thread receives the events of the run and owns all reporters ([`start`]). Under stock
-//! libtest, each test's own thread prints the events ([`Libtest`]).
+//! Under `peer::main!()`, one thread receives the events of the run and owns all reporters
+//! ([`start`]). Under stock libtest, each test's own thread prints the events ([`Libtest`]).
 //!
-//! The output of other processes is stored unchanged, because `--format json` needs it that way. Control characters are
-//! replaced where text is displayed, because only the code that prints knows whether colors are enabled.
+//! The output of other processes is stored unchanged, because `--format json` needs it that way.
+//! Control characters are replaced where text is displayed, because only the code that prints knows
+//! whether colors are enabled.
 
 #[cfg(feature = "harness")]
 mod bundle;

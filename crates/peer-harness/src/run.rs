@@ -1,5 +1,5 @@
-//! Runs the tree of groups, hooks and tests: starts tests, applies limits and decides results. This module prints
-//! nothing, and only sends events.
+//! Runs the tree of groups, hooks and tests: starts tests, applies limits and decides results. This
+//! module prints nothing, and only sends events.
 
 mod attempt;
 mod booting;

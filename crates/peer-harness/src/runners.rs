@@ -1,4 +1,5 @@
-//! The ways into the harness: `peer::main!()`, stock libtest, and other runners. They connect `run` with `report`.
+//! The ways into the harness: `peer::main!()`, stock libtest, and other runners. They connect `run`
+//! with `report`.
 
 #[cfg(feature = "harness")]
 pub(crate) mod cli;

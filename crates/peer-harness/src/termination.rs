@@ -1,5 +1,5 @@
-//! Handles SIGTERM under stock libtest: lets the running tests write their reports, and then terminates the process
-//! with that signal.
+//! Handles SIGTERM under stock libtest: lets the running tests write their reports, and then
+//! terminates the process with that signal.
 //!
 //! If a test installs its own handler, that handler takes precedence.
 
@@ -36,8 +36,9 @@ pub(crate) static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
     if !cfg!(feature = "harness") {
         return Cancel::default();
     }
-    // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it. Without nextest, Ctrl-C
-    // terminates libtest at once, unless a campaign has to write its summary.
+    // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it.
+    // Without nextest, Ctrl-C terminates libtest at once, unless a campaign has to write its
+    // summary.
     let waits = runner::is_nextest() || setting::is_on("PEER_CAMPAIGN");
     let signals: &[_] = if waits {
         &[Signal::TERM, Signal::INT]
@@ -56,8 +57,8 @@ pub(crate) static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
     Cancel::default()
 });
 
-/// Calls `test`, which runs and reports one test. If a termination signal has arrived, this function then blocks
-/// forever, to keep libtest from starting the next test.
+/// Calls `test`, which runs and reports one test. If a termination signal has arrived, this
+/// function then blocks forever, to keep libtest from starting the next test.
 pub(crate) fn guarded<T>(test: impl FnOnce(&Cancel) -> T) -> T {
     let count = || UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
     *count() += 1;

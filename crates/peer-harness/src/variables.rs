@@ -1,4 +1,5 @@
-//! Prints a line for each `PEER_` variable that does nothing. Such a line is no warning, so it never fails a run.
+//! Prints a line for each `PEER_` variable that does nothing. Such a line is no warning, so it
+//! never fails a run.
 
 use std::ffi::OsString;
 use std::sync::OnceLock;
@@ -21,10 +22,12 @@ mod spelling;
 /// A variable that is set, and what a test must do to use it.
 type Awaited = (&'static str, &'static str);
 
-/// The variables that this process checks at its exit, with its id, which a forked child does not have.
+/// The variables that this process checks at its exit, with its id, which a forked child does not
+/// have.
 static AWAITED: OnceLock<(u32, Vec<Awaited>)> = OnceLock::new();
 
-/// Makes the use of a variable take the turn of its line, so that no process of the run prints that line afterwards.
+/// Makes the use of a variable take the turn of its line, so that no process of the run prints that
+/// line afterwards.
 pub(crate) fn share_uses() {
     variables::ON_USE.get_or_init(|| {
         |name| {
@@ -57,7 +60,8 @@ pub(crate) fn check(args: &[OsString]) {
     os::at_exit(report_unused);
 }
 
-/// Returns the lines about known variables that are certain before any test runs, and the variables that need a test.
+/// Returns the lines about known variables that are certain before any test runs, and the variables
+/// that need a test.
 fn examine(
     value: impl Fn(&str) -> Option<String>,
     has_feature: fn(&str) -> bool,
@@ -105,7 +109,8 @@ fn has_feature(feature: &str) -> bool {
     features.contains(&(feature, true))
 }
 
-/// Whether this process runs tests for the user. A copy that a test or its keeper has started only inherits variables.
+/// Whether this process runs tests for the user. A copy that a test or its keeper has started only
+/// inherits variables.
 fn runs_tests(args: &[OsString]) -> bool {
     let parent = processes::executable(std::os::unix::process::parent_id());
     (declare::is_test_executable() || cargo::has_name_of_test())
@@ -117,7 +122,8 @@ fn runs_tests(args: &[OsString]) -> bool {
             .is_ok_and(|parent| parent == name::own_path())
 }
 
-/// Another process of the run may still use a variable, so each line speaks only for the tests of this process.
+/// Another process of the run may still use a variable, so each line speaks only for the tests of
+/// this process.
 extern "C" fn report_unused() {
     let Some((_, awaited)) = AWAITED.get().filter(|(pid, _)| *pid == std::process::id()) else {
         return;

@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 
 use super::operation::Operation;
 
-/// The consistency rules that a `History` is checked against. To write your own, implement [`Model`](super::Model), or
-/// use [`Custom`](super::Custom).
+/// The consistency rules that a `History` is checked against. To write your own, implement
+/// [`Model`](super::Model), or use [`Custom`](super::Custom).
 ///
 /// Needs the feature `faults`.
 ///
@@ -30,7 +30,8 @@ pub trait Checker: Sized + 'static {
     #[doc(hidden)]
     type Rules: Copy + Default + Send + Sync + Unpin + Serialize + DeserializeOwned;
 
-    /// Whether operations are transactions over several keys. The checker then gets all operations at once.
+    /// Whether operations are transactions over several keys. The checker then gets all operations
+    /// at once.
     #[doc(hidden)]
     const SPANS_KEYS: bool = false;
 
@@ -40,8 +41,8 @@ pub trait Checker: Sized + 'static {
         vec![&operation.key]
     }
 
-    /// Finds the `earlier` operations with an unknown outcome of which `reads` show only a part. Returns the keys of the
-    /// missing parts.
+    /// Finds the `earlier` operations with an unknown outcome of which `reads` show only a part.
+    /// Returns the keys of the missing parts.
     #[doc(hidden)]
     fn keys_of_missing_parts<'a>(_earlier: &'a [Op<Self>], _reads: &[Op<Self>]) -> Vec<&'a str> {
         Vec::new()
@@ -51,7 +52,8 @@ pub trait Checker: Sized + 'static {
     #[doc(hidden)]
     fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String;
 
-    /// Whether the reply to this request depends on the state of the key, as the reply to a read does.
+    /// Whether the reply to this request depends on the state of the key, as the reply to a read
+    /// does.
     #[doc(hidden)]
     fn observes(_input: &Self::Input) -> bool {
         true
@@ -63,7 +65,8 @@ pub trait Checker: Sized + 'static {
         false
     }
 
-    /// Whether a request changes the state, if it gets this reply. Without a reply: whether it may do so.
+    /// Whether a request changes the state, if it gets this reply. Without a reply: whether it may
+    /// do so.
     #[doc(hidden)]
     fn changes(input: &Self::Input, _output: Option<&Self::Output>) -> bool {
         !Self::only_reads(input)
@@ -94,8 +97,9 @@ pub enum Finding {
     Valid,
     /// No reply is wrong, but the result proves less than it seems to.
     Doubtful(Vec<Doubt>),
-    /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not linearizable". `clues`
-    /// lists the operations to show, starting with the one that got the wrong reply.
+    /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not
+    /// linearizable". `clues` lists the operations to show, starting with the one that got the
+    /// wrong reply.
     Invalid { what: String, clues: Vec<Clue> },
     /// Transactions show an anomaly.
     Anomalous(Anomaly),
@@ -108,7 +112,8 @@ pub enum Finding {
 /// A reason why a valid history proves less than it seems to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Doubt {
-    /// The last read of a client lacks elements. That read does not count, because it may have been stale.
+    /// The last read of a client lacks elements. That read does not count, because it may have been
+    /// stale.
     IncompleteRead {
         client: usize,
         key: String,

@@ -16,11 +16,11 @@ use super::verdict::Checked;
 /// The maximum number of operations that a counterexample shows.
 const MOST: usize = 50;
 
-/// Records requests of type `I` with replies of type `O`, and has no rules of its own. Check such a history with
-/// `History::check_with`. See [`Counterexample`] for an example.
+/// Records requests of type `I` with replies of type `O`, and has no rules of its own. Check such a
+/// history with `History::check_with`. See [`Counterexample`] for an example.
 ///
-/// This checker cannot tell a read from a change. So of the rules for a [`Vacuous`](super::Verdict::Vacuous) history,
-/// only the limit of 5% applies.
+/// This checker cannot tell a read from a change. So of the rules for a
+/// [`Vacuous`](super::Verdict::Vacuous) history, only the limit of 5% applies.
 ///
 /// Needs the feature `faults`.
 #[derive(Debug)]
@@ -49,8 +49,8 @@ where
     }
 }
 
-/// What your own check has found: a message, and the operations that prove it. The report and the page show the
-/// operations with their notes.
+/// What your own check has found: a message, and the operations that prove it. The report and the
+/// page show the operations with their notes.
 ///
 /// Needs the feature `faults`.
 ///
@@ -95,7 +95,8 @@ impl Counterexample {
         }
     }
 
-    /// Adds an operation, and marks its reply as wrong. The report shows the first 50 operations that were added.
+    /// Adds an operation, and marks its reply as wrong. The report shows the first 50 operations
+    /// that were added.
     pub fn wrong<I, O>(self, operation: &Operation<I, O>, note: impl Display) -> Self {
         self.note(operation, note.to_string(), true)
     }
@@ -116,7 +117,8 @@ impl Counterexample {
     }
 }
 
-/// Turns the result of the user's check of `all` into a verdict. `offset` is added to all times in the result.
+/// Turns the result of the user's check of `all` into a verdict. `offset` is added to all times in
+/// the result.
 pub fn decide_with<C: Checker>(
     all: &[Op<C>],
     result: Result<(), Counterexample>,

@@ -1,12 +1,13 @@
 //! Finds the elements that a set, a log or a list has lost.
 //!
-//! An element is *certain* from the moment at which its add was acknowledged, or a read returned it. A read that counts
-//! must contain each element that was certain when that read began.
+//! An element is *certain* from the moment at which its add was acknowledged, or a read returned
+//! it. A read that counts must contain each element that was certain when that read began.
 //!
-//! Not every read counts, because a stale read is legal in an eventually consistent store, and a history does not know
-//! which replica answered. So the test marks the reads that must be complete with `History::finally`, and a saved
-//! history keeps that mark. The last read also counts, with those that overlap it, if it began after all acknowledged
-//! adds. If the last read of some client does not count and is incomplete, that only raises a caveat.
+//! Not every read counts, because a stale read is legal in an eventually consistent store, and a
+//! history does not know which replica answered. So the test marks the reads that must be complete
+//! with `History::finally`, and a saved history keeps that mark. The last read also counts, with
+//! those that overlap it, if it began after all acknowledged adds. If the last read of some client
+//! does not count and is incomplete, that only raises a caveat.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
@@ -73,9 +74,9 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
         }
     }
 
-    /// Checks the reads that count: the final ones, the last one, and those that overlap the last one. Returns `None` if
-    /// nothing is lost, but no read began after the last acknowledged add. If the test `is_cut_short`, only the final
-    /// reads count.
+    /// Checks the reads that count: the final ones, the last one, and those that overlap the last
+    /// one. Returns `None` if nothing is lost, but no read began after the last acknowledged add.
+    /// If the test `is_cut_short`, only the final reads count.
     pub(super) fn check(&self, is_cut_short: bool) -> Option<Finding> {
         let is_after_all = |read: &Operation<I, O>| {
             self.adds
@@ -165,7 +166,8 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
         }
         let client = self.operations[read.0].client;
         let wrong = self.operations[read.0];
-        // An earlier read proves no disagreement, because all replicas may have lost the element since.
+        // An earlier read proves no disagreement, because all replicas may have lost the element
+        // since.
         let is_other = |other: &Operation<I, O>| other.client != client && !other.precedes(wrong);
         let mut others = counted
             .iter()
@@ -202,7 +204,8 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
     }
 }
 
-/// Returns the finding for a key that was not read after its last acknowledged change. `problem` says so.
+/// Returns the finding for a key that was not read after its last acknowledged change. `problem`
+/// says so.
 pub(super) fn unread<C: Checker>(
     operations: &[&Op<C>],
     is_read: impl Fn(&C::Input) -> bool,

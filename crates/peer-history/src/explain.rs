@@ -8,10 +8,12 @@ use peer_base::diag::span::{Span, SpanKind, Violation};
 use super::checker::{Anomaly, Checker, Clue, Op};
 use super::operation::Outcome;
 
-/// The maximum number of characters shown for a request and its reply. Transactions are shown whole.
+/// The maximum number of characters shown for a request and its reply. Transactions are shown
+/// whole.
 const LONGEST: usize = 60;
 
-/// Returns a row for each operation that the clues refer to, ordered by start time. `offset` is added to all times.
+/// Returns a row for each operation that the clues refer to, ordered by start time. `offset` is
+/// added to all times.
 pub(super) fn counterexample<C: Checker>(
     operations: &[&Op<C>],
     clues: &[Clue],
@@ -134,8 +136,8 @@ fn first_difference(a: &str, b: &str) -> Option<usize> {
     a.chars().zip(b.chars()).position(|(a, b)| a != b)
 }
 
-/// Removes the middle of a long text. If the character at `difference` is there, keeps the part around it instead of the
-/// end.
+/// Removes the middle of a long text. If the character at `difference` is there, keeps the part
+/// around it instead of the end.
 fn shortened(text: &str, difference: Option<usize>) -> String {
     let (all, head, rest) = (Vec::from_iter(text.chars()), LONGEST / 3, LONGEST * 2 / 3);
     if all.len() <= LONGEST {

@@ -1,7 +1,7 @@
 //! The file format of a saved history: a version line, followed by MessagePack with named fields.
 //!
-//! Version 1 has the list of operations. Version 2 has that list and the options of the check, and can mark operations as
-//! final. A history is saved in the first version that can express it.
+//! Version 1 has the list of operations. Version 2 has that list and the options of the check, and
+//! can mark operations as final. A history is saved in the first version that can express it.
 //!
 //! The format is not JSON, because serde-json-core cannot deserialize every type of a user.
 
@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::checker::{Checker, Op};
 
 const MAGIC: &[u8] = b"peer history ";
-/// The maximum nesting depth of values. Deeper nesting could overflow the stack in an unoptimized build.
+/// The maximum nesting depth of values. Deeper nesting could overflow the stack in an unoptimized
+/// build.
 const DEPTH: usize = 64;
 
 /// The contents of a file in version 2.
@@ -22,7 +23,8 @@ struct Saved<R, L> {
     operations: L,
 }
 
-/// Returns the bytes of a saved history. Fails if [`decode`] would not return the same requests and replies.
+/// Returns the bytes of a saved history. Fails if [`decode`] would not return the same requests and
+/// replies.
 pub fn encode<C: Checker>(operations: &[Op<C>], rules: C::Rules) -> Result<Vec<u8>> {
     let (version, contents) =
         if size_of::<C::Rules>() == 0 && !operations.iter().any(|operation| operation.is_final) {
@@ -34,8 +36,8 @@ pub fn encode<C: Checker>(operations: &[Op<C>], rules: C::Rules) -> Result<Vec<u
             )
         };
     let bytes = [MAGIC, version, &contents.map_err(Error::other)?].concat();
-    // Check that the operations survive a round trip. MessagePack writes `Some(())` and `Some(None)` as `None`, which
-    // would change the verdict.
+    // Check that the operations survive a round trip. MessagePack writes `Some(())` and
+    // `Some(None)` as `None`, which would change the verdict.
     let differs =
         |(one, other): &(&Op<C>, Op<C>)| one.input != other.input || one.output() != other.output();
     if let Some((operation, _)) = operations.iter().zip(decode::<C>(&bytes)?.0).find(differs) {
@@ -48,7 +50,8 @@ pub fn encode<C: Checker>(operations: &[Op<C>], rules: C::Rules) -> Result<Vec<u
     Ok(bytes)
 }
 
-/// Reads a saved history. Fails with [`ErrorKind::InvalidData`] if the bytes are not a valid history for `C`.
+/// Reads a saved history. Fails with [`ErrorKind::InvalidData`] if the bytes are not a valid
+/// history for `C`.
 pub fn decode<C: Checker>(bytes: &[u8]) -> Result<(Vec<Op<C>>, C::Rules)> {
     let invalid = |why: &str| Error::new(ErrorKind::InvalidData, why);
     let rest = bytes

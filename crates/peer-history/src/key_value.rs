@@ -15,8 +15,8 @@ const LISTED: usize = 2;
 ///
 /// Needs the feature `faults`.
 ///
-/// Appending unique values finds the most bugs, because every later get reveals an append that was lost or applied
-/// twice.
+/// Appending unique values finds the most bugs, because every later get reveals an append that was
+/// lost or applied twice.
 ///
 /// ```no_run
 /// # use peer::history::{History, KeyValue};
@@ -32,7 +32,8 @@ const LISTED: usize = 2;
 #[derive(Debug)]
 pub struct KeyValue(());
 
-/// A request to a [`KeyValue`] store. The reply to a get is `Some(value)`; the reply to a put or an append is `None`.
+/// A request to a [`KeyValue`] store. The reply to a get is `Some(value)`; the reply to a put or an
+/// append is `None`.
 ///
 /// Needs the feature `faults`.
 ///
@@ -107,8 +108,8 @@ fn text(operation: &Op<KeyValue>) -> &str {
     }
 }
 
-/// The one state that stands for all values that are not a prefix of any get's reply. No get can match this state, and
-/// an append does not change it. Only a put leads to another state.
+/// The one state that stands for all values that are not a prefix of any get's reply. No get can
+/// match this state, and an append does not change it. Only a put leads to another state.
 const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -120,10 +121,11 @@ enum KeyValueAction<'a> {
 
 struct Store<'a> {
     operations: &'a [&'a Op<KeyValue>],
-    /// The values that the get operations returned, sorted. A value is omitted if it is a prefix of another value.
+    /// The values that the get operations returned, sorted. A value is omitted if it is a prefix of
+    /// another value.
     replies: Vec<&'a str>,
-    /// Assigns a state number to each value that is a prefix of a reply. Such a value is stored as a pair: the index of
-    /// the first reply that starts with the value, and the value's length.
+    /// Assigns a state number to each value that is a prefix of a reply. Such a value is stored as
+    /// a pair: the index of the first reply that starts with the value, and the value's length.
     prefixes: Numbering<(usize, usize)>,
     actions: Numbering<KeyValueAction<'a>>,
     /// Caches the state that results from an append, keyed by the previous state and the action.

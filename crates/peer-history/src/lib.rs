@@ -1,10 +1,12 @@
-//! The history checkers of the `peer` library. They check linearizability for registers, key-value stores and your own
-//! models. They also check the isolation of transactions, and that sets and logs neither lose nor invent elements.
+//! The history checkers of the `peer` library. They check linearizability for registers, key-value
+//! stores and your own models. They also check the isolation of transactions, and that sets and
+//! logs neither lose nor invent elements.
 //!
-//! [`decide`] takes a list of recorded operations, and returns a [`Verdict`] with the rows of a counterexample.
-//! [`file`](mod@file) converts operations to and from the bytes of a saved history. This crate does no I/O, and reads
-//! the clock only to enforce the time limit of a check. Recording the operations of a running test is the job of
-//! `peer-faults`. Use this crate only through `peer::history`: its own interface changes without notice.
+//! [`decide`] takes a list of recorded operations, and returns a [`Verdict`] with the rows of a
+//! counterexample. [`file`](mod@file) converts operations to and from the bytes of a saved history.
+//! This crate does no I/O, and reads the clock only to enforce the time limit of a check. Recording
+//! the operations of a running test is the job of `peer-faults`. Use this crate only through
+//! `peer::history`: its own interface changes without notice.
 
 mod checker;
 mod custom;

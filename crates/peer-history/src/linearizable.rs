@@ -1,4 +1,5 @@
-//! Code shared by all linearizability checkers: it prepares the search, and picks the operations of a counterexample.
+//! Code shared by all linearizability checkers: it prepares the search, and picks the operations of
+//! a counterexample.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::Hash;
@@ -41,11 +42,13 @@ impl<T: Clone + Eq + Hash> Numbering<T> {
 pub(super) trait Translation: Machine {
     fn is_read(&self, operation: usize) -> bool;
 
-    /// Returns the number of the state machine action that models an operation. Returns `None` if the search can ignore
-    /// the operation, because it got no reply and cannot explain any other reply.
+    /// Returns the number of the state machine action that models an operation. Returns `None` if
+    /// the search can ignore the operation, because it got no reply and cannot explain any other
+    /// reply.
     fn action(&mut self, operation: usize) -> Option<usize>;
 
-    /// Returns the operations that show why the reply of operation `wrong` is impossible in all of `states`.
+    /// Returns the operations that show why the reply of operation `wrong` is impossible in all of
+    /// `states`.
     fn clues(&self, wrong: usize, states: &BTreeSet<StateId>) -> Vec<Clue>;
 }
 
@@ -95,8 +98,9 @@ pub(super) fn check<I, O>(
     }
 }
 
-/// Returns the operations that give context for the wrong reply: the last write and the last read that ended before the
-/// wrong operation began, and some concurrent writes. `calls` must be sorted by end time.
+/// Returns the operations that give context for the wrong reply: the last write and the last read
+/// that ended before the wrong operation began, and some concurrent writes. `calls` must be sorted
+/// by end time.
 fn neighbors<I, O>(operations: &[&Operation<I, O>], calls: &[Call], wrong: usize) -> Vec<Clue> {
     let Operation { begin, end, .. } = *operations[wrong];
     let (before, rest) = calls.split_at(calls.partition_point(|call| call.end < begin));

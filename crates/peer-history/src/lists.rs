@@ -1,13 +1,14 @@
 //! The checker for transactions that read lists and append to them.
 //!
-//! It follows the method of Elle (Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental
-//! Observations", 2020). Each appended value is unique, so a read reveals who wrote the list, and in which order.
-//! `versions` derives that order, `reads` finds the anomalies of single reads, `dependencies` lists which transaction
-//! must come before which, and `cycles` finds dependencies that contradict each other.
+//! It follows the method of Elle (Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from
+//! Experimental Observations", 2020). Each appended value is unique, so a read reveals who wrote
+//! the list, and in which order. `versions` derives that order, `reads` finds the anomalies of
+//! single reads, `dependencies` lists which transaction must come before which, and `cycles` finds
+//! dependencies that contradict each other.
 //!
-//! No established crate checks such histories. The checker infers dependencies, and never searches for an order. So the
-//! order of appends that no read returned stays unknown: deciding it under snapshot isolation needs a search. The final
-//! phase of a history reads all those appends.
+//! No established crate checks such histories. The checker infers dependencies, and never searches
+//! for an order. So the order of appends that no read returned stays unknown: deciding it under
+//! snapshot isolation needs a search. The final phase of a history reads all those appends.
 
 mod anomaly;
 #[cfg(test)]
@@ -28,12 +29,13 @@ use super::checker::{Budget, Checker, Doubt, Finding, Op};
 /// The estimated memory that the check needs for each transaction and for each step, in bytes.
 const BYTES: usize = 400;
 
-/// Checks the isolation of transactions that read lists of numbers, and append to them. Each list starts empty.
+/// Checks the isolation of transactions that read lists of numbers, and append to them. Each list
+/// starts empty.
 ///
 /// Needs the feature `faults`.
 ///
-/// The level is [`Isolation::Serializable`] unless `History::isolation` sets another one. A value may be appended to a
-/// key only once, except by transactions that were aborted.
+/// The level is [`Isolation::Serializable`] unless `History::isolation` sets another one. A value
+/// may be appended to a key only once, except by transactions that were aborted.
 ///
 /// ```no_run
 /// # use peer::{history::{History, Isolation, Lists, RequestError, Step}, prelude::*};
@@ -49,9 +51,10 @@ const BYTES: usize = 400;
 /// # }
 /// ```
 ///
-/// [`Isolation`] lists the anomalies that the check finds. End the test with `History::finally`. At a level
-/// without real-time order, an append that the server has lost looks like one that no transaction happened to read. At
-/// both snapshot levels, only a read reveals a conflict between two appends whose transactions did not read the key.
+/// [`Isolation`] lists the anomalies that the check finds. End the test with `History::finally`. At
+/// a level without real-time order, an append that the server has lost looks like one that no
+/// transaction happened to read. At both snapshot levels, only a read reveals a conflict between
+/// two appends whose transactions did not read the key.
 ///
 /// The check needs no search, so its time and memory grow in proportion to the history.
 #[derive(Debug)]

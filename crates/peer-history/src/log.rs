@@ -20,13 +20,15 @@ use super::durability;
 /// How many records of a reply a report lists.
 const LISTED: usize = 3;
 
-/// Checks that each key is an append-only log, such as a queue, a stream or one partition of a topic.
+/// Checks that each key is an append-only log, such as a queue, a stream or one partition of a
+/// topic.
 ///
 /// Needs the feature `faults`.
 ///
-/// No record may be lost, duplicated, reordered or invented, and all replies must agree about the record at each offset.
-/// Offsets may have gaps. A reply may end early, unless it is a `read` that counts by the rules of [`Set`](super::Set).
-/// Append unique values, and turn off retention and compaction, which lose records on purpose.
+/// No record may be lost, duplicated, reordered or invented, and all replies must agree about the
+/// record at each offset. Offsets may have gaps. A reply may end early, unless it is a `read` that
+/// counts by the rules of [`Set`](super::Set). Append unique values, and turn off retention and
+/// compaction, which lose records on purpose.
 ///
 /// ```no_run
 /// # use peer::{history::{History, Log}, prelude::*};
@@ -56,9 +58,10 @@ const LISTED: usize = 3;
 ///
 /// Offsets must increase, and appends and reads must number them alike.
 ///
-/// The verdict is `Undecided` if a value is acknowledged as two records, unless `History::allow_duplicates` is set.
-/// Without a `read` after the last append, it is also `Undecided` unless polls have returned every acknowledged record.
-/// In `History::finally`, use `read`: only that shows whether a replica lacks the end of the log.
+/// The verdict is `Undecided` if a value is acknowledged as two records, unless
+/// `History::allow_duplicates` is set. Without a `read` after the last append, it is also
+/// `Undecided` unless polls have returned every acknowledged record. In `History::finally`, use
+/// `read`: only that shows whether a replica lacks the end of the log.
 #[derive(Debug)]
 pub struct Log<V>(PhantomData<V>);
 

@@ -17,16 +17,16 @@ const LISTED: usize = 4;
 /// The estimated overhead of one state in the tables and the allocator, in bytes.
 const STATE_BYTES: usize = 128;
 
-/// A sequential model of your system. A value of this type is the state of one key, and each key starts with the
-/// default value.
+/// A sequential model of your system. A value of this type is the state of one key, and each key
+/// starts with the default value.
 ///
 /// Needs the feature `faults`.
 ///
-/// Unknown outcomes make the check slower than with the built-in checkers, because only those know which unknown
-/// operations cannot matter.
+/// Unknown outcomes make the check slower than with the built-in checkers, because only those know
+/// which unknown operations cannot matter.
 ///
-/// Do not use a model for isolation levels. A model of all keys checks strict serializability, and so blames a correct
-/// database at any weaker level. Use [`Lists`](super::Lists) instead.
+/// Do not use a model for isolation levels. A model of all keys checks strict serializability, and
+/// so blames a correct database at any weaker level. Use [`Lists`](super::Lists) instead.
 ///
 /// ```
 /// use peer::history::{History, Model, Verdict};
@@ -55,12 +55,13 @@ pub trait Model: Clone + Default + Eq + Hash + 'static {
     /// A reply.
     type Output: Clone + Debug + PartialEq + Send + Serialize + DeserializeOwned;
 
-    /// Executes a request, and returns the correct reply. This method must be deterministic, and must accept any
-    /// request in any state.
+    /// Executes a request, and returns the correct reply. This method must be deterministic, and
+    /// must accept any request in any state.
     fn apply(&mut self, input: &Self::Input) -> Self::Output;
 
-    /// Returns whether a request is a read, which never changes the state. Implementing this method speeds up the
-    /// check. It also lets the check return `Vacuous` if all reads fail, or all changes do.
+    /// Returns whether a request is a read, which never changes the state. Implementing this method
+    /// speeds up the check. It also lets the check return `Vacuous` if all reads fail, or all
+    /// changes do.
     fn is_read(_input: &Self::Input) -> bool {
         false
     }
@@ -102,8 +103,8 @@ impl<M: Model> Checker for M {
 struct Interpreter<'a, M: Model> {
     operations: &'a [&'a Op<M>],
     states: Numbering<Rc<M>>,
-    /// One operation index for each distinct request that got no reply. All operations that have this request and no
-    /// reply share that index as their action.
+    /// One operation index for each distinct request that got no reply. All operations that have
+    /// this request and no reply share that index as their action.
     unknown: Vec<usize>,
     bytes: usize,
 }
@@ -175,8 +176,8 @@ impl<M: Model> Translation for Interpreter<'_, M> {
     }
 }
 
-/// A hasher that only counts the bytes that it receives. Hashing a value with it estimates the value's size, including
-/// its heap data.
+/// A hasher that only counts the bytes that it receives. Hashing a value with it estimates the
+/// value's size, including its heap data.
 struct ByteCount(usize);
 
 impl Hasher for ByteCount {

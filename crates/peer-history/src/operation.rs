@@ -1,5 +1,5 @@
-//! One request of a client, and its outcome. The field and variant names are part of the file format of saved
-//! histories.
+//! One request of a client, and its outcome. The field and variant names are part of the file
+//! format of saved histories.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 pub struct Operation<I, O> {
     /// The rank of the client that sent the request.
     pub client: usize,
-    /// The key that the request refers to. It is empty for a transaction, whose steps have the keys.
+    /// The key that the request refers to. It is empty for a transaction, whose steps have the
+    /// keys.
     pub key: String,
     /// The request.
     pub input: I,

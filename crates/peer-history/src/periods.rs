@@ -11,8 +11,8 @@ const MOST: usize = 200;
 /// The average number of operations in a period, below which a rate would be mostly noise.
 const FEWEST_OPERATIONS: usize = 10;
 
-/// Divides the time of `all` into equal periods, and counts each operation where it ended. `offset` is added to all
-/// times. The operations must be sorted by start time.
+/// Divides the time of `all` into equal periods, and counts each operation where it ended. `offset`
+/// is added to all times. The operations must be sorted by start time.
 pub fn periods<I, O>(all: &[Operation<I, O>], offset: Duration) -> Vec<Period> {
     let ended = || {
         all.iter()

@@ -144,15 +144,15 @@ fn written<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
     }
 }
 
-/// The one state that stands for all values that no operation has read, or expected in a compare-and-set. No reply can
-/// distinguish between these values.
+/// The one state that stands for all values that no operation has read, or expected in a
+/// compare-and-set. No reply can distinguish between these values.
 const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum RegisterAction {
     Store(StateId),
-    /// Changes the state from the first value to the second. The action is impossible if the current state is not the
-    /// first value. A read is modelled as a swap of a value with itself.
+    /// Changes the state from the first value to the second. The action is impossible if the
+    /// current state is not the first value. A read is modelled as a swap of a value with itself.
     Swap(StateId, StateId),
     IsNot(StateId),
     /// The recorded reply does not fit the kind of request, so no state can produce it.
@@ -197,8 +197,9 @@ impl<V: Eq + Hash> Translation for Register<'_, V> {
         Some(
             self.actions
                 .add(match (&operation.input, operation.output()) {
-                    // Skip an operation that got no reply and wrote a value that no operation read or expected. Such a write
-                    // could only explain a `Mismatch` reply, and this key has no such reply.
+                    // Skip an operation that got no reply and wrote a value that no operation read
+                    // or expected. Such a write could only explain a `Mismatch` reply, and this key
+                    // has no such reply.
                     (_, None) if new == UNSEEN && !self.has_mismatch => return None,
                     (Read, Some(Value(_) | Empty)) => RegisterAction::Swap(old, old),
                     (Write(_) | Delete, Some(Done) | None) => RegisterAction::Store(new),

@@ -1,11 +1,12 @@
 //! Searches for an order of concurrent operations that explains every reply.
 //!
-//! The search is depth first, and remembers dead ends. An operation without a reply may take effect at any later time,
-//! so such operations would make the search exponential. The search therefore tries them last, and only where they
-//! affect the state.
+//! The search is depth first, and remembers dead ends. An operation without a reply may take effect
+//! at any later time, so such operations would make the search exponential. The search therefore
+//! tries them last, and only where they affect the state.
 //!
-//! Faults leave many operations without a reply, which is why `peer` has its own checker. The built-in checkers also
-//! merge all states that no reply can distinguish. `tests/porcupine` compares the verdicts with those of porcupine-rs.
+//! Faults leave many operations without a reply, which is why `peer` has its own checker. The
+//! built-in checkers also merge all states that no reply can distinguish. `tests/porcupine`
+//! compares the verdicts with those of porcupine-rs.
 
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
@@ -15,8 +16,8 @@ use super::checker::Budget;
 
 /// The number of search steps between two checks of the deadline.
 const STEPS_PER_READING: usize = 64;
-/// The estimated memory use of one stored `Position`, in bytes. It includes the overhead of the hash table and the
-/// allocator, but not the lists of calls.
+/// The estimated memory use of one stored `Position`, in bytes. It includes the overhead of the
+/// hash table and the allocator, but not the lists of calls.
 const POSITION_BYTES: usize = 256;
 
 /// The number that identifies a state of a [`Machine`]. The initial state is 0.
@@ -24,7 +25,8 @@ pub(super) type StateId = usize;
 
 /// A state machine whose states and actions are identified by numbers.
 pub(super) trait Machine {
-    /// Returns the state after an action, or `None` if the action's recorded reply is impossible in this state.
+    /// Returns the state after an action, or `None` if the action's recorded reply is impossible in
+    /// this state.
     fn step(&mut self, state: StateId, action: usize) -> Option<StateId>;
 
     /// Returns the memory used by the machine's states, in bytes.
@@ -37,7 +39,8 @@ pub(super) trait Machine {
 pub(super) struct Call {
     /// The index of the operation among the operations of its key.
     pub(super) operation: usize,
-    /// The state machine action that models this operation. Calls with the same action are interchangeable.
+    /// The state machine action that models this operation. Calls with the same action are
+    /// interchangeable.
     pub(super) action: usize,
     /// Whether the operation leaves the state unchanged whenever its reply is correct.
     pub(super) is_read: bool,
@@ -48,8 +51,8 @@ pub(super) struct Call {
 
 pub(super) enum Searched {
     Found,
-    /// No order explains all replies. Holds the first operation whose reply cannot be explained, and the states in
-    /// which the search tried that operation.
+    /// No order explains all replies. Holds the first operation whose reply cannot be explained,
+    /// and the states in which the search tried that operation.
     Impossible(usize, BTreeSet<StateId>),
     OutOfSteps,
     OutOfTime,
@@ -61,11 +64,13 @@ struct Position {
     state: StateId,
     /// How many calls have begun.
     begun: usize,
-    /// The "open" calls, sorted by reply time. They have begun and have a reply, but are not yet placed in the order.
+    /// The "open" calls, sorted by reply time. They have begun and have a reply, but are not yet
+    /// placed in the order.
     open: Vec<usize>,
 }
 
-/// The "spare" calls, sorted by index. They have begun but never got a reply, so placing them in the order is optional.
+/// The "spare" calls, sorted by index. They have begun but never got a reply, so placing them in
+/// the order is optional.
 type Spare = Rc<Vec<usize>>;
 
 #[derive(Default)]
@@ -146,14 +151,14 @@ impl Search<'_> {
         Searched::OutOfSteps
     }
 
-    /// Returns the next call to try, and the state after that call. The call is given as an index that counts the open
-    /// calls first, and then the spare calls.
+    /// Returns the next call to try, and the state after that call. The call is given as an index
+    /// that counts the open calls first, and then the spare calls.
     fn choose(&mut self, frame: &mut Frame) -> Option<(usize, StateId)> {
         let (calls, state) = (self.calls, frame.position.state);
         let (open, spare) = (&frame.position.open[..], &frame.spare[..]);
         let count = open.len() + spare.len();
-        // If an open read matches the current state, place it now and try no alternative. A read does not change the
-        // state, so this choice cannot rule out a valid order.
+        // If an open read matches the current state, place it now and try no alternative. A read
+        // does not change the state, so this choice cannot rule out a valid order.
         let fits = |call: &usize| {
             calls[*call].is_read && self.machine.step(state, calls[*call].action).is_some()
         };
@@ -185,8 +190,9 @@ impl Search<'_> {
                 continue;
             };
             let is_pointless = choice >= open.len() && (next == state || Some(next) == frame.before_spare)
-                // The last placed call was a spare call. Skip this call if it leads to the same state without that
-                // spare call, because the previous frame tries that order and keeps the spare call available.
+                // The last placed call was a spare call. Skip this call if it leads to the same
+                // state without that spare call, because the previous frame tries that order and
+                // keeps the spare call available.
                 || frame.before_spare.is_some_and(|before| self.machine.step(before, action) == Some(next))
                 // Among interchangeable calls, try only the one that must be placed soonest.
                 || (0..choice).any(|earlier| call(earlier).action == action);
@@ -236,8 +242,8 @@ impl Search<'_> {
         frame
     }
 
-    /// Returns whether the frame is known to fail. If a position has failed with some set of spare calls, it also fails
-    /// with any subset of them.
+    /// Returns whether the frame is known to fail. If a position has failed with some set of spare
+    /// calls, it also fails with any subset of them.
     fn is_dead_end(
         &self,
         Frame {

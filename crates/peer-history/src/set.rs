@@ -19,13 +19,14 @@ const LISTED: usize = 4;
 ///
 /// Needs the feature `faults`.
 ///
-/// The last read must begin after all acknowledged adds. That read, the reads that overlap it, and all reads of
-/// `History::finally` must contain each element that was acknowledged or read before they began. Other reads may be
-/// stale. No read may contain an element that was not added. Order and duplicates do not matter; [`Log`](super::Log)
-/// checks those.
+/// The last read must begin after all acknowledged adds. That read, the reads that overlap it, and
+/// all reads of `History::finally` must contain each element that was acknowledged or read before
+/// they began. Other reads may be stale. No read may contain an element that was not added. Order
+/// and duplicates do not matter; [`Log`](super::Log) checks those.
 ///
-/// So a set suits eventually consistent stores. Without `History::finally`, the last read of another client may be
-/// incomplete. The test then passes, and prints a warning that names the client.
+/// So a set suits eventually consistent stores. Without `History::finally`, the last read of
+/// another client may be incomplete. The test then passes, and prints a warning that names the
+/// client.
 ///
 /// ```no_run
 /// # use peer::history::{History, Set};

@@ -37,7 +37,8 @@ impl Model for Counter {
     }
 }
 
-/// Builds a history of one key in which no operations overlap. The client of each operation is its index.
+/// Builds a history of one key in which no operations overlap. The client of each operation is its
+/// index.
 pub(crate) fn sequence<I, O>(
     steps: impl IntoIterator<Item = (I, Outcome<O>)>,
 ) -> Vec<Operation<I, O>> {
@@ -68,7 +69,8 @@ fn verdict<C: Checker>(history: &[Op<C>]) -> Verdict {
     check::<C>(history).verdict
 }
 
-/// Returns the index of the operation with the wrong reply, or `None` for a valid history. Panics on other verdicts.
+/// Returns the index of the operation with the wrong reply, or `None` for a valid history. Panics
+/// on other verdicts.
 #[track_caller]
 fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
     let Checked {
@@ -86,7 +88,8 @@ fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
     }
 }
 
-/// Returns the clients of the operations in the counterexample, which is empty unless the history is invalid.
+/// Returns the clients of the operations in the counterexample, which is empty unless the history
+/// is invalid.
 pub(crate) fn involved(checked: Checked) -> Vec<usize> {
     checked
         .violation

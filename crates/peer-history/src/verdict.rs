@@ -12,14 +12,15 @@ use super::checker::{Budget, Checker, Doubt, Finding, Op};
 use super::explain;
 use super::operation::Operation;
 
-/// The step budget per operation in the first search of a key. Each further search gets [`GROWTH`] times as many steps.
+/// The step budget per operation in the first search of a key. Each further search gets [`GROWTH`]
+/// times as many steps.
 const FIRST_STEPS: usize = 256;
 const GROWTH: usize = 8;
 /// At least one out of every `ONE_IN` operations must succeed. Otherwise the verdict is `Vacuous`.
 const ONE_IN: usize = 20;
 
-/// The result of a check. The string in a variant explains the result for a report. See [`Model`](super::Model) for an
-/// example.
+/// The result of a check. The string in a variant explains the result for a report. See
+/// [`Model`](super::Model) for an example.
 ///
 /// Needs the feature `faults`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,14 +28,16 @@ const ONE_IN: usize = 20;
 pub enum Verdict {
     /// A correct system could have given these replies.
     Valid,
-    /// No correct system gives these replies. The counterexample is an excerpt of the history: the first wrong reply,
-    /// and the operations that bear on it.
+    /// No correct system gives these replies. The counterexample is an excerpt of the history: the
+    /// first wrong reply, and the operations that bear on it.
     Invalid(String),
-    /// The search reached its time or memory limit, or a set or a log was not read after its last change.
+    /// The search reached its time or memory limit, or a set or a log was not read after its last
+    /// change.
     Undecided(String),
-    /// No reply is wrong, but too few operations succeeded to prove anything. This is the verdict if no read succeeded,
-    /// if no change was acknowledged, or if less than 5% of all operations succeeded. The 5% limit also applies
-    /// separately to each kind of request that was tried at least 20 times.
+    /// No reply is wrong, but too few operations succeeded to prove anything. This is the verdict
+    /// if no read succeeded, if no change was acknowledged, or if less than 5% of all operations
+    /// succeeded. The 5% limit also applies separately to each kind of request that was tried at
+    /// least 20 times.
     Vacuous(String),
 }
 
@@ -56,7 +59,8 @@ pub struct Limits {
     pub time: Duration,
     /// The estimated memory for the search of one key, in bytes.
     pub bytes: usize,
-    /// Whether the test ended before its check. Its last read is then an ordinary one, which may be stale.
+    /// Whether the test ended before its check. Its last read is then an ordinary one, which may be
+    /// stale.
     pub is_cut_short: bool,
 }
 
@@ -90,7 +94,8 @@ impl Checked {
     }
 }
 
-/// Checks a history, whose operations must be sorted by start time. `offset` is added to all times in the result.
+/// Checks a history, whose operations must be sorted by start time. `offset` is added to all times
+/// in the result.
 pub fn decide<C: Checker>(
     all: &[Op<C>],
     rules: C::Rules,
@@ -98,8 +103,8 @@ pub fn decide<C: Checker>(
     offset: Duration,
 ) -> Checked {
     let deadline = Deadline::after(limits.time);
-    // Search the keys round-robin, with a limited number of steps per turn. Otherwise a key that is slow to check could
-    // hide a wrong reply on another key.
+    // Search the keys round-robin, with a limited number of steps per turn. Otherwise a key that is
+    // slow to check could hide a wrong reply on another key.
     let keys = grouped(all, |operation| (!C::SPANS_KEYS).then_some(&operation.key)).into_iter();
     let mut turns: VecDeque<_> = keys
         .map(|operations| (operations.len() * FIRST_STEPS, operations))
@@ -189,8 +194,8 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
                 .count(),
             operations.len(),
         );
-        // Take the example from the middle of the history. The last operations are not typical, because the end of the
-        // workload cut them off.
+        // Take the example from the middle of the history. The last operations are not typical,
+        // because the end of the workload cut them off.
         let example = operations[count / 2..]
             .iter()
             .find(|operation| !operation.is_ok());
@@ -199,7 +204,8 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
             "the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"
         ))
     };
-    // The final phase reads every key until it succeeds, so its operations say nothing about the workload.
+    // The final phase reads every key until it succeeds, so its operations say nothing about the
+    // workload.
     let workload: Vec<&Op<C>> = all.iter().filter(|operation| !operation.is_final).collect();
     let kinds = grouped(workload.iter().copied(), |Operation { input, .. }| {
         (discriminant(input), C::changes(input, None))
@@ -226,7 +232,8 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
         .or_else(|| unchanged::<C>(all))
 }
 
-/// Returns an explanation if no change was acknowledged. Such a history is vacuous: even an empty store would pass.
+/// Returns an explanation if no change was acknowledged. Such a history is vacuous: even an empty
+/// store would pass.
 fn unchanged<C: Checker>(all: &[Op<C>]) -> Option<String> {
     if all
         .iter()

@@ -1,8 +1,8 @@
 //! Detects a crash and its source location from outside the process.
 //!
-//! Code inside a server is not reliable for this, because the server may close any descriptor and replace any handler.
-//! The verdict comes from the exit status, which the keeper reports. To find the source line, a thread of the origin or
-//! of the relay traces each Rust server with `ptrace`.
+//! Code inside a server is not reliable for this, because the server may close any descriptor and
+//! replace any handler. The verdict comes from the exit status, which the keeper reports. To find
+//! the source line, a thread of the origin or of the relay traces each Rust server with `ptrace`.
 //!
 //! | process | traced |
 //! |---|---|
@@ -11,12 +11,14 @@
 //! | any other program, or an executable with a sanitizer | only to look for a crash handler |
 //! | any process with `PEER_TRACE=0`, or while `PEER_DEBUG` is set | no |
 //!
-//! Reading the debug information for a crash, a hung start or a hung stop may take 30 s, or 5 s in an interrupted
-//! process other than that of a shared hook. Beyond that, the report has no source line. A hung stop has a line only
-//! for a Rust program on this machine, and a node of another user has no stacks without `CAP_SYS_PTRACE`.
+//! Reading the debug information for a crash, a hung start or a hung stop may take 30 s, or 5 s in
+//! an interrupted process other than that of a shared hook. Beyond that, the report has no source
+//! line. A hung stop has a line only for a Rust program on this machine, and a node of another user
+//! has no stacks without `CAP_SYS_PTRACE`.
 //!
-//! In a node of the test executable, a stack overflow in a thread of a C library has no message, and a line only if the
-//! node is traced. With static linking or a sanitizer, that holds for all threads.
+//! In a node of the test executable, a stack overflow in a thread of a C library has no message,
+//! and a line only if the node is traced. With static linking or a sanitizer, that holds for all
+//! threads.
 
 #[cfg(not(stacks))]
 mod none;

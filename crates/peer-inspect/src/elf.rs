@@ -31,7 +31,8 @@ impl Elf {
         Some(Self(ReadCache::new(File::open(path).ok()?)))
     }
 
-    /// Whether the executable has a section with this name. Returns `false` if it is not a 64-bit ELF file.
+    /// Whether the executable has a section with this name. Returns `false` if it is not a 64-bit
+    /// ELF file.
     pub fn has(&self, section: &str) -> bool {
         self.section(section).is_some()
     }

@@ -1,20 +1,22 @@
-//! Process inspection for the `peer` library. It examines a node from another process, to find out where the node hangs
-//! or has crashed.
+//! Process inspection for the `peer` library. It examines a node from another process, to find out
+//! where the node hangs or has crashed.
 //!
-//! The interface takes process ids and returns plain data. [`Stacks`] samples the threads and tasks of several nodes,
-//! and yields their frames and a `Hang` with deadlocks and wait chains. [`Watch`] samples nodes while a request
-//! is unanswered. [`CrashWatch`] reports the source location of a crash. [`OwnThread`] and [`OwnStack`] locate user
-//! code in this process, and [`Elf`] looks up the sections of an executable. Stack listings and source locations are
-//! returned as text; ranking the findings and writing the report is the job of `peer-report`. Use this crate only
-//! through `peer`: its own interface changes without notice.
+//! The interface takes process ids and returns plain data. [`Stacks`] samples the threads and tasks
+//! of several nodes, and yields their frames and a `Hang` with deadlocks and wait chains. [`Watch`]
+//! samples nodes while a request is unanswered. [`CrashWatch`] reports the source location of a
+//! crash. [`OwnThread`] and [`OwnStack`] locate user code in this process, and [`Elf`] looks up the
+//! sections of an executable. Stack listings and source locations are returned as text; ranking the
+//! findings and writing the report is the job of `peer-report`. Use this crate only through `peer`:
+//! its own interface changes without notice.
 //!
-//! The module `traced` works in steps. First, `sample` stops the nodes for about a millisecond and copies their stacks.
-//! Unwinding and symbolizing are slower, so they work on these copies. `inspect` reads the async tasks while the nodes
-//! keep running. Then `graph` builds a wait-for graph across all nodes, and `findings` draws conclusions from that
-//! graph.
+//! The module `traced` works in steps. First, `sample` stops the nodes for about a millisecond and
+//! copies their stacks. Unwinding and symbolizing are slower, so they work on these copies.
+//! `inspect` reads the async tasks while the nodes keep running. Then `graph` builds a wait-for
+//! graph across all nodes, and `findings` draws conclusions from that graph.
 //!
-//! Inspection needs the `stacks` feature, and Linux with glibc on x86-64 or AArch64. In all other builds, the same
-//! interface returns empty results, and only [`Elf`] works. The feature `tracer` alone provides what clocks need, on x86-64.
+//! Inspection needs the `stacks` feature, and Linux with glibc on x86-64 or AArch64. In all other
+//! builds, the same interface returns empty results, and only [`Elf`] works. The feature `tracer`
+//! alone provides what clocks need, on x86-64.
 
 mod crash_watch;
 mod elf;

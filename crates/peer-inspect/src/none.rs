@@ -1,4 +1,5 @@
-//! Stand-ins for builds that cannot inspect processes. They have the interface of `traced`, and report nothing.
+//! Stand-ins for builds that cannot inspect processes. They have the interface of `traced`, and
+//! report nothing.
 
 use std::pin::Pin;
 use std::time::Instant;

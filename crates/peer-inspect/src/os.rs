@@ -1,4 +1,5 @@
-//! Reads the registers, memory, threads and sockets of a process on Linux. This is the only unsafe code of this crate.
+//! Reads the registers, memory, threads and sockets of a process on Linux. This is the only unsafe
+//! code of this crate.
 #![allow(
     unsafe_code,
     reason = "this is the one place for it; each block says why it is sound"

@@ -1,7 +1,7 @@
 //! The implementation of the `stacks` feature.
 //!
-//! A hung node may not answer, so the origin inspects it from outside. The node has to help only if it runs on another
-//! host, or if the kernel refuses `ptrace`.
+//! A hung node may not answer, so the origin inspects it from outside. The node has to help only if
+//! it runs on another host, or if the kernel refuses `ptrace`.
 
 mod actor;
 mod blocked;
@@ -51,8 +51,9 @@ use thread::Thread;
 pub use traffic::replies::{count_replies, replies};
 pub use traffic::unanswered::Watch;
 
-/// How long the origin may spend reading the tasks of all nodes after a test fails. The tasks in heap copies may take
-/// as long again. After an interrupt only a third of it applies, so that both fit within the grace period.
+/// How long the origin may spend reading the tasks of all nodes after a test fails. The tasks in
+/// heap copies may take as long again. After an interrupt only a third of it applies, so that both
+/// fit within the grace period.
 const TASK_SCAN: Duration = Duration::from_secs(6);
 
 /// The stacks of several nodes at one moment.
@@ -70,9 +71,9 @@ impl fmt::Debug for Stacks {
 impl Stacks {
     /// Samples the processes of these nodes. A node has a pid if it runs on this machine.
     ///
-    /// A node cannot be sampled directly if it has no pid, or if the kernel refuses to trace it. In that case, `ask` is
-    /// called with the node's name, and should ask the node to copy its own stacks. The node is left out if `ask`
-    /// returns `None`.
+    /// A node cannot be sampled directly if it has no pid, or if the kernel refuses to trace it. In
+    /// that case, `ask` is called with the node's name, and should ask the node to copy its own
+    /// stacks. The node is left out if `ask` returns `None`.
     pub fn of(
         nodes: Vec<(NodeId, Option<u32>)>,
         ask: impl Fn(&str) -> Option<ProcessCopy>,
@@ -103,9 +104,9 @@ impl Stacks {
         Self(Arc::new(Sampled::new(samples.collect())))
     }
 
-    /// Reads the tasks of the nodes, and determines what each task waits for. The nodes must still be running. The time
-    /// budget is smaller if the test run was interrupted. Requests count if they were unanswered shortly before the failure,
-    /// or at any time after `since`.
+    /// Reads the tasks of the nodes, and determines what each task waits for. The nodes must still
+    /// be running. The time budget is smaller if the test run was interrupted. Requests count if
+    /// they were unanswered shortly before the failure, or at any time after `since`.
     pub fn inspect(
         &self,
         since: Option<Instant>,
@@ -138,7 +139,8 @@ impl Stacks {
         self.0.found.get().map_or(&[], |found| &found.connections)
     }
 
-    /// Returns the remote functions that are running, each as node name, function path and current source location.
+    /// Returns the remote functions that are running, each as node name, function path and current
+    /// source location.
     pub fn running(&self, functions: &Functions) -> Vec<(String, String, Trace)> {
         self.0
             .threads()
@@ -175,8 +177,8 @@ pub fn of_crash(pid: u32, notice: CrashNotice) -> Option<Sample> {
     Sample::of_crash(pid, notice).ok()
 }
 
-/// Returns the current source location of user code in a process's main thread, or in the future that the main thread
-/// is blocked on.
+/// Returns the current source location of user code in a process's main thread, or in the future
+/// that the main thread is blocked on.
 pub fn place_of_main(pid: u32) -> Option<String> {
     let sample = sample::of_all(&[Some(pid)]).pop()??;
     let main = unwind::threads(&sample, Lines::OfUser)
@@ -241,8 +243,8 @@ impl OwnFuture {
         Self(std::ptr::from_ref(pointer).addr() as u64)
     }
 
-    /// Reads the `await` at which the future is suspended from its state. The result is arbitrary if the pointer has
-    /// moved since.
+    /// Reads the `await` at which the future is suspended from its state. The result is arbitrary
+    /// if the pointer has moved since.
     pub fn trace(self) -> Option<Trace> {
         let pid = std::process::id();
         let (module, image) = module::executable(&Sample::copied(pid, Vec::new()).ok()?)?;
@@ -282,8 +284,9 @@ impl OwnThread {
     }
 }
 
-/// Builds the report for a crashed thread. It contains the source location of the user code, and further details for
-/// the crash dump: the memory usage of the process, and all frames of the thread.
+/// Builds the report for a crashed thread. It contains the source location of the user code, and
+/// further details for the crash dump: the memory usage of the process, and all frames of the
+/// thread.
 pub fn describe(crash: &Sample) -> CrashReport {
     let frames = frames(Lines::All, crash).unwrap_or_default();
     let status = |name| crash.status.get(name).unwrap_or("unknown");
@@ -324,14 +327,15 @@ fn frames(lines: Lines, sample: &Sample) -> Option<Vec<StackFrame>> {
     Some(unwind::threads(sample, lines).pop()?.frames)
 }
 
-/// Returns the remote functions that a node is running, each as node name, function path and current source location.
+/// Returns the remote functions that a node is running, each as node name, function path and
+/// current source location.
 fn running<'a>(
     node: &'a str,
     threads: &'a [Thread],
     functions: &'a Functions,
 ) -> impl Iterator<Item = (String, String, Trace)> + 'a {
-    // Check that the remote call is still in flight. A remote function can start a thread that keeps running after the
-    // function has returned.
+    // Check that the remote call is still in flight. A remote function can start a thread that
+    // keeps running after the function has returned.
     let is_called = move |function: &str| {
         functions
             .in_flight

@@ -1,24 +1,26 @@
 //! The keeper: a supervisor process that the origin starts, and that is the parent of all peers.
 //!
-//! It spawns the processes that the origin requests, and reports their exits. It also adopts orphans, so every process
-//! that a peer starts remains its descendant. When the origin exits for any reason, the keeper kills all its
-//! descendants.
+//! It spawns the processes that the origin requests, and reports their exits. It also adopts
+//! orphans, so every process that a peer starts remains its descendant. When the origin exits for
+//! any reason, the keeper kills all its descendants.
 //!
-//! The keeper is a separate process, because whatever cleans up after a killed origin must outlive the origin. No
-//! kernel mechanism does that for a whole process tree:
+//! The keeper is a separate process, because whatever cleans up after a killed origin must outlive
+//! the origin. No kernel mechanism does that for a whole process tree:
 //!
 //! - Parent-death signals reach only direct children.
 //! - A daemon leaves its process group and its session with `setsid`.
 //! - `env -i` removes a marker from the environment.
 //! - Control groups and pid namespaces need privileges that a test run often lacks.
 //!
-//! The keeper needs no privileges. On Linux, it is a child subreaper, and watches the origin through a pidfd. It blocks
-//! signals and runs in its own session, so a signal that is meant for the origin does not end it.
+//! The keeper needs no privileges. On Linux, it is a child subreaper, and watches the origin
+//! through a pidfd. It blocks signals and runs in its own session, so a signal that is meant for
+//! the origin does not end it.
 //!
-//! If the keeper itself is killed on Linux, parent-death signals end its children, and the origin kills all other
-//! processes that have their tags.
+//! If the keeper itself is killed on Linux, parent-death signals end its children, and the origin
+//! kills all other processes that have their tags.
 //!
-//! The keeper never traces a process, because it would mistake the stops of traced threads for exits of its children.
+//! The keeper never traces a process, because it would mistake the stops of traced threads for
+//! exits of its children.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -39,11 +41,11 @@ mod supervisor;
 use origin_socket::{OriginSocket, Received, Request};
 use supervisor::Supervisor;
 
-/// When the test runner (cargo or nextest) exits, the keeper kills the origin after this delay. `RUNNER_INTERRUPTED`
-/// applies instead if the origin reports an interrupt.
+/// When the test runner (cargo or nextest) exits, the keeper kills the origin after this delay.
+/// `RUNNER_INTERRUPTED` applies instead if the origin reports an interrupt.
 const RUNNER_GONE: Duration = Duration::from_millis(500);
-/// The delay that replaces `RUNNER_GONE` if the origin has reported an interrupt and is shutting down cleanly. It is
-/// longer than all of the origin's cleanup steps take.
+/// The delay that replaces `RUNNER_GONE` if the origin has reported an interrupt and is shutting
+/// down cleanly. It is longer than all of the origin's cleanup steps take.
 const RUNNER_INTERRUPTED: Duration = Duration::from_secs(30);
 
 /// The first file descriptor after the standard streams.
@@ -51,7 +53,8 @@ const FIRST_FREE: u32 = 3;
 
 const MOST_URGENT: i32 = -20;
 
-/// Runs the keeper. It serves the origin over the socket on standard input, and exits when the origin exits.
+/// Runs the keeper. It serves the origin over the socket on standard input, and exits when the
+/// origin exits.
 pub fn serve(start: &Start, interceptor: Interceptor) -> ! {
     if let Err(error) = begin(start, interceptor) {
         // Report the error to the origin. Sending fails if the origin has already exited.
@@ -63,14 +66,15 @@ pub fn serve(start: &Start, interceptor: Interceptor) -> ! {
     os::exit_now(0)
 }
 
-/// Sets this process up as a keeper, and handles the origin's requests until the origin exits. Returns an error if the
-/// setup fails.
+/// Sets this process up as a keeper, and handles the origin's requests until the origin exits.
+/// Returns an error if the setup fails.
 fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
     let with = |what: &'static str| move |error| io::Error::other(format!("{what}: {error}"));
     os::close_from(start, FIRST_FREE);
     os::open_files::raise_to(os::open_files::PLENTY);
     let signals = os::block_signals(start).map_err(with("signalfd"))?;
-    // Start a new session, so that an interrupt from the origin's terminal does not kill the keeper.
+    // Start a new session, so that an interrupt from the origin's terminal does not kill the
+    // keeper.
     rustix::process::setsid()
         .map_err(io::Error::from)
         .map_err(with("setsid"))?;
@@ -104,7 +108,8 @@ fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
 
 /// Raises the keeper to the highest scheduling priority, and returns the previous nice value.
 ///
-/// A process that keeps forking can use most of the CPU time, and the keeper needs enough CPU time to kill it.
+/// A process that keeps forking can use most of the CPU time, and the keeper needs enough CPU time
+/// to kill it.
 fn raise_priority() -> io::Result<i32> {
     let before = rustix::process::getpriority_process(None)?;
     os::set_session_priority(MOST_URGENT);
@@ -137,8 +142,8 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
             return Ok(());
         }
         if !ready[0] {
-            // Kill the origin only when no request is pending. A pending request may report an interrupt, which extends
-            // the delay before the kill.
+            // Kill the origin only when no request is pending. A pending request may report an
+            // interrupt, which extends the delay before the kill.
             if left.is_zero() {
                 return handle.signal(Signal::KILL);
             }
@@ -168,7 +173,8 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
                         return handle.signal(Signal::KILL);
                     }
                 }
-                // The origin that the request names is not the keeper's parent process, so stop serving.
+                // The origin that the request names is not the keeper's parent process, so stop
+                // serving.
                 ToKeeper::Keep { .. } => return Ok(()),
                 ToKeeper::Spawn(spawn) => supervisor.spawn(&spawn, descriptors)?,
                 ToKeeper::Process { tag, request } => match request {
@@ -188,7 +194,8 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
     }
 }
 
-/// Opens a handle to the test runner. Returns `None` if the runner is no longer the origin's parent.
+/// Opens a handle to the test runner. Returns `None` if the runner is no longer the origin's
+/// parent.
 fn open_runner(runner: u32, origin: u32) -> Option<ProcessHandle> {
     let handle = ProcessHandle::open(runner).ok()?;
     (tree::Seen::read(origin)?.parent == runner).then_some(handle)

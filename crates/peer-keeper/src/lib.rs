@@ -1,12 +1,14 @@
-//! The keeper of the `peer` library: the process that spawns all peers of an origin, reports their exits, and kills
-//! their descendants.
+//! The keeper of the `peer` library: the process that spawns all peers of an origin, reports their
+//! exits, and kills their descendants.
 //!
-//! The origin starts its own executable as the keeper, which calls [`serve`] before `main`. The module `wire` has the
-//! messages between the two. The origin also uses a part of `os`, for example to kill the peers of a keeper that has died.
-//! Use this crate only through `peer`: its own interface changes without notice.
+//! The origin starts its own executable as the keeper, which calls [`serve`] before `main`. The
+//! module `wire` has the messages between the two. The origin also uses a part of `os`, for example
+//! to kill the peers of a keeper that has died. Use this crate only through `peer`: its own
+//! interface changes without notice.
 //!
-//! On Linux, the keeper needs `pidfd_open`, which gVisor may lack. A stopped keeper ends nothing until it continues. A
-//! process that has changed its tag, the soft `RLIMIT_LOCKS`, survives if the keeper is killed.
+//! On Linux, the keeper needs `pidfd_open`, which gVisor may lack. A stopped keeper ends nothing
+//! until it continues. A process that has changed its tag, the soft `RLIMIT_LOCKS`, survives if the
+//! keeper is killed.
 #![allow(
     missing_docs,
     missing_debug_implementations,

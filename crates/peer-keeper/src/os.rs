@@ -1,6 +1,7 @@
 //! Spawns, finds and signals processes. This is the only unsafe code of this crate.
 //!
-//! It extends the module `os` of `peer-base`, and has the same two back ends, `linux` and `portable`.
+//! It extends the module `os` of `peer-base`, and has the same two back ends, `linux` and
+//! `portable`.
 #![allow(
     unsafe_code,
     reason = "this is the one place for it; each block says why it is sound"

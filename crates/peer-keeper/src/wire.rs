@@ -1,5 +1,5 @@
-//! The messages between an origin and its keeper. They are sent as frames over a socket that also passes file
-//! descriptors.
+//! The messages between an origin and its keeper. They are sent as frames over a socket that also
+//! passes file descriptors.
 
 use std::ffi::{CString, OsString};
 
@@ -12,27 +12,28 @@ pub use crate::os::tree::{KEEPER, LeakedProcess};
 pub use crate::os::{Exit, Step};
 pub use peer_inspect::{CheckDepth, Condition};
 
-/// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one process.
+/// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one
+/// process.
 pub const LIMIT: usize = 64 << 20;
-/// The number of file descriptors sent with every [`ToKeeper::Spawn`]: the working directory, and standard input,
-/// output and error.
+/// The number of file descriptors sent with every [`ToKeeper::Spawn`]: the working directory, and
+/// standard input, output and error.
 pub const DESCRIPTORS: usize = 4;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum ToKeeper {
-    /// The first message. It carries the pid of the origin. If the origin must not outlive its parent, the test runner,
-    /// `runner` holds the pid of that parent.
+    /// The first message. It carries the pid of the origin. If the origin must not outlive its
+    /// parent, the test runner, `runner` holds the pid of that parent.
     Keep { origin: u32, runner: Option<u32> },
-    /// Spawns a process. The keeper answers with `Spawned` and, if the spawn succeeded, later sends `Exited` and
-    /// `Gone`.
+    /// Spawns a process. The keeper answers with `Spawned` and, if the spawn succeeded, later sends
+    /// `Exited` and `Gone`.
     Spawn(Spawn),
     Process {
         tag: ProcessTag,
         request: ProcessRequest,
     },
-    /// The origin has received an interrupt and is shutting down cleanly. The same interrupt may have killed the test
-    /// runner, which is the origin's parent. So the keeper gives the origin more time than usual to exit after the
-    /// runner has died.
+    /// The origin has received an interrupt and is shutting down cleanly. The same interrupt may
+    /// have killed the test runner, which is the origin's parent. So the keeper gives the origin
+    /// more time than usual to exit after the runner has died.
     Interrupted,
     /// Names a directory that the origin is about to create, and that must not outlive it.
     RemoveAtExit(OsString),
@@ -41,8 +42,8 @@ pub enum ToKeeper {
 /// A request about a process that was spawned.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum ProcessRequest {
-    /// Sends SIGKILL to the process and its process group. After the process has exited, the keeper kills its
-    /// descendants.
+    /// Sends SIGKILL to the process and its process group. After the process has exited, the keeper
+    /// kills its descendants.
     Kill,
     /// Sends a signal to one process: the spawned process itself, or its descendant `pid`.
     Signal { pid: u32, signal: i32 },
@@ -52,34 +53,35 @@ pub enum ProcessRequest {
     Resume { turn: u32 },
     /// Resumes a process that the keeper has kept stopped since it was spawned.
     Release,
-    /// Checks the process for signs of a crash. Sent only to a relay, which answers with `Examined`.
+    /// Checks the process for signs of a crash. Sent only to a relay, which answers with
+    /// `Examined`.
     Examine(CheckDepth),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Spawn {
     pub tag: ProcessTag,
-    /// The name of the socket that reserves the peer's name. The keeper holds it until the peer and all its descendants
-    /// have exited.
+    /// The name of the socket that reserves the peer's name. The keeper holds it until the peer and
+    /// all its descendants have exited.
     pub name: Option<Vec<u8>>,
     pub program: Vec<u8>,
     /// All arguments, including argument 0.
     pub args: Vec<CString>,
-    /// The environment, as `NAME=value` entries. They are `CString`s because serde copies those in one step, but
-    /// handles a `Vec<u8>` byte by byte.
+    /// The environment, as `NAME=value` entries. They are `CString`s because serde copies those in
+    /// one step, but handles a `Vec<u8>` byte by byte.
     pub env: Vec<CString>,
     /// The umask of the origin, if it is known.
     pub umask: Option<u32>,
     /// The soft limit on open files that the user chose for the origin.
     pub open_files: u64,
-    /// Whether the spawn fails if the process cannot enter its working directory. This is true if the user chose the
-    /// directory.
+    /// Whether the spawn fails if the process cannot enter its working directory. This is true if
+    /// the user chose the directory.
     pub directory_matters: bool,
-    /// Whether this is a guard process. A guard creates an external resource, such as a container, and removes it on
-    /// SIGTERM. The keeper waits for its guards before it exits.
+    /// Whether this is a guard process. A guard creates an external resource, such as a container,
+    /// and removes it on SIGTERM. The keeper waits for its guards before it exits.
     pub is_guard: bool,
-    /// Whether the process stops before the first instruction of its program. The origin can then attach with ptrace
-    /// before it resumes the process.
+    /// Whether the process stops before the first instruction of its program. The origin can then
+    /// attach with ptrace before it resumes the process.
     pub is_held: bool,
     /// The paths of the namespaces that the process joins.
     pub namespaces: Vec<String>,
@@ -113,16 +115,19 @@ pub enum ProcessEvent {
     Exited(Exit),
     /// The process and all its descendants have exited. This is the last event for the process.
     Gone { leaked: Vec<LeakedProcess> },
-    /// The answer to `Pause` and `Resume`, with an error number if a process could not be stopped or continued.
+    /// The answer to `Pause` and `Resume`, with an error number if a process could not be stopped
+    /// or continued.
     Paused { turn: u32, errno: Option<i32> },
-    /// The keeper of the process has failed with this error, and kills the process. Sent instead of `Exited`.
+    /// The keeper of the process has failed with this error, and kills the process. Sent instead of
+    /// `Exited`.
     KeeperFailed(String),
     /// The answer to `Examine`.
     Examined {
         condition: Condition,
         tracing_remark: Option<String>,
     },
-    /// A descendant has died of a crash signal, and its parent has ended without reading that status.
+    /// A descendant has died of a crash signal, and its parent has ended without reading that
+    /// status.
     ChildCrashed(CrashedChild),
 }
 

@@ -21,10 +21,12 @@ use crate::report::Report;
 
 /// The maximum number of bytes of output in a bundle. The newest lines are kept.
 const OUTPUT: usize = 4 << 20;
-/// The maximum number of bytes of a node name that are used in a file name. File systems allow 255 bytes.
+/// The maximum number of bytes of a node name that are used in a file name. File systems allow 255
+/// bytes.
 const LONGEST: usize = 200;
 
-/// Returns the name and the contents of each text file for the last attempt in `report`. The page comes last.
+/// Returns the name and the contents of each text file for the last attempt in `report`. The page
+/// comes last.
 pub fn of(report: &Report, run: &Run) -> Vec<(String, String)> {
     let mut result = Rendered::of(report);
     (result.details.output, result.details.repeats) = (newest(result.details.output), true);
@@ -91,8 +93,8 @@ fn crash_dump<'a>(
     let lines: String = lines
         .map(|line| format!("{:>9} {}\n", seconds(line.at), line.text))
         .collect();
-    // A group's node may have printed nothing during this test. In that case use its full description, which includes
-    // its last lines of output.
+    // A group's node may have printed nothing during this test. In that case use its full
+    // description, which includes its last lines of output.
     let rest = if lines.is_empty() {
         node.to_string()
     } else {

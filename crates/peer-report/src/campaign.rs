@@ -1,4 +1,5 @@
-//! The summary of a campaign, as data, as a line and as JSON. `docs/src/formats.md` documents the fields.
+//! The summary of a campaign, as data, as a line and as JSON. `docs/src/formats.md` documents the
+//! fields.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -74,7 +75,8 @@ pub struct Shrunk {
     pub passes: u32,
     /// Whether the search tried all candidates before its time ran out.
     pub is_complete: bool,
-    /// The schedule has failed in `failed` of `runs`. `is_measured` is false if the time ran out during these runs.
+    /// The schedule has failed in `failed` of `runs`. `is_measured` is false if the time ran out
+    /// during these runs.
     pub failed: usize,
     pub runs: usize,
     pub is_measured: bool,
@@ -160,7 +162,8 @@ impl Shrunk {
     }
 }
 
-/// The faults of one kind that hit nodes with the same roles, after the same event. `role` and `event` may be empty.
+/// The faults of one kind that hit nodes with the same roles, after the same event. `role` and
+/// `event` may be empty.
 #[derive(Clone, Debug, Default)]
 pub struct Meeting {
     pub fault: String,
@@ -317,7 +320,8 @@ impl CampaignFinding {
         self.shrunk.as_ref().filter(|_| !self.is_shrinking)
     }
 
-    /// The path of the bundle's directory, relative to that of the summary. It stays valid in a CI artifact.
+    /// The path of the bundle's directory, relative to that of the summary. It stays valid in a CI
+    /// artifact.
     pub(crate) fn directory(&self) -> Option<String> {
         let name = self
             .bundle

@@ -1,7 +1,8 @@
-//! Parses text that other programs have written: the output of servers, and the error messages of their clients.
+//! Parses text that other programs have written: the output of servers, and the error messages of
+//! their clients.
 //!
-//! A report never parses text that `peer` has rendered. It parses only the message of the failure, the output of nodes,
-//! and the source locations that nodes send as text in protocol 1.
+//! A report never parses text that `peer` has rendered. It parses only the message of the failure,
+//! the output of nodes, and the source locations that nodes send as text in protocol 1.
 
 pub mod backtraces;
 pub mod client_errors;

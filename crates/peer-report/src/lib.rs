@@ -1,7 +1,8 @@
-//! The report of a test for the `peer` library: one owned value, [`report::Report`], and the pure functions that rank its
-//! evidence and turn it into text, JSON and HTML.
+//! The report of a test for the `peer` library: one owned value, [`report::Report`], and the pure
+//! functions that rank its evidence and turn it into text, JSON and HTML.
 //!
-//! This crate starts no process and reads no file. Use it only through `peer`: its own interface changes without notice.
+//! This crate starts no process and reads no file. Use it only through `peer`: its own interface
+//! changes without notice.
 //!
 //! Each module in this file imports only from the modules that are declared above it.
 #![allow(

@@ -1,8 +1,10 @@
-//! The HTML pages of a bundle, a run and a campaign. Each page is self-contained: it needs no network and no other file.
+//! The HTML pages of a bundle, a run and a campaign. Each page is self-contained: it needs no
+//! network and no other file.
 //!
-//! The timeline of a bundle has a lane for each node, in the order of the labels, and one for the test. The lane of the
-//! test shows its output, the attempts of `eventually` with equal results folded, and its TCP connections to the nodes.
-//! A plain test has a lane from its first use of its scope. Below the lanes are these rows:
+//! The timeline of a bundle has a lane for each node, in the order of the labels, and one for the
+//! test. The lane of the test shows its output, the attempts of `eventually` with equal results
+//! folded, and its TCP connections to the nodes. A plain test has a lane from its first use of its
+//! scope. Below the lanes are these rows:
 //!
 //! | rows | content |
 //! |---|---|
@@ -12,14 +14,15 @@
 //! | median and slowest latency | of the successful operations, on a logarithmic scale; a gap means that none succeeded |
 //! | `operations`, `wrong` | the operations of the counterexample; a red line marks where a wrong one began |
 //!
-//! The charts divide a history into at most 200 periods, and count an operation in the period in which it ended. A zoom
-//! fits the scales to the visible periods, but does not shorten the periods. A fault shades the charts and the lanes of
-//! its nodes. A table above the timeline shows the operations of the counterexample under the last faults before the
-//! wrong reply.
+//! The charts divide a history into at most 200 periods, and count an operation in the period in
+//! which it ended. A zoom fits the scales to the visible periods, but does not shorten the periods.
+//! A fault shades the charts and the lanes of its nodes. A table above the timeline shows the
+//! operations of the counterexample under the last faults before the wrong reply.
 //!
-//! Of similar lines that a node repeats, the page shows the first and the last between two faults, unless the reader
-//! searches or switches that off. An ISO 8601 timestamp at the start of a line becomes a tooltip, and so does a whole line
-//! of JSON or logfmt, of which the page shows the level, the message and the fields.
+//! Of similar lines that a node repeats, the page shows the first and the last between two faults,
+//! unless the reader searches or switches that off. An ISO 8601 timestamp at the start of a line
+//! becomes a tooltip, and so does a whole line of JSON or logfmt, of which the page shows the
+//! level, the message and the fields.
 
 mod campaign;
 mod html;
@@ -28,8 +31,8 @@ pub use campaign::of_campaign;
 use html::STYLE;
 pub use html::{FILE, escaped};
 
-/// The script of a bundle's page. Each file uses the definitions of those before it, and the timeline has its strips in
-/// the order of their files.
+/// The script of a bundle's page. Each file uses the definitions of those before it, and the
+/// timeline has its strips in the order of their files.
 const SCRIPT: &str = concat!(
     include_str!("page/page.js"),
     include_str!("page/files.js"),

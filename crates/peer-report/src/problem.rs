@@ -54,7 +54,8 @@ pub enum Problem {
     /// The thread or the runtime for the attempt could not be started.
     NotRun(String),
     /// The body did not pass in one of the nodes.
-    // A skipped variant must be the last one: postcard would decode each later variant as its neighbour.
+    // A skipped variant must be the last one: postcard would decode each later variant as its
+    // neighbour.
     #[serde(skip_deserializing)]
     Rank(Box<RankFailure>),
 }
@@ -63,7 +64,8 @@ pub enum Problem {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PanicProblem {
     pub message: String,
-    /// When the panic happened. This field and `location` are set only if this crate's panic hook saw the panic.
+    /// When the panic happened. This field and `location` are set only if this crate's panic hook
+    /// saw the panic.
     pub at: Option<SystemTime>,
     pub location: Option<Location>,
     /// The number of the panic among those that its scope has recorded.
@@ -74,7 +76,8 @@ pub struct PanicProblem {
 /// An error.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ErrorProblem {
-    /// The text of the error. An error of this library lacks its node's output, which a report shows elsewhere.
+    /// The text of the error. An error of this library lacks its node's output, which a report
+    /// shows elsewhere.
     pub text: String,
     /// When the error was returned.
     pub at: Option<SystemTime>,
@@ -140,7 +143,8 @@ impl Problem {
         }
     }
 
-    /// The message of the panic or the error, which may quote any client library. Empty for other problems.
+    /// The message of the panic or the error, which may quote any client library. Empty for other
+    /// problems.
     pub fn message(&self) -> &str {
         match self.innermost() {
             Self::Panicked(panic) => &panic.message,
@@ -167,8 +171,8 @@ impl Problem {
         }
     }
 
-    /// When the problem happened: the time of the panic, or of the `?` that returned the error. Returns the current
-    /// time if that is unknown.
+    /// When the problem happened: the time of the panic, or of the `?` that returned the error.
+    /// Returns the current time if that is unknown.
     pub fn at(&self) -> Instant {
         let at = match self.innermost() {
             Self::Panicked(panic) => panic.at,
@@ -181,8 +185,8 @@ impl Problem {
             .unwrap_or_else(Instant::now)
     }
 
-    /// Whether [`at`](Self::at) may be later than the failure. A `?` with a foreign error type leaves no trace, so the
-    /// test has dropped its variables before the error is seen.
+    /// Whether [`at`](Self::at) may be later than the failure. A `?` with a foreign error type
+    /// leaves no trace, so the test has dropped its variables before the error is seen.
     pub fn is_seen_late(&self) -> bool {
         matches!(
             self.innermost(),
@@ -244,7 +248,8 @@ impl Problem {
         }
     }
 
-    /// Whether the machine caused the problem, not the test: a peer could not boot, or no thread could be started.
+    /// Whether the machine caused the problem, not the test: a peer could not boot, or no thread
+    /// could be started.
     pub fn is_infrastructure(&self) -> bool {
         match self {
             Self::Boot(_) | Self::NotRun(_) => true,
@@ -265,7 +270,8 @@ impl Problem {
         }
     }
 
-    /// All source locations that the problem names: its own, those of its crashes, and those in its message and backtrace.
+    /// All source locations that the problem names: its own, those of its crashes, and those in its
+    /// message and backtrace.
     pub fn locations(&self) -> Vec<Location> {
         let (crashes, backtrace) = match self.innermost() {
             Self::Warned { locations, .. } => return locations.clone(),

@@ -31,7 +31,8 @@ pub struct RankFailure {
     pub at: Option<SystemTime>,
     pub location: Option<Location>,
     pub backtrace: Option<String>,
-    /// Whether the machine caused the failure, not the test: a peer that the rank started could not boot.
+    /// Whether the machine caused the failure, not the test: a peer that the rank started could not
+    /// boot.
     pub is_infrastructure: bool,
     /// A one-line description of each rank that failed after this rank.
     pub then: Vec<String>,
@@ -45,9 +46,9 @@ impl RankFailure {
         format!("rank {}, `{}`", self.rank, self.node)
     }
 
-    /// A sort key that puts the most likely cause first. Lost nodes come first: a loss is noticed late, after it has
-    /// already made other ranks fail. Reported failures follow in order of time. Skips come last, because a skip must
-    /// not hide a failure.
+    /// A sort key that puts the most likely cause first. Lost nodes come first: a loss is noticed
+    /// late, after it has already made other ranks fail. Reported failures follow in order of time.
+    /// Skips come last, because a skip must not hide a failure.
     pub fn order(&self) -> (bool, Option<SystemTime>, usize) {
         (self.cause == RankCause::Skipped, self.at, self.rank)
     }

@@ -1,4 +1,5 @@
-//! The result of a test or a hook, as plain data. Every report format is made from a [`Report`] alone.
+//! The result of a test or a hook, as plain data. Every report format is made from a [`Report`]
+//! alone.
 //!
 //! A report has the evidence and not the cause, so `Attempt::diagnosis` is a pure function.
 
@@ -43,8 +44,8 @@ pub struct Report {
     pub name: String,
     pub unit: Unit,
     pub verdict: TestVerdict,
-    /// All attempts. Empty if the test did not run. An attempt before the last one has only its cause and the end of its
-    /// output.
+    /// All attempts. Empty if the test did not run. An attempt before the last one has only its
+    /// cause and the end of its output.
     pub attempts: Vec<Attempt>,
     /// The number of the last attempt, from 1.
     pub attempt: usize,
@@ -81,17 +82,20 @@ pub struct Declaration {
 /// How one attempt of a test or a hook ended. Its times are measured from its start.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Attempt {
-    /// Why the attempt did not pass. For a test with `#[should_panic]`, this also holds the expected panic.
+    /// Why the attempt did not pass. For a test with `#[should_panic]`, this also holds the
+    /// expected panic.
     pub problem: Option<Problem>,
     /// What was found on the nodes, if something there may have caused the problem.
     pub evidence: Option<Evidence>,
     /// The histories that are invalid, although the attempt failed before it checked them.
     pub invalid_histories: Vec<InvalidHistory>,
-    /// Hooks that failed during the cleanup of an attempt that had already failed, each with its problem.
+    /// Hooks that failed during the cleanup of an attempt that had already failed, each with its
+    /// problem.
     pub later: Vec<(String, Problem)>,
     /// The duration of the attempt. For a test, it includes the init hooks but not the end hooks.
     pub took: Duration,
-    /// When the attempt failed. `None` if the failure was detected only after the attempt had ended.
+    /// When the attempt failed. `None` if the failure was detected only after the attempt had
+    /// ended.
     pub failed_at: Option<Duration>,
     pub nodes: Nodes,
     pub labels: Labels,
@@ -107,7 +111,8 @@ pub struct Attempt {
     pub directory: Option<PathBuf>,
     /// The threads that were abandoned.
     pub blocked: Vec<Blocked>,
-    /// The reason given to a `peer::skip` call that had no effect, because it came from a spawned task or thread.
+    /// The reason given to a `peer::skip` call that had no effect, because it came from a spawned
+    /// task or thread.
     pub lost_skip: Option<String>,
     pub bundle: BundleFacts,
 }
@@ -163,10 +168,12 @@ pub struct Nodes {
     pub shared: Vec<Description>,
 }
 
-/// A thread that the harness abandoned, because it was still blocked some time after its scope had ended.
+/// A thread that the harness abandoned, because it was still blocked some time after its scope had
+/// ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Blocked {
-    /// The hook that blocks the thread. `None` if the thread is blocked in the reported test or hook itself.
+    /// The hook that blocks the thread. `None` if the thread is blocked in the reported test or
+    /// hook itself.
     pub hook: Option<String>,
     /// How long the harness waited for the thread.
     pub after: Duration,
@@ -182,8 +189,8 @@ impl Report {
         }
     }
 
-    /// The attempt that determines the verdict: the last attempt that was not skipped, or the very last attempt if all
-    /// were skipped.
+    /// The attempt that determines the verdict: the last attempt that was not skipped, or the very
+    /// last attempt if all were skipped.
     pub fn decisive(&self) -> Option<&Attempt> {
         self.attempts
             .iter()
@@ -192,8 +199,8 @@ impl Report {
             .or(self.attempts.last())
     }
 
-    /// The source locations of the last attempt that refer to this workspace: first those of the cause, then those of
-    /// the stacks.
+    /// The source locations of the last attempt that refer to this workspace: first those of the
+    /// cause, then those of the stacks.
     pub fn locations(&self) -> Vec<Location> {
         let Some(last) = self.attempts.last() else {
             return Vec::new();
@@ -311,7 +318,8 @@ impl Attempt {
         }
     }
 
-    /// If the attempt failed with an invalid history, the time from the last good replies to the wrong one.
+    /// If the attempt failed with an invalid history, the time from the last good replies to the
+    /// wrong one.
     pub(crate) fn period_of_violation(&self) -> Option<RangeInclusive<Duration>> {
         self.evidence
             .as_ref()
@@ -319,7 +327,8 @@ impl Attempt {
         self.bundle.violation.period()
     }
 
-    /// Whether the evidence proves that something was wrong on a node, regardless of what the test did.
+    /// Whether the evidence proves that something was wrong on a node, regardless of what the test
+    /// did.
     pub fn has_proof(&self) -> bool {
         self.diagnosis()
             .cause
@@ -338,8 +347,9 @@ impl Attempt {
             .map_or(TestVerdict::Failed, TestVerdict::of)
     }
 
-    /// Removes each backtrace in a node's output that the failure message repeats. Such a backtrace has a heading that
-    /// names a source location of the message, and indented frames of which the message has one, too.
+    /// Removes each backtrace in a node's output that the failure message repeats. Such a backtrace
+    /// has a heading that names a source location of the message, and indented frames of which the
+    /// message has one, too.
     pub fn drop_repeated_output(&mut self) {
         let message = self.problem.as_ref().map_or("", Problem::message);
         let named: HashSet<Location> = places::all(message).collect();

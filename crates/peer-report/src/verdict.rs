@@ -20,9 +20,11 @@ pub enum TestVerdict {
     Infrastructure,
     /// The body passed, but the test fails because its peers leaked processes.
     Leaked,
-    /// The body passed, but the test fails because linked peers crashed and the test did not notice.
+    /// The body passed, but the test fails because linked peers crashed and the test did not
+    /// notice.
     Crashed,
-    /// The test has `#[ignore]`, or it called `peer::skip`. The string is the reason, which may be empty.
+    /// The test has `#[ignore]`, or it called `peer::skip`. The string is the reason, which may be
+    /// empty.
     Ignored(String),
     /// The test did not run, because a hook or an earlier test failed.
     Skipped(SkippedBy),

@@ -1,7 +1,9 @@
-//! Intercepts the system calls of a new process for several services, which share the one listener that a process can have.
+//! Intercepts the system calls of a new process for several services, which share the one listener
+//! that a process can have.
 //!
-//! A process can install a seccomp filter only on itself. So the new process installs the filter, and sends the listener
-//! descriptor to a socket of its origin. The origin answers at once, because the filter may suspend the first `execve`.
+//! A process can install a seccomp filter only on itself. So the new process installs the filter,
+//! and sends the listener descriptor to a socket of its origin. The origin answers at once, because
+//! the filter may suspend the first `execve`.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -30,16 +32,16 @@ pub trait Service: Send + Sync {
     /// Learns of a new listener, before its first system call.
     fn begin(&self, _: &Arc<Listener>) {}
 
-    /// Takes a suspended system call. This must do nothing slow, because a signal can interrupt the next system call
-    /// until the calling thread has received it.
+    /// Takes a suspended system call. This must do nothing slow, because a signal can interrupt the
+    /// next system call until the calling thread has received it.
     fn receive(&self, listener: &Arc<Listener>, notification: Notification);
 
     /// Learns that the listener has failed, so that no further system call arrives.
     fn fail(&self, error: &io::Error);
 }
 
-/// The keeper's side of the handover. `request` is that of an `Interception`. The result runs in the new process, before
-/// that executes its program, and does not allocate.
+/// The keeper's side of the handover. `request` is that of an `Interception`. The result runs in
+/// the new process, before that executes its program, and does not allocate.
 pub fn prepare_interception(request: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
     let (name, rules): (String, Vec<Rule>) =
         postcard::from_bytes(request).map_err(io::Error::other)?;
@@ -66,7 +68,8 @@ fn hand_over(filter: &Filter, origin: &UnixStream) -> io::Result<()> {
 /// The origin's side of the handover: the socket on which the seccomp listener arrives.
 #[derive(Debug)]
 pub struct Interception {
-    /// The accepting thread owns the socket. If that thread fails, the new process thus does not wait for an answer.
+    /// The accepting thread owns the socket. If that thread fails, the new process thus does not
+    /// wait for an answer.
     socket: Weak<UnixListener>,
     outcome: oneshot::Receiver<io::Result<()>>,
     /// What the keeper needs: the name of the socket, and the rules.
@@ -74,8 +77,9 @@ pub struct Interception {
 }
 
 impl Interception {
-    /// A system call goes to the first service with a matching rule. The first service also gets the calls of programs
-    /// for another architecture. The services are dropped when the last process with the filter has ended.
+    /// A system call goes to the first service with a matching rule. The first service also gets
+    /// the calls of programs for another architecture. The services are dropped when the last
+    /// process with the filter has ended.
     pub fn open(services: Vec<Arc<dyn Service>>) -> io::Result<Self> {
         let name = format!("peer-calls-{:x}", UnwrapErr(SysRng).random::<u128>());
         let rules: Vec<&Rule> = services

@@ -1,7 +1,9 @@
-//! Seccomp filters for the `peer` library. A filter suspends chosen system calls, and its listener answers them.
+//! Seccomp filters for the `peer` library. A filter suspends chosen system calls, and its listener
+//! answers them.
 //!
-//! `peer-disk`, `peer-clock` and `peer-switch` share this code, and a build without the feature `faults` does not contain
-//! it. It needs Linux with glibc. Use it only through `peer`: its own interface changes without notice.
+//! `peer-disk`, `peer-clock` and `peer-switch` share this code, and a build without the feature
+//! `faults` does not contain it. It needs Linux with glibc. Use it only through `peer`: its own
+//! interface changes without notice.
 #![allow(
     missing_docs,
     missing_debug_implementations,

@@ -15,7 +15,8 @@ use rustix::io::{Errno, retry_on_intr};
 use rustix::ioctl::{Opcode, opcode};
 use serde::{Deserialize, Serialize};
 
-/// The kernel's `AUDIT_ARCH_*` value for this build. Both supported architectures are little-endian.
+/// The kernel's `AUDIT_ARCH_*` value for this build. Both supported architectures are
+/// little-endian.
 const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
     Some(0xc000_003e)
 } else if cfg!(all(target_arch = "aarch64", target_endian = "little")) {
@@ -30,8 +31,8 @@ const IS_VALID: Opcode = opcode::write::<u64>(b'!', 2);
 const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 3);
 const SET_FLAGS: Opcode = opcode::write::<u64>(b'!', 4);
 
-/// A filter rule that selects a system call to suspend. A rule can also test two halves of its arguments. Unless a method
-/// says otherwise, it tests the low 32 bits.
+/// A filter rule that selects a system call to suspend. A rule can also test two halves of its
+/// arguments. Unless a method says otherwise, it tests the low 32 bits.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Rule {
     call: c_long,
@@ -74,7 +75,8 @@ impl Rule {
         })
     }
 
-    /// Returns the rules that together limit this rule to calls in which a 64-bit argument is not zero.
+    /// Returns the rules that together limit this rule to calls in which a 64-bit argument is not
+    /// zero.
     pub const fn unless_null(self, argument: usize) -> [Self; 2] {
         [
             self.unless_zero(2 * argument, u32::MAX),
@@ -119,8 +121,8 @@ impl Rule {
 pub struct Filter(Vec<sock_filter>);
 
 impl Filter {
-    /// Compiles a filter that suspends the system calls that match a rule. It also suspends all system calls of
-    /// executables that were built for another CPU architecture.
+    /// Compiles a filter that suspends the system calls that match a rule. It also suspends all
+    /// system calls of executables that were built for another CPU architecture.
     pub fn new(rules: &[Rule]) -> Self {
         let instruction = |code: u32, k, jt, jf| sock_filter {
             code: code as u16,
@@ -175,7 +177,8 @@ impl Filter {
         Self(program)
     }
 
-    /// Lets a system call run, despite the rules, if the high 32 bits of its first argument are `tag`.
+    /// Lets a system call run, despite the rules, if the high 32 bits of its first argument are
+    /// `tag`.
     pub fn except_tagged(self, tag: u32) -> Self {
         let instruction = |code: u32, k, jf| sock_filter {
             code: code as u16,
@@ -184,8 +187,8 @@ impl Filter {
             k,
         };
         let Self(mut program) = self;
-        // Check the tag only after a rule has matched. The kernel skips the filter for the system calls that it allows
-        // without reading an argument.
+        // Check the tag only after a rule has matched. The kernel skips the filter for the system
+        // calls that it allows without reading an argument.
         for (distance, it) in (0..).zip(program.iter_mut().rev()) {
             if (u32::from(it.code), it.k) == (libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF) {
                 *it = instruction(libc::BPF_JMP | libc::BPF_JA, distance, 0);
@@ -205,13 +208,14 @@ impl Filter {
         Self(program)
     }
 
-    /// Permanently installs the filter on this thread and on the threads and children that it starts later. Does not
-    /// allocate.
+    /// Permanently installs the filter on this thread and on the threads and children that it
+    /// starts later. Does not allocate.
     ///
     /// Fails with `EBUSY` if the thread already has a filter with a listener.
     pub fn install(&self) -> io::Result<Listener> {
         ARCHITECTURE.ok_or(Errno::NOSYS)?;
-        // With this flag, no signal except SIGKILL can interrupt a system call once the listener has received it.
+        // With this flag, no signal except SIGKILL can interrupt a system call once the listener
+        // has received it.
         let mut flags = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
         let mut installed = self.install_with(flags);
         if matches!(installed, Err(Errno::INVAL)) {
@@ -225,11 +229,13 @@ impl Filter {
         Ok(installed?)
     }
 
-    /// Whether a signal can interrupt a system call that the listener has received, as it can before Linux 5.19.
+    /// Whether a signal can interrupt a system call that the listener has received, as it can
+    /// before Linux 5.19.
     pub fn is_interruptible() -> bool {
         let flags =
             libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
-        // SAFETY: the program is a null pointer, so the call fails. The kernel checks the flags first.
+        // SAFETY: the program is a null pointer, so the call fails. The kernel checks the flags
+        // first.
         unsafe {
             libc::syscall(
                 libc::SYS_seccomp,
@@ -247,7 +253,8 @@ impl Filter {
             filter: self.0.as_ptr().cast_mut(),
         };
         let flags = flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-        // SAFETY: the kernel only reads the program, and returns a new descriptor that nothing else owns.
+        // SAFETY: the kernel only reads the program, and returns a new descriptor that nothing else
+        // owns.
         unsafe {
             match libc::syscall(
                 libc::SYS_seccomp,
@@ -267,7 +274,8 @@ impl Filter {
 pub struct Notification {
     id: u64,
     pub tid: u32,
-    /// The system call number. `None` for a program of another architecture, which numbers its calls differently.
+    /// The system call number. `None` for a program of another architecture, which numbers its
+    /// calls differently.
     pub call: Option<c_long>,
     pub args: [u64; 6],
 }
@@ -280,13 +288,14 @@ pub enum Answer {
     Error(Errno),
 }
 
-/// Receives the system calls that a filter suspends. Once the listener is closed, these calls fail with `ENOSYS`.
+/// Receives the system calls that a filter suspends. Once the listener is closed, these calls fail
+/// with `ENOSYS`.
 #[derive(Debug)]
 pub struct Listener(OwnedFd);
 
 impl Listener {
-    /// Blocks until the filter suspends the next system call. Returns `None` when no thread has the filter any more.
-    /// Only one thread may use this method.
+    /// Blocks until the filter suspends the next system call. Returns `None` when no thread has the
+    /// filter any more. Only one thread may use this method.
     pub fn next(&self) -> io::Result<Option<Notification>> {
         loop {
             let mut polled = [PollFd::new(&self.0, PollFlags::IN)];
@@ -310,8 +319,8 @@ impl Listener {
             && (polled[0].revents() - PollFlags::HUP).is_empty()
     }
 
-    /// Receives a suspended system call. The listener must be readable. Returns `None` if a signal has interrupted the
-    /// system call in the meantime.
+    /// Receives a suspended system call. The listener must be readable. Returns `None` if a signal
+    /// has interrupted the system call in the meantime.
     pub(crate) fn receive(&self) -> io::Result<Option<Notification>> {
         // SAFETY: `seccomp_notif` consists of integers, so all zeroes is a valid value.
         let mut received: libc::seccomp_notif = unsafe { std::mem::zeroed() };
@@ -332,15 +341,16 @@ impl Listener {
         }
     }
 
-    /// Makes a suspended thread hand its processor to the receiving thread, which leaves a signal far less time to
-    /// interrupt the call. Does nothing before Linux 6.6.
+    /// Makes a suspended thread hand its processor to the receiving thread, which leaves a signal
+    /// far less time to interrupt the call. Does nothing before Linux 6.6.
     pub fn receive_promptly(&self) {
         const SYNC_WAKE_UP: usize = 1;
         // SAFETY: `SET_FLAGS` takes an integer.
         unsafe { libc::ioctl(self.0.as_raw_fd(), SET_FLAGS as _, SYNC_WAKE_UP) };
     }
 
-    /// Whether the thread is still suspended in this system call. If so, its thread id has not been reused.
+    /// Whether the thread is still suspended in this system call. If so, its thread id has not been
+    /// reused.
     pub fn is_waiting(&self, notification: &Notification) -> bool {
         // SAFETY: `IS_VALID` takes a `u64`.
         unsafe { self.control(IS_VALID, &mut { notification.id }) }.is_ok()
@@ -368,9 +378,9 @@ impl Listener {
         .is_ok()
     }
 
-    /// Resumes the suspended thread, and makes its system call return a copy of `fd`. If the copy fails, for example
-    /// with `EMFILE`, the system call returns that error. Returns whether the thread got the descriptor. Needs Linux
-    /// 5.14.
+    /// Resumes the suspended thread, and makes its system call return a copy of `fd`. If the copy
+    /// fails, for example with `EMFILE`, the system call returns that error. Returns whether the
+    /// thread got the descriptor. Needs Linux 5.14.
     pub fn answer_with_descriptor(
         &self,
         notification: &Notification,
@@ -388,9 +398,9 @@ impl Listener {
                 0
             },
         };
-        // SAFETY: `ADD_DESCRIPTOR` takes a `seccomp_notif_addfd`, and both signal sets are valid locals. Signals are
-        // blocked during the `ioctl`: if a signal interrupted it, the kernel would count the system call as answered,
-        // and the `ioctl` could not be repeated.
+        // SAFETY: `ADD_DESCRIPTOR` takes a `seccomp_notif_addfd`, and both signal sets are valid
+        // locals. Signals are blocked during the `ioctl`: if a signal interrupted it, the kernel
+        // would count the system call as answered, and the `ioctl` could not be repeated.
         let added = unsafe {
             let (mut all, mut before) = std::mem::zeroed();
             libc::sigfillset(&raw mut all);
@@ -405,7 +415,8 @@ impl Listener {
         added.is_ok()
     }
 
-    /// Replaces the descriptor `number` of a suspended caller with a copy of `fd`. Requires Linux 5.9.
+    /// Replaces the descriptor `number` of a suspended caller with a copy of `fd`. Requires Linux
+    /// 5.9.
     pub fn replace_descriptor(
         &self,
         call: &Notification,

@@ -84,7 +84,8 @@ impl Capture {
     }
 }
 
-/// Encodes `numbers` as little-endian words, appends `bytes`, and pads the result to a multiple of 32 bits.
+/// Encodes `numbers` as little-endian words, appends `bytes`, and pads the result to a multiple of
+/// 32 bits.
 fn words(numbers: &[u32], bytes: &[u8]) -> Vec<u8> {
     let mut all: Vec<u8> = numbers
         .iter()

@@ -13,7 +13,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::network::Network;
 use crate::subnet::CLIENT;
 
-/// Starts forwarding a new loopback port to `to`. Returns the loopback address, and a handle to the forwarding task.
+/// Starts forwarding a new loopback port to `to`. Returns the loopback address, and a handle to the
+/// forwarding task.
 pub fn start(network: Arc<Network>, to: SocketAddr) -> io::Result<(SocketAddr, AbortHandle)> {
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     listener.set_nonblocking(true)?;
@@ -25,7 +26,8 @@ pub fn start(network: Arc<Network>, to: SocketAddr) -> io::Result<(SocketAddr, A
             tokio::select! {
                 accepted = listener.accept() => match accepted {
                     Ok((client, _)) => drop(connections.spawn(relay(client, Arc::clone(&network), to))),
-                    // This process has run out of file descriptors. Stop listening, so that later clients are refused.
+                    // This process has run out of file descriptors. Stop listening, so that later
+                    // clients are refused.
                     Err(_) => break,
                 },
                 Some(_) = connections.join_next() => {}
@@ -44,7 +46,8 @@ async fn relay(mut client: TcpStream, network: Arc<Network>, to: SocketAddr) {
         tokio::io::copy_bidirectional(&mut client, &mut server).await
     };
     if relayed.await.is_err() {
-        // Pass the error on to the client as a TCP reset. This fails only if the client has already disconnected.
+        // Pass the error on to the client as a TCP reset. This fails only if the client has already
+        // disconnected.
         let _ = SockRef::from(&client).set_linger(Some(Duration::ZERO));
     }
 }

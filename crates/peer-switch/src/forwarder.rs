@@ -1,4 +1,5 @@
-//! Applies a network's fault rules to its frames. This module does no I/O, and the caller passes in the current time.
+//! Applies a network's fault rules to its frames. This module does no I/O, and the caller passes in
+//! the current time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
@@ -11,17 +12,21 @@ use crate::protocol::{Hits, Traffic};
 use crate::rule::{Effect, Hosts, Rule};
 use crate::subnet::Subnet;
 
-/// The memory limit for delayed frames. Frames beyond the limit are dropped and counted as overload.
+/// The memory limit for delayed frames. Frames beyond the limit are dropped and counted as
+/// overload.
 pub(crate) const HELD_BYTES: usize = 32 << 20;
 /// The bookkeeping overhead of one delayed frame, in bytes.
 const HELD_OVERHEAD: usize = 160;
-/// The segments that make a host reveal the sequence number that it expects, in the order in which to try them.
+/// The segments that make a host reveal the sequence number that it expects, in the order in which
+/// to try them.
 ///
-/// A host answers an ACK that is outside its window, and no window contains both of these. Only an unfinished handshake
-/// needs the SYN. An established connection answers a SYN too, but only within `tcp_challenge_ack_limit`.
+/// A host answers an ACK that is outside its window, and no window contains both of these. Only an
+/// unfinished handshake needs the SYN. An established connection answers a SYN too, but only within
+/// `tcp_challenge_ack_limit`.
 pub const PROBES: [Segment; 3] = [Segment::Ack(0), Segment::Ack(1 << 31), Segment::Syn];
 
-/// A callback that sends a frame to a host. It returns false if the host's buffer had no room for the frame.
+/// A callback that sends a frame to a host. It returns false if the host's buffer had no room for
+/// the frame.
 pub(crate) type Transmit<'a> = &'a mut dyn FnMut(u8, &[u8]) -> bool;
 /// The sending and the receiving host.
 type Pair = (u8, u8);
@@ -38,7 +43,8 @@ pub struct Forwarder {
     held_bytes: usize,
     /// The last serial number that was assigned to a rule or to a delayed frame.
     serial: u64,
-    /// The sources and destinations of the connections that were reset, and whether the source has got its RST.
+    /// The sources and destinations of the connections that were reset, and whether the source has
+    /// got its RST.
     reset: BTreeMap<(SocketAddrV4, SocketAddrV4), bool>,
     fragments: Fragments,
     pub(crate) capture: Capture,
@@ -147,8 +153,8 @@ impl Forwarder {
         }
     }
 
-    /// Finds the rules that match a frame and whose effect `chosen` accepts. Increments their hit counts, and returns
-    /// their combined effect.
+    /// Finds the rules that match a frame and whose effect `chosen` accepts. Increments their hit
+    /// counts, and returns their combined effect.
     fn effect(
         &mut self,
         (from, to): Pair,
@@ -178,7 +184,8 @@ impl Forwarder {
         }
     }
 
-    /// Delivers a delayed frame, unless the link was cut or the connection was reset in the meantime.
+    /// Delivers a delayed frame, unless the link was cut or the connection was reset in the
+    /// meantime.
     fn arrive(
         &mut self,
         Held {
@@ -235,7 +242,8 @@ impl Forwarder {
         self.serial
     }
 
-    /// Removes rules. Frames that those rules were delaying are rescheduled according to the remaining rules.
+    /// Removes rules. Frames that those rules were delaying are rescheduled according to the
+    /// remaining rules.
     pub(crate) fn heal(&mut self, numbers: &[u64], now: Instant, transmit: Transmit<'_>) -> Hits {
         let healed: Vec<_> = numbers
             .iter()
@@ -272,8 +280,8 @@ impl Forwarder {
             .collect()
     }
 
-    /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so this first sends one
-    /// of the [`PROBES`]. If the host answers, `rejects` sends the RST.
+    /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so
+    /// this first sends one of the [`PROBES`]. If the host answers, `rejects` sends the RST.
     pub fn reset(
         &mut self,
         host: u8,
@@ -319,8 +327,8 @@ impl Forwarder {
     }
 
     fn forge(&mut self, to: u8, frame: &[u8], transmit: Transmit<'_>) {
-        // It is harmless if the host's buffer has no room for this frame, because `rejects` answers the connection's
-        // next segment with a RST.
+        // It is harmless if the host's buffer has no room for this frame, because `rejects` answers
+        // the connection's next segment with a RST.
         transmit(to, frame);
         self.capture.add(&frame[PACKET..], Some("injected: reset"));
     }

@@ -1,5 +1,5 @@
-//! Parses and builds the frames exchanged between a host and the switch. Each consists of a `virtio_net_hdr`, an
-//! Ethernet header, and an IPv4 packet.
+//! Parses and builds the frames exchanged between a host and the switch. Each consists of a
+//! `virtio_net_hdr`, an Ethernet header, and an IPv4 packet.
 
 use std::collections::VecDeque;
 use std::net::SocketAddrV4;
@@ -8,8 +8,9 @@ use etherparse::{
     Ethernet2Header, IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpHeaderSlice, UdpHeaderSlice,
 };
 
-/// The Ethernet address that all hosts share. The switch forwards by IP address, so hosts do not need ARP. This matters
-/// because all namespaces share one small kernel ARP table, which 33 connected nodes would fill.
+/// The Ethernet address that all hosts share. The switch forwards by IP address, so hosts do not
+/// need ARP. This matters because all namespaces share one small kernel ARP table, which 33
+/// connected nodes would fill.
 pub(crate) const MAC: [u8; 6] = [0x02, 0, 0, 0, 0, 1];
 const VIRTIO_HEADER: usize = 10;
 /// The offset of the IP packet within a frame.
@@ -30,7 +31,8 @@ pub struct Headers {
 pub(crate) enum Tcp {
     Open,
     Reset,
-    /// A segment that neither opens nor resets a connection. Holds the sequence number that the sender expects next.
+    /// A segment that neither opens nor resets a connection. Holds the sequence number that the
+    /// sender expects next.
     Acknowledge(u32),
 }
 
@@ -71,8 +73,8 @@ impl Headers {
     }
 }
 
-/// The headers of recent first fragments. Only the first fragment of a datagram contains the ports, so later fragments
-/// look them up here.
+/// The headers of recent first fragments. Only the first fragment of a datagram contains the ports,
+/// so later fragments look them up here.
 #[derive(Default)]
 pub(crate) struct Fragments(VecDeque<Headers>);
 

@@ -11,14 +11,14 @@ use crate::rule::Effect;
 
 /// How long a reordered frame is held, so that later ones overtake it.
 const REORDERED: Duration = Duration::from_millis(10);
-/// A rate-limited link drops a frame if two conditions hold: the frame would wait for longer than this time, and more
-/// than [`BUFFER_BYTES`] are queued ahead of it.
+/// A rate-limited link drops a frame if two conditions hold: the frame would wait for longer than
+/// this time, and more than [`BUFFER_BYTES`] are queued ahead of it.
 const BUFFER_TIME: Duration = Duration::from_millis(200);
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// The queues that a frame waits in: one each for rate, delay and jitter. A queue is identified by the number of the
-/// rule that sets that property. Frames under different rules, such as rules for different ports, therefore do not
-/// delay each other.
+/// The queues that a frame waits in: one each for rate, delay and jitter. A queue is identified by
+/// the number of the rule that sets that property. Frames under different rules, such as rules for
+/// different ports, therefore do not delay each other.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Queues {
     rate: u64,
@@ -27,8 +27,8 @@ pub(crate) struct Queues {
 }
 
 impl Queues {
-    /// Applies the effect of a newer rule. For each property that `newer` sets, the frame moves to the queue of the
-    /// rule `number`.
+    /// Applies the effect of a newer rule. For each property that `newer` sets, the frame moves to
+    /// the queue of the rule `number`.
     pub(crate) fn and(self, number: u64, newer: &Effect) -> Self {
         Self {
             rate: newer.rate.map_or(self.rate, |_| number),
@@ -40,12 +40,13 @@ impl Queues {
 
 pub(crate) struct Link {
     pub(crate) counts: Counts,
-    /// Each link has its own random generator, so that traffic on other links does not affect its decisions.
+    /// Each link has its own random generator, so that traffic on other links does not affect its
+    /// decisions.
     random: Xoshiro256PlusPlus,
     /// For each rate-limiting rule, the time at which the frames already queued finish sending.
     busy_until: BTreeMap<u64, Instant>,
-    /// The arrival time of the previous frame, for each pair of delay rule and jitter rule. It keeps jitter from
-    /// reordering frames.
+    /// The arrival time of the previous frame, for each pair of delay rule and jitter rule. It
+    /// keeps jitter from reordering frames.
     last_arrival: BTreeMap<(u64, u64), Instant>,
 }
 
@@ -70,7 +71,8 @@ impl Link {
         }
     }
 
-    /// Returns the arrival time of a packet of `bytes` bytes, or `None` if the rate limit drops the packet.
+    /// Returns the arrival time of a packet of `bytes` bytes, or `None` if the rate limit drops the
+    /// packet.
     pub(crate) fn arrival(
         &mut self,
         effect: &Effect,

@@ -28,10 +28,11 @@ const ANSWER: Duration = Duration::from_secs(30);
 /// The latest network of each subnet.
 static NETWORKS: Mutex<BTreeMap<Subnet, Weak<Network>>> = Mutex::new(BTreeMap::new());
 
-/// The id of the latest network in each subnet, or 0 if there was none. A signal handler may read this array.
+/// The id of the latest network in each subnet, or 0 if there was none. A signal handler may read
+/// this array.
 ///
-/// The id stays set after the network ends. A client that reconnects then gets an error, instead of sending packets to
-/// the machine's real network.
+/// The id stays set after the network ends. A client that reconnects then gets an error, instead of
+/// sending packets to the machine's real network.
 static MARKS: [AtomicU32; 256] = [const { AtomicU32::new(0) }; 256];
 
 #[derive(Debug)]
@@ -50,8 +51,8 @@ struct Addresses {
     latest: u8,
 }
 
-/// Calls `run` in the blocking thread pool. Use this for code that waits for the switch, which would otherwise stall an
-/// async runtime. `run` finishes even if the future is dropped.
+/// Calls `run` in the blocking thread pool. Use this for code that waits for the switch, which
+/// would otherwise stall an async runtime. `run` finishes even if the future is dropped.
 pub async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     io_thread::handle()
         .spawn_blocking(run)
@@ -60,8 +61,8 @@ pub async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'stat
 }
 
 impl Network {
-    /// Registers a new network in a free subnet. Subnets are assigned round-robin, because a client may still have
-    /// connections to the addresses of an earlier network.
+    /// Registers a new network in a free subnet. Subnets are assigned round-robin, because a client
+    /// may still have connections to the addresses of an earlier network.
     pub fn register(seed: u64, switch: u32, socket: UnixStream) -> io::Result<Arc<Self>> {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         socket.set_nonblocking(false)?;
@@ -133,8 +134,8 @@ impl Network {
 
     /// Returns the namespaces of `host`, which the peer `name` will join.
     ///
-    /// This also creates the namespaces of all other reserved hosts. A connection to a host whose peer has not started
-    /// yet is then refused immediately.
+    /// This also creates the namespaces of all other reserved hosts. A connection to a host whose
+    /// peer has not started yet is then refused immediately.
     pub fn namespaces(&self, host: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
         addresses.reserved.entry(host).or_default().extend(name);
@@ -181,8 +182,8 @@ impl Network {
         protocol::send(&socket, request)
             .and_then(|()| receive(&socket))
             .map_err(|error| {
-                // Close the socket, so that a late answer is not mistaken for the answer to the next request. The shutdown
-                // fails if the switch has already exited.
+                // Close the socket, so that a late answer is not mistaken for the answer to the
+                // next request. The shutdown fails if the switch has already exited.
                 let _ = socket.shutdown(Shutdown::Both);
                 let what = if error.kind() == io::ErrorKind::WouldBlock {
                     "does not answer"

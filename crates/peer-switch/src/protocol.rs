@@ -1,5 +1,5 @@
-//! The messages between an origin and a switch. Both sides run the same executable, and each request has exactly one
-//! answer.
+//! The messages between an origin and a switch. Both sides run the same executable, and each
+//! request has exactly one answer.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -14,8 +14,9 @@ use crate::subnet::Subnet;
 /// The argument that makes a process a switch.
 pub const SWITCH: &str = "--peer-switch=1";
 
-/// The first message to a switch. The answer is an `Option<(bool, String)>`, which is `None` on success. On failure,
-/// the `bool` tells whether the system refused to support a network, and the `String` is the error text.
+/// The first message to a switch. The answer is an `Option<(bool, String)>`, which is `None` on
+/// success. On failure, the `bool` tells whether the system refused to support a network, and the
+/// `String` is the error text.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Setup {
     pub id: u32,
@@ -25,16 +26,19 @@ pub struct Setup {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Creates all hosts up to `highest`. The answer is a `Result<Vec<String>, String>` with the namespaces of `host`.
+    /// Creates all hosts up to `highest`. The answer is a `Result<Vec<String>, String>` with the
+    /// namespaces of `host`.
     Namespaces { host: u8, highest: u8 },
-    /// Creates a socket on `host` by calling `socket(2)` with `arguments`. The answer is a `Result<(), i32>`, followed
-    /// on success by the socket.
+    /// Creates a socket on `host` by calling `socket(2)` with `arguments`. The answer is a
+    /// `Result<(), i32>`, followed on success by the socket.
     Socket { host: u8, arguments: [i32; 3] },
     /// Adds a fault rule. The answer is the number assigned to the rule.
     Inject(Rule),
-    /// Removes the rules with these numbers. The answer is the [`Hits`] of the rules that were still active.
+    /// Removes the rules with these numbers. The answer is the [`Hits`] of the rules that were
+    /// still active.
     Heal(Vec<u64>),
-    /// Resets the connections that match the rule. The answer is the number of connections that were reset.
+    /// Resets the connections that match the rule. The answer is the number of connections that
+    /// were reset.
     Reset(Rule),
     /// Requests the frame counters. The answer is a [`Traffic`].
     Traffic,

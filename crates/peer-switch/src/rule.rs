@@ -19,7 +19,8 @@ pub struct Rule {
     pub sides: Vec<Hosts>,
     /// Match only frames sent from an earlier entry of `sides` to a later one.
     pub is_one_way: bool,
-    /// Place the sides in a ring, and match no frames between sides that are at most this many places apart.
+    /// Place the sides in a ring, and match no frames between sides that are at most this many
+    /// places apart.
     pub ring_reach: usize,
     /// Match only frames with this source or destination port.
     pub port: Option<u16>,
@@ -43,8 +44,8 @@ impl Rule {
                 .any(|side| self.sides[side].contains(&from) && leads_there(side))
     }
 
-    /// Whether this rule needs `host` to send frames of normal size. A host can otherwise batch many packets into one
-    /// 64 KiB frame, which the rule would treat as a single packet.
+    /// Whether this rule needs `host` to send frames of normal size. A host can otherwise batch
+    /// many packets into one 64 KiB frame, which the rule would treat as a single packet.
     pub(crate) fn needs_small_frames(&self, host: u8) -> bool {
         let Effect {
             loss,

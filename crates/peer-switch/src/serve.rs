@@ -20,13 +20,15 @@ use crate::subnet::{CLIENT, NODES, host_name};
 
 /// How many frames of one host are read before the next host has its turn.
 const BATCH: usize = 32;
-/// The maximum number of frames that are read to drain a host's queue. It is more than a host's queue can hold.
+/// The maximum number of frames that are read to drain a host's queue. It is more than a host's
+/// queue can hold.
 const BACKLOG: usize = 16_384;
-/// The longest single wait for a delayed frame. The kernel may extend a `poll` time-out by 0.1 % of its length, so a
-/// longer wait would deliver the frame too late.
+/// The longest single wait for a delayed frame. The kernel may extend a `poll` time-out by 0.1 % of
+/// its length, so a longer wait would deliver the frame too late.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
 
-/// Turns this process into a switch if it was started as one. Its standard input is a socket to the origin.
+/// Turns this process into a switch if it was started as one. Its standard input is a socket to the
+/// origin.
 pub fn serve_if_asked(args: &[OsString]) {
     if args.len() == 2 && args[1] == SWITCH {
         if let Err(error) = serve() {
@@ -60,8 +62,8 @@ struct Switch {
     fabric: Fabric,
     forwarder: Forwarder,
     with_small_frames: Hosts,
-    /// The hosts that have sent a batch of UDP datagrams that the switch could not read. Older kernels cannot pass such
-    /// a batch to a packet socket.
+    /// The hosts that have sent a batch of UDP datagrams that the switch could not read. Older
+    /// kernels cannot pass such a batch to a packet socket.
     with_unreadable_batches: Hosts,
     /// For each host, the number of frames that were lost before the switch read them.
     unread: BTreeMap<u8, u64>,
@@ -107,8 +109,8 @@ impl Switch {
         self.size_frames()
     }
 
-    /// Waits until a frame arrives, a delayed frame is due, or the origin sends a request, and forwards the frames.
-    /// Returns whether the origin has sent a request.
+    /// Waits until a frame arrives, a delayed frame is due, or the origin sends a request, and
+    /// forwards the frames. Returns whether the origin has sent a request.
     fn forward_until_event(&mut self, origin: &UnixStream) -> io::Result<bool> {
         let mut polls = [origin.as_fd(), self.fabric.any_cable()]
             .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
@@ -154,8 +156,8 @@ impl Switch {
         }
     }
 
-    /// Processes all frames that the hosts have sent so far. Call this before changing the rules, so that the change
-    /// does not affect earlier frames.
+    /// Processes all frames that the hosts have sent so far. Call this before changing the rules,
+    /// so that the change does not affect earlier frames.
     fn catch_up(&mut self) {
         self.forwarder
             .hosts

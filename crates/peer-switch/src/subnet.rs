@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 /// The range of host numbers that nodes can have.
 pub const NODES: Range<u8> = 1..CLIENT;
 
-/// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a real host.
+/// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a
+/// real host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Subnet(pub u8);
 

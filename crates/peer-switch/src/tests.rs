@@ -13,12 +13,14 @@ const SUBNET: Subnet = Subnet(1);
 const MS: Duration = Duration::from_millis(1);
 const SIZE: usize = 1000;
 
-/// Sends a packet every millisecond. Returns the packet number and time of each arrival, and the link's counters.
+/// Sends a packet every millisecond. Returns the packet number and time of each arrival, and the
+/// link's counters.
 fn run(seed: u64, effects: &[Effect], packets: u16) -> (Vec<(u16, Duration)>, Counts) {
     run_with_ports(seed, effects.iter().map(|effect| (None, *effect)), packets)
 }
 
-/// Like `run`, but each rule can be limited to a port. Each packet uses its packet number as its port.
+/// Like `run`, but each rule can be limited to a port. Each packet uses its packet number as its
+/// port.
 fn run_with_ports(
     seed: u64,
     rules: impl IntoIterator<Item = (Option<u16>, Effect)>,

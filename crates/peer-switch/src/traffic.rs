@@ -6,7 +6,8 @@ use crate::protocol::{Counts, Setup, Traffic};
 
 /// The name of the bundle file that lists the traffic of all host pairs.
 pub const FILE: &str = "network.txt";
-/// The maximum number of host pairs in a report. It is enough for all pairs among five nodes and the test.
+/// The maximum number of host pairs in a report. It is enough for all pairs among five nodes and
+/// the test.
 const PAIRS: usize = 30;
 
 /// A function that returns the display name of a host.
@@ -28,7 +29,8 @@ pub fn summary(
     )
 }
 
-/// Formats a table of up to `most` host pairs. If there are more, pairs that have lost frames are preferred.
+/// Formats a table of up to `most` host pairs. If there are more, pairs that have lost frames are
+/// preferred.
 pub fn table(traffic: &Traffic, most: usize, shown: Shown<'_>) -> String {
     let hosts = traffic
         .pairs

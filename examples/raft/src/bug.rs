@@ -10,8 +10,8 @@ pub(crate) enum Bug {
     NoFsync,
     /// A write that a client sends again is applied again.
     AppliedTwice,
-    /// A new leader answers reads on the strength of its election until it has first renewed that lease, however long
-    /// that takes.
+    /// A new leader answers reads on the strength of its election until it has first renewed that
+    /// lease, however long that takes.
     EndlessLease,
 }
 

@@ -39,7 +39,8 @@ impl Cluster {
         Ok(self.send(&Request::Leads).await?.0)
     }
 
-    /// Asks the members in turn, from a random one. Returns the id of the first that answers, and its answer.
+    /// Asks the members in turn, from a random one. Returns the id of the first that answers, and
+    /// its answer.
     async fn send(&self, request: &Request) -> io::Result<(usize, String)> {
         let (size, mut errors) = (self.0.len(), Vec::new());
         for id in (0..size)

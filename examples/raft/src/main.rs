@@ -1,4 +1,5 @@
-//! One member of the store: `raft-store ID CLIENT_ADDRESS MEMBER_ADDRESS..`. Its log is in the working directory.
+//! One member of the store: `raft-store ID CLIENT_ADDRESS MEMBER_ADDRESS..`. Its log is in the
+//! working directory.
 
 fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     raft_example::serve(&std::env::args().skip(1).collect::<Vec<_>>())

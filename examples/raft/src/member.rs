@@ -35,8 +35,8 @@ impl std::fmt::Debug for Member {
 }
 
 impl Member {
-    /// Starts member `id` of a cluster whose members listen at `addresses`, in the order of their ids. Its log is in
-    /// memory.
+    /// Starts member `id` of a cluster whose members listen at `addresses`, in the order of their
+    /// ids. Its log is in memory.
     pub async fn start(id: u64, addresses: &[SocketAddr]) -> Result<Self, Error> {
         Self::with_store(id, addresses, Store::default()).await
     }

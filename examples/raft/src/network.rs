@@ -1,4 +1,5 @@
-//! The requests of the members to each other: one connection and one line of JSON each way for each.
+//! The requests of the members to each other: one connection and one line of JSON each way for
+//! each.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;

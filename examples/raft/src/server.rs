@@ -33,7 +33,8 @@ pub(crate) enum Request {
 /// The value of a get, or why this member cannot answer.
 pub(crate) type Reply = Result<String, String>;
 
-/// Runs a member with the arguments `ID CLIENT_ADDRESS MEMBER_ADDRESS..`, and its log in the working directory.
+/// Runs a member with the arguments `ID CLIENT_ADDRESS MEMBER_ADDRESS..`, and its log in the
+/// working directory.
 #[expect(clippy::print_stdout, reason = "a server says when it is ready")]
 pub fn serve(arguments: &[String]) -> Result<(), Error> {
     let [id, address, members @ ..] = arguments else {
@@ -105,7 +106,8 @@ async fn answer(request: Request, member: &Member, bug: Option<Bug>) -> Result<S
     match request {
         Request::Get(key) => {
             if bug != Some(Bug::StaleRead) && !HAS_LEASE.load(Ordering::Relaxed) {
-                // Asks a majority whether this member still leads, and waits until it has applied all commits.
+                // Asks a majority whether this member still leads, and waits until it has applied
+                // all commits.
                 member.raft.ensure_linearizable().await?;
             }
             return Ok(member.read(&key).await.unwrap_or_default());

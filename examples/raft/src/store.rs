@@ -1,4 +1,5 @@
-//! The raft log, and the keys and values that result from it. The log is never compacted, so there are no snapshots.
+//! The raft log, and the keys and values that result from it. The log is never compacted, so there
+//! are no snapshots.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io::{self, Cursor};
@@ -68,7 +69,8 @@ impl Store {
         records
             .into_iter()
             .for_each(|record| state.remember(record));
-        // A restarted leader does not know what it had committed, so it must win an election before it answers reads.
+        // A restarted leader does not know what it had committed, so it must win an election before
+        // it answers reads.
         state.vote = state.vote.map(|vote| Vote {
             committed: false,
             ..vote

@@ -1,6 +1,7 @@
 //! The store under a nemesis: `cargo test -p raft-example --test linearizable`
 //!
-//! `RAFT_BUG` plants a bug in `the_store_is_linearizable`, and `NEMESIS_SECONDS` makes that test longer.
+//! `RAFT_BUG` plants a bug in `the_store_is_linearizable`, and `NEMESIS_SECONDS` makes that test
+//! longer.
 
 use peer::history::{History, KeyValue, Verdict};
 use peer::nemesis::{Fault, Nemesis};
@@ -113,7 +114,8 @@ planted!(stale_read, "isolate leader for 4s", READ);
 planted!(early_reply, "isolate leader for 3s", READ);
 planted!(no_fsync, "power_off all for 100ms", READ);
 planted!(applied_twice, "pause leader for 600ms", " times");
-// The wait arms the trigger again only after its fault. Otherwise it would cut off the successor, whose write shows the bug.
+// The wait arms the trigger again only after its fault. Otherwise it would cut off the successor,
+// whose write shows the bug.
 planted!(
     endless_lease,
     "isolate it for 6s when \"leading in term\"\nisolate leader for 3s\nwait 1ms",

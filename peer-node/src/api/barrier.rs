@@ -1,4 +1,5 @@
-//! The future that waits at a barrier. The scope that the nodes belong to, such as a test, determines the participants.
+//! The future that waits at a barrier. The scope that the nodes belong to, such as a test,
+//! determines the participants.
 
 use std::fmt;
 use std::future::Future;
@@ -16,8 +17,8 @@ use tokio::sync::oneshot;
 
 use crate::diag::error::{Break, Error, ErrorKind};
 
-/// The maximum length of a barrier name, in bytes. A name of this length fits in one protocol frame, whatever the frame
-/// size limit is.
+/// The maximum length of a barrier name, in bytes. A name of this length fits in one protocol
+/// frame, whatever the frame size limit is.
 const LONGEST_NAME: usize = 256;
 
 /// Which participants must arrive.
@@ -34,7 +35,8 @@ pub enum Members {
 /// A participant, as the scope identifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// The process that owns the scope. It calls [`BarrierGate::arrive`] directly, not through a control connection.
+    /// The process that owns the scope. It calls [`BarrierGate::arrive`] directly, not through a
+    /// control connection.
     Origin,
     /// The node that has this peer name.
     Node(Arc<str>),
@@ -57,7 +59,8 @@ pub struct Broken {
     pub why: Break,
     pub text: String,
     pub hint: Option<String>,
-    /// The name of the node that went down, if that broke the barrier. `output` holds its last output.
+    /// The name of the node that went down, if that broke the barrier. `output` holds its last
+    /// output.
     pub node: Option<String>,
     pub output: String,
 }
@@ -118,27 +121,29 @@ pub trait BarrierGate: Send + Sync {
     fn withdraw(&self, who: &Who, id: u64);
 }
 
-/// A `'static` future that waits at a barrier. The caller arrives at the barrier when the future is first polled.
+/// A `'static` future that waits at a barrier. The caller arrives at the barrier when the future is
+/// first polled.
 ///
-/// [`peer::barrier`](crate::barrier) and `Peer::barrier` create this future. It waits up to 30 s, unless
-/// [`timeout`](Self::timeout) sets another limit. Dropping the future withdraws the arrival.
+/// [`peer::barrier`](crate::barrier) and `Peer::barrier` create this future. It waits up to 30 s,
+/// unless [`timeout`](Self::timeout) sets another limit. Dropping the future withdraws the arrival.
 ///
-/// The wait ends when all participants have arrived. The barrier can then be used again. Participants are the origin
-/// and all nodes of the scope that are running or booting. So the barrier also waits for a node that starts while
-/// others wait. [`parties`](Self::parties) and [`among_nodes`](Self::among_nodes) change who takes part. All
-/// participants must use the same setting, and each counts once.
+/// The wait ends when all participants have arrived. The barrier can then be used again.
+/// Participants are the origin and all nodes of the scope that are running or booting. So the
+/// barrier also waits for a node that starts while others wait. [`parties`](Self::parties) and
+/// [`among_nodes`](Self::among_nodes) change who takes part. All participants must use the same
+/// setting, and each counts once.
 ///
 /// # Errors
-/// `is_barrier` is true for every error. All waiting participants get the same error at once, and the barrier name can
-/// then be used again. The wait fails if:
+/// `is_barrier` is true for every error. All waiting participants get the same error at once, and
+/// the barrier name can then be used again. The wait fails if:
 /// - a participant goes down (`down_reason`), even by `Peer::stop` or `Peer::restart`;
-/// - one participant times out (`is_timeout`). The error lists who has arrived, who is missing, and what the missing
-///   participants are doing;
+/// - one participant times out (`is_timeout`). The error lists who has arrived, who is missing, and
+///   what the missing participants are doing;
 /// - the participants disagree on who takes part. The error shows the setting of each;
 /// - the scope ends (`is_noconnection`).
 ///
-/// An arrival fails without affecting the others if the caller already waits at this barrier, if there is no other
-/// participant, or if the caller is not a participant.
+/// An arrival fails without affecting the others if the caller already waits at this barrier, if
+/// there is no other participant, or if the caller is not a participant.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -192,15 +197,16 @@ impl Barrier {
         }
     }
 
-    /// Sets the time limit, measured from the arrival. It can be [`UNLIMITED`](crate::UNLIMITED). As soon as one
-    /// participant times out, the wait fails for all participants.
+    /// Sets the time limit, measured from the arrival. It can be [`UNLIMITED`](crate::UNLIMITED).
+    /// As soon as one participant times out, the wait fails for all participants.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Makes the barrier open after `parties` arrivals. The arrivals may come from a subset of the nodes, or from
-    /// several tasks in one node. A node that goes down breaks the barrier only if it had already arrived.
+    /// Makes the barrier open after `parties` arrivals. The arrivals may come from a subset of the
+    /// nodes, or from several tasks in one node. A node that goes down breaks the barrier only if
+    /// it had already arrived.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -228,15 +234,15 @@ impl Barrier {
         self
     }
 
-    /// Makes the barrier open when all nodes have arrived, without waiting for the origin. This is the default in a
-    /// group, where several tests may share the nodes.
+    /// Makes the barrier open when all nodes have arrived, without waiting for the origin. This is
+    /// the default in a group, where several tests may share the nodes.
     pub fn among_nodes(mut self) -> Self {
         self.members = Members::Nodes;
         self
     }
 
-    /// Arrives at the barrier, and blocks the calling thread until the wait ends. Use this method in functions that are
-    /// not `async`. In a test, it would block the test's runtime.
+    /// Arrives at the barrier, and blocks the calling thread until the wait ends. Use this method
+    /// in functions that are not `async`. In a test, it would block the test's runtime.
     ///
     /// # Errors
     /// The same as when the barrier is awaited.

@@ -4,18 +4,19 @@ use std::future::IntoFuture;
 
 use peer_base::util::threads;
 
-/// Blocks the calling thread until `future` completes, and returns its output. It is the synchronous form of `.await`
-/// for every future of this crate.
+/// Blocks the calling thread until `future` completes, and returns its output. It is the
+/// synchronous form of `.await` for every future of this crate.
 ///
-/// This function needs no runtime and starts none, so it works on every thread: in a synchronous test, in `Drop`, in
-/// the initializer of a static, and inside a tokio runtime. Inside a runtime, it also blocks the other tasks of the
-/// calling thread.
+/// This function needs no runtime and starts none, so it works on every thread: in a synchronous
+/// test, in `Drop`, in the initializer of a static, and inside a tokio runtime. Inside a runtime,
+/// it also blocks the other tasks of the calling thread.
 ///
-/// The `Drop` of a `thread_local!` is a special case, because tokio's own thread-locals may already be destroyed. Only
-/// the futures of `kill` and `stop` are guaranteed to work there.
+/// The `Drop` of a `thread_local!` is a special case, because tokio's own thread-locals may already
+/// be destroyed. Only the futures of `kill` and `stop` are guaranteed to work there.
 ///
-/// This function is not meant for the futures of other crates. Futures that need tokio's timers or sockets panic
-/// without a runtime, and can hang if this call blocks the only thread of their runtime.
+/// This function is not meant for the futures of other crates. Futures that need tokio's timers or
+/// sockets panic without a runtime, and can hang if this call blocks the only thread of their
+/// runtime.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -34,7 +35,7 @@ use peer_base::util::threads;
 /// # Ok(()) }
 /// ```
 pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
-    // Disable tokio's cooperative budget. Only the scheduler can wake a task that has used up its budget, and this
-    // function blocks the scheduler's thread.
+    // Disable tokio's cooperative budget. Only the scheduler can wake a task that has used up its
+    // budget, and this function blocks the scheduler's thread.
     threads::block_on(tokio::task::unconstrained(future.into_future()))
 }

@@ -1,7 +1,7 @@
 //! The encodings of payloads. The header of a message tells which one its payload has.
 //!
-//! Users' values have the encoding of the module [`value`], unless an older release or an Erlang node must read them.
-//! This library's own messages use postcard.
+//! Users' values have the encoding of the module [`value`], unless an older release or an Erlang
+//! node must read them. This library's own messages use postcard.
 
 use peer_base::os;
 use postcard::ser_flavors::Flavor;
@@ -43,8 +43,8 @@ pub enum CodecError {
 }
 
 impl Encoding {
-    /// The encoding of a message for a process of the build `reader`, which a process of the build `relay` passes on.
-    /// An older release cannot even pass on an encoding that it does not know.
+    /// The encoding of a message for a process of the build `reader`, which a process of the build
+    /// `relay` passes on. An older release cannot even pass on an encoding that it does not know.
     pub fn of_message(reader: u128, relay: u128) -> Self {
         if !os::reads_values(reader) || !os::reads_values(relay) {
             Self::MessagePack
@@ -81,8 +81,8 @@ impl Encoding {
     }
 }
 
-// Callers that know the encoding use the functions below directly. The compiler then generates code for their types in
-// that encoding only.
+// Callers that know the encoding use the functions below directly. The compiler then generates code
+// for their types in that encoding only.
 
 pub fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), CodecError> {
     let before = out.len();
@@ -91,7 +91,8 @@ pub fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Resul
         .map_err(CodecError::from)
 }
 
-/// Encodes a value with postcard. The value must have one of this crate's own types, whose encoding cannot fail.
+/// Encodes a value with postcard. The value must have one of this crate's own types, whose encoding
+/// cannot fail.
 pub fn encoded<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     let mut out = Vec::new();
     // Encoding our own types into memory cannot fail.
@@ -125,8 +126,8 @@ pub fn from_term<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     Ok(term::decode(bytes)?)
 }
 
-/// Whether `T` is a `Result`, and `bytes` encode its `Err` variant as a [`value`] or in MessagePack. The leading bytes are
-/// checked first, because that check rules out most values.
+/// Whether `T` is a `Result`, and `bytes` encode its `Err` variant as a [`value`] or in
+/// MessagePack. The leading bytes are checked first, because that check rules out most values.
 pub fn is_err<T>(bytes: &[u8]) -> bool {
     (value::is_err(bytes) || bytes.starts_with(b"\x81\xa3Err"))
         && std::any::type_name::<T>().starts_with("core::result::Result<")
@@ -140,7 +141,8 @@ fn whole<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
     }
 }
 
-/// Makes postcard append to a borrowed buffer. Postcard's own flavors own the buffer, and drop it on an error.
+/// Makes postcard append to a borrowed buffer. Postcard's own flavors own the buffer, and drop it
+/// on an error.
 struct Appending<'a>(&'a mut Vec<u8>);
 
 impl Flavor for Appending<'_> {

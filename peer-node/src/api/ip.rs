@@ -4,9 +4,11 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use peer_base::util::setting;
 
-/// The environment variable that holds the IP address of a process. The origin sets it for peers on other hosts.
+/// The environment variable that holds the IP address of a process. The origin sets it for peers on
+/// other hosts.
 ///
-/// Unlike a field of the boot specification, a variable also reaches programs, and servers built from older releases.
+/// Unlike a field of the boot specification, a variable also reaches programs, and servers built
+/// from older releases.
 pub const VARIABLE: &str = "PEER_IP";
 
 pub const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -21,7 +23,8 @@ pub fn of_variable() -> Result<Option<IpAddr>, setting::InvalidVariable> {
     setting::variable(VARIABLE, parse)
 }
 
-/// The address in `PEER_IP`, if it is set and valid. An invalid value is reported when a peer starts.
+/// The address in `PEER_IP`, if it is set and valid. An invalid value is reported when a peer
+/// starts.
 pub(crate) fn chosen() -> Option<IpAddr> {
     of_variable().ok()?
 }

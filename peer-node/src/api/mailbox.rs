@@ -1,6 +1,7 @@
 //! Mailboxes: named receivers of typed messages, and the addresses they can be reached by.
 //!
-//! A message waits until its mailbox is opened, because tests often send before the receiver has opened the mailbox.
+//! A message waits until its mailbox is opened, because tests often send before the receiver has
+//! opened the mailbox.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
@@ -30,8 +31,8 @@ pub(crate) use address::ROOT;
 pub use address::Target;
 pub use address::{Address, Destination, Recipient};
 
-/// The maximum number of messages queued in one mailbox. In a full mailbox, each new message replaces the oldest one,
-/// which is a warning.
+/// The maximum number of messages queued in one mailbox. In a full mailbox, each new message
+/// replaces the oldest one, which is a warning.
 const ROOM: usize = 65_536;
 /// The maximum total payload size of the messages queued in one mailbox, in bytes.
 const BYTES: usize = 256 << 20;
@@ -119,8 +120,8 @@ impl DeliveryProblem {
     }
 }
 
-/// Maps the name of a sent type to the name of the type that the receiver gets. References, strings and slices arrive
-/// as owned types.
+/// Maps the name of a sent type to the name of the type that the receiver gets. References, strings
+/// and slices arrive as owned types.
 fn owned_name(name: &str) -> String {
     let name = name.trim_start_matches('&');
     match name
@@ -151,7 +152,8 @@ pub struct Mailboxes {
 #[derive(Debug, Default)]
 struct QueueTable {
     queues: HashMap<String, Arc<Queue>>,
-    /// The reason why all mailboxes were closed, if they were. Mailboxes that are opened later are closed, too.
+    /// The reason why all mailboxes were closed, if they were. Mailboxes that are opened later are
+    /// closed, too.
     closed: Option<String>,
 }
 
@@ -172,8 +174,8 @@ struct WaitingMessages {
 }
 
 impl Queue {
-    /// Waits for the next message. Returns `Err` with the reason if the mailbox is closed and empty, and `None` after
-    /// `timeout`.
+    /// Waits for the next message. Returns `Err` with the reason if the mailbox is closed and
+    /// empty, and `None` after `timeout`.
     async fn next(&self, timeout: Duration) -> Option<Result<Message, String>> {
         io_thread::within(Deadline::of_user(timeout), async {
             loop {
@@ -236,12 +238,13 @@ impl Mailboxes {
         }
     }
 
-    /// Puts `message` into its mailbox. Returns `Err` with a note for the console if a message was dropped, or if the
-    /// mailbox is not open yet.
+    /// Puts `message` into its mailbox. Returns `Err` with a note for the console if a message was
+    /// dropped, or if the mailbox is not open yet.
     pub(crate) fn put(&self, message: Message) -> Result<(), DeliveryProblem> {
         let name = message.to.name().to_owned();
-        // The nodes that run the same test body (the ranks) may send to each other before all of them have opened their
-        // mailboxes. So an early message to a mailbox of the root scope causes no console note.
+        // The nodes that run the same test body (the ranks) may send to each other before all of
+        // them have opened their mailboxes. So an early message to a mailbox of the root scope
+        // causes no console note.
         let may_be_early = matches!(message.to, Target::Address { table: ROOT, .. });
         let queue = self.queue(&name);
         let mut waiting = queue.waiting.lock();
@@ -291,11 +294,11 @@ impl Mailboxes {
 
 /// A named receiver of messages of type `T`.
 ///
-/// All `Mailbox` values with the same name in the same scope receive from the same queue. A message stays in the queue
-/// until it is received, even if it arrives before the mailbox is opened.
+/// All `Mailbox` values with the same name in the same scope receive from the same queue. A message
+/// stays in the queue until it is received, even if it arrives before the mailbox is opened.
 ///
-/// A queue holds at most 65,536 messages and 256 MiB. In a full queue, each new message replaces the oldest one, and
-/// the test gets a warning of the kind `lost`.
+/// A queue holds at most 65,536 messages and 256 MiB. In a full queue, each new message replaces
+/// the oldest one, and the test gets a warning of the kind `lost`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -319,16 +322,16 @@ impl<T> Mailbox<T> {
         &self.address.name
     }
 
-    /// Returns the address of this mailbox. Pass the address to any node in a call or a message, and that node can send
-    /// to the mailbox.
+    /// Returns the address of this mailbox. Pass the address to any node in a call or a message,
+    /// and that node can send to the mailbox.
     pub fn address(&self) -> Address<T> {
         self.address.clone()
     }
 }
 
 impl<T: DeserializeOwned> Mailbox<T> {
-    /// Waits for the next message, at most 5 s. A call has the same limit, so give the call of a remote function that
-    /// waits for messages a longer one.
+    /// Waits for the next message, at most 5 s. A call has the same limit, so give the call of a
+    /// remote function that waits for messages a longer one.
     ///
     /// # Errors
     /// - `is_timeout`: no message arrived in time.

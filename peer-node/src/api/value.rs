@@ -1,17 +1,21 @@
-//! The encoding of users' values: arguments, results, messages, and the values of shared functions and hooks.
+//! The encoding of users' values: arguments, results, messages, and the values of shared functions
+//! and hooks.
 //!
 //! # Why it is our own
-//! Attributes such as `flatten`, `tag` and `skip_serializing_if` need a format that describes itself, which postcard
-//! does not. The binary formats that do (rmp-serde, ciborium, minicbor-serde, pot and serde-brief) turn `Some(None)`
-//! into `None`. RON keeps it, but refuses a field name that has a space, and writes each byte of a `Vec<u8>` as text.
+//! Attributes such as `flatten`, `tag` and `skip_serializing_if` need a format that describes
+//! itself, which postcard does not. The binary formats that do (rmp-serde, ciborium,
+//! minicbor-serde, pot and serde-brief) turn `Some(None)` into `None`. RON keeps it, but refuses a
+//! field name that has a space, and writes each byte of a `Vec<u8>` as text.
 //!
 //! # Writing and reading
-//! The `writer` records what `Serialize` tells it, as the tokens of the module `token`. It calls itself
-//! human-readable, because serde expects the text form of a `SocketAddr` inside flattened and tagged types.
+//! The `writer` records what `Serialize` tells it, as the tokens of the module `token`. It calls
+//! itself human-readable, because serde expects the text form of a `SocketAddr` inside flattened
+//! and tagged types.
 //!
-//! A `Deserialize` often accepts only what its author's format provides. One expects the keys of a map as strings, as in
-//! JSON, and another expects a struct as a sequence, as in postcard. So the `reader` can present the same bytes in
-//! several ways, and the functions of this module choose among them. Nearly all values need only the first one.
+//! A `Deserialize` often accepts only what its author's format provides. One expects the keys of a
+//! map as strings, as in JSON, and another expects a struct as a sequence, as in postcard. So the
+//! `reader` can present the same bytes in several ways, and the functions of this module choose
+//! among them. Nearly all values need only the first one.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -52,7 +56,8 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, ValueError> {
     Ok(out)
 }
 
-/// Decodes a value. In case of doubt, it takes the presentation whose result encodes to those bytes again, in any order.
+/// Decodes a value. In case of doubt, it takes the presentation whose result encodes to those bytes
+/// again, in any order.
 pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
     let mut fallback = match read(bytes, Presentation::Usual) {
         Ok(first) if first.doubts == Doubts::NONE || encodes_to(&first.value, bytes) => {
@@ -68,7 +73,8 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueE
         if encodes_to(&other.value, bytes) {
             return Ok(other.value);
         }
-        // A type may change its value on purpose, as with `skip_deserializing`. Then no result encodes to the same bytes.
+        // A type may change its value on purpose, as with `skip_deserializing`. Then no result
+        // encodes to the same bytes.
         if matches!(presentation, Presentation::Json | Presentation::Exact) && fallback.is_err() {
             fallback = Ok(other.value);
         }
@@ -76,7 +82,8 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueE
     fallback
 }
 
-/// Decodes a type without `Serialize`, from a value that may have been written as another type with the same names.
+/// Decodes a type without `Serialize`, from a value that may have been written as another type with
+/// the same names.
 pub fn decode_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
     read_by_name(bytes).map(|decoded| decoded.value)
 }
@@ -127,7 +134,8 @@ fn read<T: DeserializeOwned>(
     }
 }
 
-/// Whether `value` encodes to `bytes`. The order of the bytes may differ, because that of a `HashMap` does.
+/// Whether `value` encodes to `bytes`. The order of the bytes may differ, because that of a
+/// `HashMap` does.
 fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
     encode(value).is_ok_and(|again| {
         again == bytes || again.len() == bytes.len() && counts(&again) == counts(bytes)

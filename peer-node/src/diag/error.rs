@@ -1,4 +1,5 @@
-//! The error type of all operations. Its text is meant for people. Code should inspect an error through its methods.
+//! The error type of all operations. Its text is meant for people. Code should inspect an error
+//! through its methods.
 
 use std::fmt;
 use std::panic::RefUnwindSafe;
@@ -19,9 +20,10 @@ pub use exception::{Class, Exception};
 
 /// The error of every operation of this crate.
 ///
-/// The error text names the operation and the node. It says what happened and, if known, what to do about it. The text
-/// ends with the node's last output, with colours removed and other control characters escaped. The methods distinguish
-/// OTP's `timeout`, `undef`, `badarg`, `noconnection`, `noproc` and `boot_failed`.
+/// The error text names the operation and the node. It says what happened and, if known, what to do
+/// about it. The text ends with the node's last output, with colours removed and other control
+/// characters escaped. The methods distinguish OTP's `timeout`, `undef`, `badarg`, `noconnection`,
+/// `noproc` and `boot_failed`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -88,10 +90,11 @@ pub enum ErrorKind {
     NameInUse,
     /// The requested release of OTP is not installed.
     NotAvailable,
-    /// The node is not connected, because it is booting, stopping or down. If it is down, the field says why.
+    /// The node is not connected, because it is booting, stopping or down. If it is down, the field
+    /// says why.
     NoConnection(Option<Reason>),
-    /// The origin's task that controls the peer (OTP's control process) has ended, so the peer cannot be stopped or
-    /// called.
+    /// The origin's task that controls the peer (OTP's control process) has ended, so the peer
+    /// cannot be stopped or called.
     NoProcess(Option<Reason>),
     BootFailed {
         /// Why the process went down, if it was spawned at all.
@@ -112,7 +115,8 @@ pub enum ErrorKind {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Break {
-    /// The participants disagree on who takes part in the barrier, or the caller is not a participant.
+    /// The participants disagree on who takes part in the barrier, or the caller is not a
+    /// participant.
     Refused,
     Down(Reason),
     TimedOut,
@@ -120,7 +124,8 @@ pub enum Break {
 }
 
 impl Error {
-    /// Creates the error of an `operation`, such as "call to `suite::sum`". `what` says what happened.
+    /// Creates the error of an `operation`, such as "call to `suite::sum`". `what` says what
+    /// happened.
     #[doc(hidden)]
     pub fn new(kind: ErrorKind, operation: impl Into<Operation>, what: impl Into<String>) -> Self {
         let (operation, what) = (operation.into(), what.into());
@@ -163,8 +168,8 @@ impl Error {
         self
     }
 
-    /// Removes the advice to set a longer time limit. A failure report does this if it knows why the node does not
-    /// answer.
+    /// Removes the advice to set a longer time limit. A failure report does this if it knows why
+    /// the node does not answer.
     #[doc(hidden)]
     pub fn without_timeout_hint(mut self) -> Self {
         self.0.timeout_hint = None;
@@ -189,7 +194,8 @@ impl Error {
         self
     }
 
-    /// Whether a boot failed because of a resource shortage or a time-out. In that case, a retry may succeed.
+    /// Whether a boot failed because of a resource shortage or a time-out. In that case, a retry
+    /// may succeed.
     #[doc(hidden)]
     pub fn is_infrastructure(&self) -> bool {
         matches!(
@@ -201,7 +207,8 @@ impl Error {
         )
     }
 
-    /// Removes the node's last output from the error. A failure report does this if it shows that output elsewhere.
+    /// Removes the node's last output from the error. A failure report does this if it shows that
+    /// output elsewhere.
     #[doc(hidden)]
     pub fn without_output(mut self) -> Self {
         self.0.output = None;
@@ -226,7 +233,8 @@ impl Error {
         &self.0.kind
     }
 
-    /// Says what has happened, without the operation, the node, the hints and the backtrace. It tells no watcher.
+    /// Says what has happened, without the operation, the node, the hints and the backtrace. It
+    /// tells no watcher.
     #[doc(hidden)]
     pub fn unwatched_text(&self) -> String {
         match &self.0.kind {
@@ -261,7 +269,8 @@ impl Error {
 }
 
 impl Error {
-    /// Whether the operation took too long: a call, a boot, a wait for a message or at a barrier. OTP's `timeout`.
+    /// Whether the operation took too long: a call, a boot, a wait for a message or at a barrier.
+    /// OTP's `timeout`.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -283,8 +292,8 @@ impl Error {
         }
     }
 
-    /// Whether the remote function panicked; [`panic`](Self::panic) has the details. In OTP, `call/4,5` raises the
-    /// exception.
+    /// Whether the remote function panicked; [`panic`](Self::panic) has the details. In OTP,
+    /// `call/4,5` raises the exception.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -311,8 +320,9 @@ impl Error {
         }
     }
 
-    /// Whether the remote function returned the `Err` of a [`peer::Result`](crate::Result). The text of this error then
-    /// shows the returned error, its causes, and the source location of the `?` in the function.
+    /// Whether the remote function returned the `Err` of a [`peer::Result`](crate::Result). The
+    /// text of this error then shows the returned error, its causes, and the source location of the
+    /// `?` in the function.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -329,7 +339,8 @@ impl Error {
         self.read().kind == ErrorKind::Returned
     }
 
-    /// Returns the exception that a function on an Erlang node raised, or `None` for any other error.
+    /// Returns the exception that a function on an Erlang node raised, or `None` for any other
+    /// error.
     ///
     /// Needs the feature `erlang`.
     #[cfg(feature = "erlang")]
@@ -356,8 +367,8 @@ impl Error {
         self.read().kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
     }
 
-    /// Whether a start option was invalid; the text names the option and the value. Also true if an operation needs an
-    /// option that the peer was started without.
+    /// Whether a start option was invalid; the text names the option and the value. Also true if an
+    /// operation needs an option that the peer was started without.
     pub fn is_bad_option(&self) -> bool {
         self.read().kind == ErrorKind::BadOption
     }
@@ -367,14 +378,16 @@ impl Error {
         self.read().kind == ErrorKind::NameInUse
     }
 
-    /// Whether the OTP release that `StartOptions::release` requests is not installed. Common Test's `not_available`.
+    /// Whether the OTP release that `StartOptions::release` requests is not installed. Common
+    /// Test's `not_available`.
     #[doc(alias = "not_available")]
     pub fn is_not_available(&self) -> bool {
         matches!(self.read().kind, ErrorKind::NotAvailable)
     }
 
-    /// Whether the node was not connected, because it was booting, stopping or down. OTP's `noconnection`. Also true if
-    /// a wait at a mailbox or a barrier failed because the scope ended.
+    /// Whether the node was not connected, because it was booting, stopping or down. OTP's
+    /// `noconnection`. Also true if a wait at a mailbox or a barrier failed because the scope
+    /// ended.
     #[doc(alias = "noconnection")]
     pub fn is_noconnection(&self) -> bool {
         matches!(
@@ -383,8 +396,8 @@ impl Error {
         )
     }
 
-    /// Whether the peer had already been stopped, or had ended. [`is_noconnection`](Self::is_noconnection) is then
-    /// true, too. OTP's `noproc`.
+    /// Whether the peer had already been stopped, or had ended.
+    /// [`is_noconnection`](Self::is_noconnection) is then true, too. OTP's `noproc`.
     #[doc(alias = "noproc")]
     pub fn is_noproc(&self) -> bool {
         matches!(self.read().kind, ErrorKind::NoProcess(_))
@@ -421,14 +434,15 @@ impl Error {
         self.read().kind == ErrorKind::NoScope
     }
 
-    /// Whether a barrier failed: a participant went down ([`down_reason`](Self::down_reason)), the wait timed out
-    /// ([`is_timeout`](Self::is_timeout)), the scope ended, or the participants disagreed.
+    /// Whether a barrier failed: a participant went down ([`down_reason`](Self::down_reason)), the
+    /// wait timed out ([`is_timeout`](Self::is_timeout)), the scope ended, or the participants
+    /// disagreed.
     pub fn is_barrier(&self) -> bool {
         matches!(self.read().kind, ErrorKind::Barrier(_))
     }
 
-    /// If the operation failed because the node is down, returns why the node went down. For `peer::run`, that is how
-    /// the tool ended.
+    /// If the operation failed because the node is down, returns why the node went down. For
+    /// `peer::run`, that is how the tool ended.
     ///
     /// See [`is_boot_failed`](Self::is_boot_failed) for an example.
     pub fn down_reason(&self) -> Option<&Reason> {
@@ -441,7 +455,8 @@ impl Error {
         }
     }
 
-    /// Returns the full name, `name@host`, of the node that this error is about, if there is such a node.
+    /// Returns the full name, `name@host`, of the node that this error is about, if there is such a
+    /// node.
     pub fn node(&self) -> Option<&str> {
         self.read().node.as_deref()
     }
@@ -499,7 +514,8 @@ impl fmt::Display for Error {
     }
 }
 
-// Prints the same text as `Display`, because `unwrap` and the test harness print errors with `Debug`.
+// Prints the same text as `Display`, because `unwrap` and the test harness print errors with
+// `Debug`.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

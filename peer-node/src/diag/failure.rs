@@ -9,19 +9,20 @@ use std::time::SystemTime;
 
 use peer_base::os::true_time;
 
-/// The failure of a test. The `?` operator converts any error to a `Failure`, which records the source location of that
-/// `?`.
+/// The failure of a test. The `?` operator converts any error to a `Failure`, which records the
+/// source location of that `?`.
 ///
-/// A report shows the first `?` in a function that returns `peer::Result`. If a helper returns another type, the report
-/// shows which line of the test called it. If the test itself returns another `Result` type, the report shows only the
-/// line of the test.
+/// A report shows the first `?` in a function that returns `peer::Result`. If a helper returns
+/// another type, the report shows which line of the test called it. If the test itself returns
+/// another `Result` type, the report shows only the line of the test.
 ///
-/// `Failure` itself does not implement `std::error::Error`. This allows a conversion to `Failure` from every type that
-/// implements that trait.
+/// `Failure` itself does not implement `std::error::Error`. This allows a conversion to `Failure`
+/// from every type that implements that trait.
 ///
-/// In a test with nodes, the conversion blocks briefly while the test records the state of its nodes. That happens even
-/// if the code handles the error afterwards, so that a report can tell causes from consequences. So a helper that often
-/// fails, for example in a retry loop, should return another type, such as `io::Result` or `Result<T, peer::Error>`.
+/// In a test with nodes, the conversion blocks briefly while the test records the state of its
+/// nodes. That happens even if the code handles the error afterwards, so that a report can tell
+/// causes from consequences. So a helper that often fails, for example in a retry loop, should
+/// return another type, such as `io::Result` or `Result<T, peer::Error>`.
 ///
 /// ```
 /// fn parse() -> peer::Result<u32> {
@@ -42,11 +43,12 @@ static MADE: AtomicBool = AtomicBool::new(false);
 
 static OBSERVER: OnceLock<fn()> = OnceLock::new();
 
-/// A callback that receives each failure that is formatted with `Debug`. libtest formats the error that a test returns
-/// in this way.
+/// A callback that receives each failure that is formatted with `Debug`. libtest formats the error
+/// that a test returns in this way.
 static READER: OnceLock<fn(&Failure) -> Option<String>> = OnceLock::new();
 
-/// Sets the callback that receives each failure that is formatted with `Debug`. Only the first call has an effect.
+/// Sets the callback that receives each failure that is formatted with `Debug`. Only the first call
+/// has an effect.
 ///
 /// The text that `reader` returns is printed after the failure.
 pub fn read_when_printed(reader: fn(&Failure) -> Option<String>) {
@@ -57,7 +59,8 @@ pub fn has_been_made() -> bool {
     MADE.load(Ordering::Relaxed)
 }
 
-/// The result of a test or a remote function. Operations of this crate return [`Error`](crate::Error) instead.
+/// The result of a test or a remote function. Operations of this crate return
+/// [`Error`](crate::Error) instead.
 ///
 /// ```
 /// fn checked() -> peer::Result { Ok(()) }
@@ -71,8 +74,8 @@ impl Failure {
         self.location
     }
 
-    /// Replaces the source location. Async functions use this to record their caller, because `#[track_caller]` does
-    /// not work for them.
+    /// Replaces the source location. Async functions use this to record their caller, because
+    /// `#[track_caller]` does not work for them.
     #[doc(hidden)]
     pub fn located(self, location: &'static Location<'static>) -> Self {
         Self { location, ..self }
@@ -89,16 +92,16 @@ impl Failure {
     }
 }
 
-/// Calls the callback that `observe` has set. Runs on the thread that panics or returns an error with `?`, before that
-/// thread drops any values.
+/// Calls the callback that `observe` has set. Runs on the thread that panics or returns an error
+/// with `?`, before that thread drops any values.
 pub fn met() {
     if let Some(observer) = OBSERVER.get() {
         observer();
     }
 }
 
-/// Sets a callback that runs at every later panic, and whenever a `Failure` is created. Only the first call has an
-/// effect.
+/// Sets a callback that runs at every later panic, and whenever a `Failure` is created. Only the
+/// first call has an effect.
 pub fn observe(observer: fn()) {
     let _ = OBSERVER.set(observer);
 }

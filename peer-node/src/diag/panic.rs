@@ -1,8 +1,8 @@
 //! The panics of this process: message, location and backtrace.
 //!
-//! The panic hook records a panic on the thread that panics. However, the panic may be caught on another thread,
-//! because an async task can move between threads during a remote call. So the whole process shares the records, and
-//! looks them up by panic message.
+//! The panic hook records a panic on the thread that panics. However, the panic may be caught on
+//! another thread, because an async task can move between threads during a remote call. So the
+//! whole process shares the records, and looks them up by panic message.
 
 mod frames;
 mod hook;

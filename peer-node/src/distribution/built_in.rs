@@ -1,4 +1,5 @@
-//! The services that every node provides: `rpc`, `net_adm:ping/1`, and node functions such as `erlang:nodes/0`.
+//! The services that every node provides: `rpc`, `net_adm:ping/1`, and node functions such as
+//! `erlang:nodes/0`.
 
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -15,7 +16,8 @@ use super::table::{Event, Sent};
 use crate::term::reader::{Problem, Reader};
 use crate::term::{Atom, Term};
 
-/// Serves the built-in node functions, such as `erlang:nodes/0`, and passes all other calls to `others`.
+/// Serves the built-in node functions, such as `erlang:nodes/0`, and passes all other calls to
+/// `others`.
 pub(super) struct BuiltIn {
     pub(super) cluster: Weak<Cluster>,
     pub(super) others: Arc<dyn Functions>,
@@ -26,8 +28,8 @@ impl Functions for BuiltIn {
         let Some(cluster) = self.cluster.upgrade() else {
             return;
         };
-        // Do not decode the arguments of calls to other modules. The arguments may be large, and this code may run on
-        // the I/O thread.
+        // Do not decode the arguments of calls to other modules. The arguments may be large, and
+        // this code may run on the I/O thread.
         if !["erlang", "net_adm", "net_kernel"].contains(&call.module.as_str()) {
             return self.others.run(call, done);
         }
@@ -48,8 +50,8 @@ impl Functions for BuiltIn {
     }
 }
 
-/// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result. Returns `None` if the call
-/// is not to such a function.
+/// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result. Returns
+/// `None` if the call is not to such a function.
 pub(super) fn about_nodes(
     cluster: &Arc<Cluster>,
     module: &str,
@@ -118,7 +120,8 @@ pub fn nodes(kinds: &Term, own: &Atom, connected: Vec<Atom>) -> Option<Term> {
     ))
 }
 
-/// Starts two servers: `rex`, which answers `rpc`, and `net_kernel`, which answers `net_adm:ping/1`.
+/// Starts two servers: `rex`, which answers `rpc`, and `net_kernel`, which answers
+/// `net_adm:ping/1`.
 pub(super) fn serve(cluster: &Arc<Cluster>) {
     let (inbox, mut events) = unbounded_channel();
     for name in ["rex", "net_kernel"] {

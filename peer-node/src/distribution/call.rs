@@ -20,12 +20,13 @@ use super::table::Event;
 use crate::diag::error::{Error, ErrorKind, Exception};
 use crate::term::{self, Atom, Pid, Term};
 
-/// A call to a function on another node, created by [`Node::call`](super::Node::call). Await it to get the result.
+/// A call to a function on another node, created by [`Node::call`](super::Node::call). Await it to
+/// get the result.
 ///
 /// Needs the feature `erlang`.
 ///
-/// The call times out after 5 s, unless [`timeout`](Self::timeout) sets another limit. After a timeout, the function
-/// keeps running on the other node.
+/// The call times out after 5 s, unless [`timeout`](Self::timeout) sets another limit. After a
+/// timeout, the function keeps running on the other node.
 ///
 /// ```no_run
 /// use peer::erlang::{self, Charlist};
@@ -68,8 +69,8 @@ impl<T> RemoteCall<T> {
         }
     }
 
-    /// Sets the time limit of the call, which includes the time to connect to the node. The limit can be
-    /// [`UNLIMITED`](crate::UNLIMITED).
+    /// Sets the time limit of the call, which includes the time to connect to the node. The limit
+    /// can be [`UNLIMITED`](crate::UNLIMITED).
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -155,8 +156,8 @@ fn shown(term: &[u8]) -> String {
     Term::decode(term).map_or_else(|problem| problem.to_string(), |term| term.to_string())
 }
 
-/// Calls a function on `node` with an encoded argument list, like OTP's `erpc:call/5`. The function's output goes to
-/// the group leader `leader`.
+/// Calls a function on `node` with an encoded argument list, like OTP's `erpc:call/5`. The
+/// function's output goes to the group leader `leader`.
 pub(crate) async fn run(
     cluster: Arc<Cluster>,
     leader: Option<Pid>,
@@ -194,7 +195,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Encodes `arguments` as an Erlang list. Also checks that the module and function names in `function` fit in an atom.
+/// Encodes `arguments` as an Erlang list. Also checks that the module and function names in
+/// `function` fit in an atom.
 pub(super) fn arguments<T: Serialize + ?Sized>(
     function: [&str; 2],
     arguments: &T,

@@ -1,4 +1,5 @@
-//! This process as a node in a cluster. It routes signals between Erlang processes, both local and remote.
+//! This process as a node in a cluster. It routes signals between Erlang processes, both local and
+//! remote.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -25,8 +26,8 @@ use super::{epmd, socket};
 use crate::diag::error::{Error, ErrorKind};
 use crate::term::{Atom, Pid, Reference};
 
-/// The time limit for connecting to a node. It runs from the first attempt until both sides have proved that they know
-/// the cookie. OTP has the same limit.
+/// The time limit for connecting to a node. It runs from the first attempt until both sides have
+/// proved that they know the cookie. OTP has the same limit.
 const HANDSHAKE: Duration = Duration::from_secs(7);
 /// How long a sender waits for space in the send queue of a node that reads slowly.
 const QUEUE_SPACE: Duration = Duration::from_secs(30);
@@ -37,7 +38,8 @@ pub(super) struct Cluster {
     pub(super) ticktime: Duration,
     /// The processes of this node.
     pub(super) table: Mutex<Table>,
-    /// The local `user` process, which prints the output of functions that this node calls on other nodes.
+    /// The local `user` process, which prints the output of functions that this node calls on other
+    /// nodes.
     pub(super) user: OnceLock<Pid>,
     /// The other nodes that are connected or connecting.
     peers: Mutex<Peers>,
@@ -45,8 +47,8 @@ pub(super) struct Cluster {
     monitors: Mutex<Vec<UnboundedSender<NodeChange>>>,
 }
 
-/// An event that says that another node has connected to this node, or has disconnected. [`NodeMonitor`] reports these
-/// events.
+/// An event that says that another node has connected to this node, or has disconnected.
+/// [`NodeMonitor`] reports these events.
 ///
 /// Needs the feature `erlang`.
 ///
@@ -80,19 +82,20 @@ pub enum NodeEvent {
     },
 }
 
-/// A [`NodeEvent`], and a flag that says whether the other node timed out. `NodeEvent` itself mentions a time-out only
-/// in its `reason` text.
+/// A [`NodeEvent`], and a flag that says whether the other node timed out. `NodeEvent` itself
+/// mentions a time-out only in its `reason` text.
 #[derive(Clone, Debug)]
 pub struct NodeChange {
     /// The event that [`NodeMonitor::next`] returns.
     pub event: NodeEvent,
-    /// Whether the node counts as down because it sent nothing, not even a keep-alive tick, for the whole ticktime.
+    /// Whether the node counts as down because it sent nothing, not even a keep-alive tick, for the
+    /// whole ticktime.
     pub was_silent: bool,
 }
 
 impl Cluster {
-    /// Creates the node. The closure `functions` receives a weak reference to the new node, and returns the functions
-    /// that the node serves.
+    /// Creates the node. The closure `functions` receives a weak reference to the new node, and
+    /// returns the functions that the node serves.
     pub(super) fn new(
         own: Identity,
         lookup: epmd::Lookup,
@@ -169,7 +172,8 @@ impl Cluster {
                 return self.serve(node, attempt, stream, capabilities).await;
             }
             Some(Err(error)) => error,
-            // The other node is connecting to this node at the same time, and its attempt has priority.
+            // The other node is connecting to this node at the same time, and its attempt has
+            // priority.
             Some(Ok(None)) => {
                 deadline.passed().await;
                 failed(
@@ -228,8 +232,8 @@ impl Cluster {
             }
         };
         if self.peers.lock().is_current(node, attempt) {
-            // An old connection to this node may still be recorded. The other node has already given it up, so close
-            // it.
+            // An old connection to this node may still be recorded. The other node has already
+            // given it up, so close it.
             self.disconnect(node, "the node has connected again");
         }
         {
@@ -257,8 +261,8 @@ impl Cluster {
         self.lose(node, Some(&connection), &reason);
     }
 
-    /// Checks that `node` is alive by monitoring a name that is not registered there. A live node answers such a
-    /// monitor request at once.
+    /// Checks that `node` is alive by monitoring a name that is not registered there. A live node
+    /// answers such a monitor request at once.
     fn probe(self: &Arc<Self>, node: &Atom) {
         let Some(from) = self.user.get().cloned() else {
             return;
@@ -284,8 +288,8 @@ impl Cluster {
         self.lose(node, None, &DisconnectReason::Other(reason.to_owned()))
     }
 
-    /// Closes the connection to `node`. If `only` holds a connection, does nothing unless that connection is still the
-    /// current one to `node`.
+    /// Closes the connection to `node`. If `only` holds a connection, does nothing unless that
+    /// connection is still the current one to `node`.
     fn lose(&self, node: &Atom, only: Option<&Arc<Connection>>, reason: &DisconnectReason) -> bool {
         let connection = {
             let mut peers = self.peers.lock();
@@ -302,8 +306,8 @@ impl Cluster {
             });
             connection
         };
-        // Close the connection before notifying the processes. Otherwise a signal that they send in response could be
-        // queued on this connection, and be lost.
+        // Close the connection before notifying the processes. Otherwise a signal that they send in
+        // response could be queued on this connection, and be lost.
         connection.close();
         self.table.lock().lose(node);
         true
@@ -313,15 +317,16 @@ impl Cluster {
         self.peers.lock().connection(node)
     }
 
-    /// Sends an event to all node monitors. The caller must hold the `peers` lock, so that each monitor sees every
-    /// change exactly once.
+    /// Sends an event to all node monitors. The caller must hold the `peers` lock, so that each
+    /// monitor sees every change exactly once.
     fn report(&self, change: &NodeChange) {
         self.monitors
             .lock()
             .retain(|monitor| monitor.send(change.clone()).is_ok());
     }
 
-    /// Delivers each message to its destination node, and also routes any replies that this node generates.
+    /// Delivers each message to its destination node, and also routes any replies that this node
+    /// generates.
     pub(super) fn route(self: &Arc<Self>, sent: Vec<Sent>) {
         let mut left = VecDeque::from(sent);
         while let Some(Sent {
@@ -335,8 +340,8 @@ impl Cluster {
                 continue;
             }
             let connection = self.connection(&node);
-            // Hold back the spawn reply (`Spawned`), and send it together with the next frame. The result of the
-            // spawned function often follows within microseconds.
+            // Hold back the spawn reply (`Spawned`), and send it together with the next frame. The
+            // result of the spawned function often follows within microseconds.
             let is_start = matches!(control, Control::Spawned { .. });
             let send = if is_start {
                 Connection::send_with_next
@@ -449,7 +454,8 @@ impl Cluster {
         self.table.lock().create(inbox)
     }
 
-    /// Asks a connected node to spawn a process. If `is_monitored` is set, `pid` monitors the new process.
+    /// Asks a connected node to spawn a process. If `is_monitored` is set, `pid` monitors the new
+    /// process.
     pub(super) fn spawn(
         self: &Arc<Self>,
         pid: &Pid,
@@ -520,8 +526,8 @@ impl Cluster {
             .map_err(failed)
     }
 
-    /// Creates a monitor for all nodes, or only for the node `only`. If `only` is not connected, the monitor reports it
-    /// as down at once.
+    /// Creates a monitor for all nodes, or only for the node `only`. If `only` is not connected,
+    /// the monitor reports it as down at once.
     pub(super) fn monitor(&self, only: Option<Atom>) -> NodeMonitor {
         let (monitor, events) = unbounded_channel();
         let peers = self.peers.lock();
@@ -579,8 +585,8 @@ impl NodeMonitor {
         Ok(self.next_change(timeout).await?.event)
     }
 
-    /// Like [`next`](Self::next), but also returns whether a node went down because it sent nothing for the whole
-    /// ticktime.
+    /// Like [`next`](Self::next), but also returns whether a node went down because it sent nothing
+    /// for the whole ticktime.
     #[doc(hidden)]
     pub async fn next_change(&mut self, timeout: Duration) -> Result<NodeChange, Error> {
         let deadline = Deadline::of_user(timeout);

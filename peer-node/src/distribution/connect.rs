@@ -52,7 +52,8 @@ pub async fn address(host: &str) -> io::Result<IpAddr> {
         .ok_or_else(|| io::Error::other("the host has no address"))
 }
 
-/// Looks up `node` in EPMD and connects to it. Returns `None` if the other node is connecting to this node instead.
+/// Looks up `node` in EPMD and connects to it. Returns `None` if the other node is connecting to
+/// this node instead.
 pub(super) async fn dial(
     own: &Identity,
     peers: &Mutex<Peers>,
@@ -204,8 +205,8 @@ pub(super) struct Accepted {
     pub(super) acknowledgement: Vec<u8>,
 }
 
-/// A guard for an incoming connection attempt. Dropping the guard marks the attempt as failed. After a successful
-/// handshake, the guard is passed to `mem::forget`.
+/// A guard for an incoming connection attempt. Dropping the guard marks the attempt as failed.
+/// After a successful handshake, the guard is passed to `mem::forget`.
 struct Admitted<'a> {
     peers: &'a Mutex<Peers>,
     node: &'a Atom,
@@ -220,7 +221,8 @@ impl Drop for Admitted<'_> {
     }
 }
 
-/// Runs the accepting side of the handshake. Returns `None` if the handshake does not lead to a connection.
+/// Runs the accepting side of the handshake. Returns `None` if the handshake does not lead to a
+/// connection.
 pub(super) async fn accept(
     own: &Identity,
     peers: &Mutex<Peers>,

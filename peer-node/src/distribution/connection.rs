@@ -1,5 +1,5 @@
-//! A connection to another node, after the handshake. It reads frames, queues outgoing frames, and sends ticks
-//! (keep-alive frames).
+//! A connection to another node, after the handshake. It reads frames, queues outgoing frames, and
+//! sends ticks (keep-alive frames).
 
 use std::convert::Infallible;
 use std::fmt;
@@ -19,18 +19,20 @@ use super::handshake::Capabilities;
 
 pub(crate) mod readers;
 
-/// An incoming tick is answered only if this node has sent nothing for this long. Otherwise two nodes would keep
-/// answering each other's ticks. Must be less than a quarter of `SHORTEST_TICKTIME`.
+/// An incoming tick is answered only if this node has sent nothing for this long. Otherwise two
+/// nodes would keep answering each other's ticks. Must be less than a quarter of
+/// `SHORTEST_TICKTIME`.
 const TICK_ANSWER: Duration = Duration::from_millis(500);
-/// How long a spawn reply is held back, so that it can be sent together with the result of the spawned function.
+/// How long a spawn reply is held back, so that it can be sent together with the result of the
+/// spawned function.
 const NEXT_FRAME: Duration = Duration::from_millis(1);
 
 /// Senders wait while the send queue holds more than this many bytes.
 const FULL: usize = 1 << 20;
 /// A tick: an empty frame that shows that the sender is alive.
 const TICK: [u8; 4] = [0; 4];
-/// The other node counts as lost after this many consecutive checks find that it has sent nothing. A check runs every
-/// quarter of the ticktime.
+/// The other node counts as lost after this many consecutive checks find that it has sent nothing.
+/// A check runs every quarter of the ticktime.
 const SILENT: u32 = 4;
 
 /// Why a connection ended.
@@ -57,8 +59,8 @@ impl fmt::Display for DisconnectReason {
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    /// The non-blocking socket. It is not registered with the I/O thread, because every incoming message would then
-    /// wake that thread.
+    /// The non-blocking socket. It is not registered with the I/O thread, because every incoming
+    /// message would then wake that thread.
     stream: Arc<TcpStream>,
     pub(super) capabilities: Capabilities,
     queue: Mutex<SendQueue>,
@@ -117,8 +119,8 @@ impl Connection {
         true
     }
 
-    /// Queues a frame to be sent together with the next frame, or after [`NEXT_FRAME`] if no other frame follows.
-    /// Returns false if the connection is closed.
+    /// Queues a frame to be sent together with the next frame, or after [`NEXT_FRAME`] if no other
+    /// frame follows. Returns false if the connection is closed.
     pub(super) fn send_with_next(&self, head: &[u8], payload: &[u8]) -> bool {
         let is_queued = self.queued(head, payload).is_some();
         self.waits.notify_one();
@@ -165,13 +167,15 @@ impl Connection {
         queue.is_closed = true;
         queue.bytes = Vec::new();
         queue.written = 0;
-        // The shutdown fails if the other side has already closed the connection, which is harmless.
+        // The shutdown fails if the other side has already closed the connection, which is
+        // harmless.
         let _ = self.stream.shutdown(Shutdown::Both);
         drop(queue);
         self.room.notify_waiters();
     }
 
-    /// Reads frames, writes the queue and sends ticks, until the connection ends. Returns why it ended.
+    /// Reads frames, writes the queue and sends ticks, until the connection ends. Returns why it
+    /// ended.
     pub(super) async fn serve(
         self: &Arc<Self>,
         ticktime: Duration,
@@ -189,8 +193,8 @@ impl Connection {
             () = self.tick(ticktime, probe) => DisconnectReason::Silent(ticktime),
         };
         self.close();
-        // Let the reader finish first. Processes must receive the messages that have already arrived before they learn
-        // that the connection is lost.
+        // Let the reader finish first. Processes must receive the messages that have already
+        // arrived before they learn that the connection is lost.
         read.await;
         why
     }
@@ -243,7 +247,8 @@ impl Connection {
         }
     }
 
-    /// Makes sure that a frame from `send_with_next` is written after a short delay, even if no other frame follows it.
+    /// Makes sure that a frame from `send_with_next` is written after a short delay, even if no
+    /// other frame follows it.
     async fn write_waiting(&self) -> Infallible {
         loop {
             self.waits.notified().await;
@@ -254,14 +259,15 @@ impl Connection {
 
     /// Sends ticks, and returns when the other node has been silent for too long.
     ///
-    /// A live node can be silent too, because Erlang nodes do not answer ticks and may have a longer ticktime. So
-    /// halfway to the limit, this method calls `probe`, which sends a request that the other node must answer.
+    /// A live node can be silent too, because Erlang nodes do not answer ticks and may have a
+    /// longer ticktime. So halfway to the limit, this method calls `probe`, which sends a request
+    /// that the other node must answer.
     async fn tick(&self, ticktime: Duration, probe: impl Fn()) {
         let mut silent = 0;
         while silent < SILENT {
             Deadline::after(ticktime / 4).passed().await;
-            // Count loop iterations instead of elapsed time. If this process was suspended, much time has passed, but
-            // data from the other node may be waiting unread.
+            // Count loop iterations instead of elapsed time. If this process was suspended, much
+            // time has passed, but data from the other node may be waiting unread.
             silent = if self.heard.swap(0, Ordering::Relaxed) == 0 {
                 silent + 1
             } else {
@@ -319,8 +325,8 @@ struct FrameSplitter {
 }
 
 impl FrameSplitter {
-    /// Consumes `bytes`, and passes each complete frame to `take`. Returns false if `take` returns false or a frame is
-    /// too long. Allocates memory only for bytes that have arrived.
+    /// Consumes `bytes`, and passes each complete frame to `take`. Returns false if `take` returns
+    /// false or a frame is too long. Allocates memory only for bytes that have arrived.
     fn add(&mut self, mut bytes: &[u8], take: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         loop {
             let length = self

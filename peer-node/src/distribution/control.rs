@@ -1,5 +1,5 @@
-//! The control messages that carry signals between processes on different nodes. See "Distribution Protocol" in the
-//! ERTS documentation.
+//! The control messages that carry signals between processes on different nodes. See "Distribution
+//! Protocol" in the ERTS documentation.
 
 use peer_base::util::buffers;
 
@@ -130,8 +130,9 @@ fn item(parts: &mut Reader<'_>) -> Result<Item, Problem> {
     }
 }
 
-/// Decodes a frame that is not a tick. Returns its control message and its payload, which is a term without the version
-/// byte. Returns `None` for a message that concerns no local process, such as a message to an alias.
+/// Decodes a frame that is not a tick. Returns its control message and its payload, which is a term
+/// without the version byte. Returns `None` for a message that concerns no local process, such as a
+/// message to an alias.
 pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem> {
     let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else {
         return Err(Problem::Other("a control message"));
@@ -145,8 +146,8 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
     };
     parts.tuple()?;
     let operation = parts.unsigned()?;
-    // Several operation numbers share a match arm. For example, the traced variant of an operation differs only by a
-    // trace token at the end.
+    // Several operation numbers share a match arm. For example, the traced variant of an operation
+    // differs only by a trace token at the end.
     let control = match operation {
         1 => Control::Link {
             from: pid(&mut parts)?,
@@ -158,7 +159,8 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
                 to: pid(&mut parts)?,
             }
         }
-        // These older exit operations carry the reason inside the control tuple, not in the payload.
+        // These older exit operations carry the reason inside the control tuple, not in the
+        // payload.
         3 | 8 | 13 | 18 => {
             let (from, to) = (pid(&mut parts)?, pid(&mut parts)?);
             if matches!(operation, 13 | 18) {
@@ -262,8 +264,8 @@ fn spawn(parts: &mut Reader<'_>) -> Result<Spawn, Problem> {
     if let Token::List(items) = options.next()? {
         for _ in 0..items {
             let mut option = Reader::new(options.skip()?);
-            // An option can be a tuple such as `{monitor, ..}`. Read only its name, since its sub-options concern the
-            // other node.
+            // An option can be a tuple such as `{monitor, ..}`. Read only its name, since its
+            // sub-options concern the other node.
             if let Token::Tuple(_) = option.clone().next()? {
                 option.next()?;
             }
@@ -287,8 +289,9 @@ impl Item {
 }
 
 impl Control {
-    /// Encodes the part of this message's frame that precedes the payload. The caller must send that part and then
-    /// `payload`, which is a term without the version byte. Returns `None` if the frame would exceed [`LARGEST`].
+    /// Encodes the part of this message's frame that precedes the payload. The caller must send
+    /// that part and then `payload`, which is a term without the version byte. Returns `None` if
+    /// the frame would exceed [`LARGEST`].
     pub(crate) fn frame(&self, payload: &[u8], receiver: Capabilities) -> Option<Vec<u8>> {
         let mut out = vec![0, 0, 0, 0, PASS_THROUGH, tag::VERSION];
         // In the older form of an exit, the reason is the last item of the tuple.
@@ -307,7 +310,8 @@ impl Control {
     }
 
     fn append(&self, out: &mut Vec<u8>, has_reason: bool) {
-        /// Writes the tuple header and the operation number. `parts` is the number of elements that follow.
+        /// Writes the tuple header and the operation number. `parts` is the number of elements that
+        /// follow.
         fn begin(out: &mut Vec<u8>, operation: i128, parts: usize) {
             writer::tuple(out, parts + 1);
             writer::integer(out, operation);
@@ -423,8 +427,8 @@ impl Control {
         }
     }
 
-    /// Returns the reply that the sender must receive when the destination node is not connected, or `None` if this
-    /// message needs no reply.
+    /// Returns the reply that the sender must receive when the destination node is not connected,
+    /// or `None` if this message needs no reply.
     pub(crate) fn unreachable(self) -> Option<Self> {
         match self {
             Self::Link { from, to } => Some(Self::LinkExit { from: to, to: from }),
@@ -549,7 +553,8 @@ mod tests {
                     (control.clone(), payload.to_vec())
                 );
                 for at in 4..frame.len() {
-                    // Check only that decoding does not panic. A truncated payload is detected later, by its receiver.
+                    // Check only that decoding does not panic. A truncated payload is detected
+                    // later, by its receiver.
                     let _ = decode(&frame[4..at]);
                     for byte in [0, 1, 97, 104, 108, 110, 131, 255] {
                         let mut broken = frame.clone();

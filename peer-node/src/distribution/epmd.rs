@@ -1,4 +1,5 @@
-//! A client for EPMD, the Erlang port mapper daemon, which knows the port of each node on its machine.
+//! A client for EPMD, the Erlang port mapper daemon, which knows the port of each node on its
+//! machine.
 
 use std::io;
 use std::net::SocketAddr;
@@ -102,8 +103,8 @@ pub(super) async fn register(
     .await
 }
 
-/// Looks up the port of a node. `name` is the node name without the host. Returns `None` if EPMD does not know the
-/// name.
+/// Looks up the port of a node. `name` is the node name without the host. Returns `None` if EPMD
+/// does not know the name.
 pub(super) async fn find(epmd: SocketAddr, name: &str) -> io::Result<Option<u16>> {
     ask(epmd, [&[FIND], name.as_bytes()].concat(), async |stream| {
         let mut answer = [0; 2];

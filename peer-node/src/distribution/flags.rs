@@ -1,7 +1,7 @@
 //! Parses the flags of `erl` from its command line, environment variables and argument files.
 
-/// The environment variables that hold `erl` flags. The flags of the first variable go before the command line, and
-/// those of the other two go after it.
+/// The environment variables that hold `erl` flags. The flags of the first variable go before the
+/// command line, and those of the other two go after it.
 pub const VARIABLES: [&str; 3] = ["ERL_AFLAGS", "ERL_FLAGS", "ERL_ZFLAGS"];
 
 /// The maximum nesting depth of argument files.
@@ -43,8 +43,8 @@ pub fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
     flags
 }
 
-/// Parses the flags in the text of an environment variable or argument file. `source` names the variable or file in
-/// errors.
+/// Parses the flags in the text of an environment variable or argument file. `source` names the
+/// variable or file in errors.
 pub fn parse(text: &str, source: &str) -> Result<Vec<Flag>, FlagsError> {
     shlex::split(text)
         .map(group)
@@ -78,8 +78,8 @@ fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, FlagsError
 
 /// Formats `flags` as the content of an argument file.
 pub fn write(flags: &[Flag]) -> String {
-    // `erl` reads single-quoted text as a shell does, except for backslashes. So treat a backslash like a quote
-    // character: close the quotes, write the escaped character, and reopen the quotes.
+    // `erl` reads single-quoted text as a shell does, except for backslashes. So treat a backslash
+    // like a quote character: close the quotes, write the escaped character, and reopen the quotes.
     let quoted = |char: char| {
         if matches!(char, '\'' | '\\') {
             format!("'\\{char}'")

@@ -85,8 +85,8 @@ impl Outcome {
     }
 }
 
-/// The callback that receives the outcome of a call. If it is dropped unused, the caller receives the exit reason
-/// `killed`.
+/// The callback that receives the outcome of a call. If it is dropped unused, the caller receives
+/// the exit reason `killed`.
 pub struct Done(Option<Box<dyn FnOnce(Outcome) + Send>>);
 
 impl Done {
@@ -123,8 +123,8 @@ impl fmt::Debug for Done {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Task {
     pub(super) call: Invocation,
-    /// Set for an `erpc` call. `erpc` receives the outcome as the exit reason of the process, and that reason is a
-    /// tuple that starts with this tag.
+    /// Set for an `erpc` call. `erpc` receives the outcome as the exit reason of the process, and
+    /// that reason is a tuple that starts with this tag.
     tag: Option<Vec<u8>>,
 }
 
@@ -210,7 +210,8 @@ pub(super) fn invocation(
     })
 }
 
-/// Converts the outcome of a function to the exit reason of the process that was spawned to run it, without `erpc`.
+/// Converts the outcome of a function to the exit reason of the process that was spawned to run it,
+/// without `erpc`.
 fn exit_reason(outcome: Outcome) -> Vec<u8> {
     match outcome {
         Outcome::Returned(_) => atom("normal"),
@@ -248,7 +249,8 @@ pub(super) fn rpc_reply(outcome: Outcome) -> Vec<u8> {
     }
 }
 
-/// The tag that this node passes as the first argument of `erpc:execute_call/4`: the encoded integer 0.
+/// The tag that this node passes as the first argument of `erpc:execute_call/4`: the encoded
+/// integer 0.
 const TAG: [u8; 2] = [97, 0];
 
 /// The arguments of `erpc:execute_call/4`.

@@ -33,8 +33,8 @@ impl Caller {
         &self.0
     }
 
-    /// Builds the reply message for an encoded answer. If the caller has a process alias, the reply goes to the alias.
-    /// Erlang then drops a reply that arrives after the caller has timed out.
+    /// Builds the reply message for an encoded answer. If the caller has a process alias, the reply
+    /// goes to the alias. Erlang then drops a reply that arrives after the caller has timed out.
     pub(super) fn reply(&self, server: &Pid, answer: &[u8]) -> Sent {
         let Self(pid, tag) = self;
         let control = match alias(tag) {
@@ -124,8 +124,8 @@ pub fn answer<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [u8]> 
     if is_ours { reader.skip().ok() } else { None }
 }
 
-/// Splits a tagged tuple such as `{is_auth, Node}` into its tag and a reader for the other elements. A bare atom counts
-/// as a tag without elements.
+/// Splits a tagged tuple such as `{is_auth, Node}` into its tag and a reader for the other
+/// elements. A bare atom counts as a tag without elements.
 pub(crate) fn tagged(request: &[u8]) -> Option<(Atom, Reader<'_>)> {
     let mut reader = Reader::new(request);
     if let Ok(Token::Tuple(_)) = reader.clone().next() {

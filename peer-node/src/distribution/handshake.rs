@@ -1,5 +1,5 @@
-//! The handshake messages, with which two nodes prove to each other that they know the same cookie. See "Distribution
-//! Protocol", version 6, in the ERTS documentation.
+//! The handshake messages, with which two nodes prove to each other that they know the same cookie.
+//! See "Distribution Protocol", version 6, in the ERTS documentation.
 
 use md5::{Digest, Md5};
 use rand::RngExt;
@@ -12,12 +12,13 @@ use crate::term::Atom;
 const MANDATORY: u64 = 0x0107_0F94;
 /// A single flag that stands for all `MANDATORY` flags. Newer OTP releases may send only this flag.
 const MANDATORY_DIGEST: u64 = 0x0400_0000;
-/// The optional capabilities that this node supports: monitors (by pid and by name), Unicode I/O, small atoms, trace
-/// labels, exit payloads, unlink IDs, spawn requests, large pids, aliases and native records. The node supports neither
-/// the atom cache nor fragments.
+/// The optional capabilities that this node supports: monitors (by pid and by name), Unicode I/O,
+/// small atoms, trace labels, exit payloads, unlink IDs, spawn requests, large pids, aliases and
+/// native records. The node supports neither the atom cache nor fragments.
 const UNDERSTOOD: u64 = 0x0000_004D_0250_5028;
 
-/// The capability flags of another node. Nodes written in C or Java lack some flags that every `erl` node has.
+/// The capability flags of another node. Nodes written in C or Java lack some flags that every
+/// `erl` node has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Capabilities(u64);
 
@@ -54,8 +55,8 @@ impl Identity {
     }
 }
 
-/// Returns a random creation number, which distinguishes this run of a node from earlier runs with the same name. It is
-/// never 0 to 3, because those values denote releases before OTP 23.
+/// Returns a random creation number, which distinguishes this run of a node from earlier runs with
+/// the same name. It is never 0 to 3, because those values denote releases before OTP 23.
 pub(crate) fn creation() -> u32 {
     UnwrapErr(SysRng).random::<u32>() | 4
 }
@@ -72,13 +73,16 @@ pub(crate) fn named(name: &str) -> Vec<u8> {
     .concat()
 }
 
-/// The status that the accepting node sends in answer to the first handshake message of the connecting node.
+/// The status that the accepting node sends in answer to the first handshake message of the
+/// connecting node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     Ok,
-    /// Both nodes are connecting at the same time, and the node that sends this status abandons its own attempt.
+    /// Both nodes are connecting at the same time, and the node that sends this status abandons its
+    /// own attempt.
     OkSimultaneous,
-    /// Both nodes are connecting at the same time, and the node that receives this status must abandon its attempt.
+    /// Both nodes are connecting at the same time, and the node that receives this status must
+    /// abandon its attempt.
     Nok,
     NotAllowed,
     /// The nodes are connected already.
@@ -111,13 +115,14 @@ impl Status {
     }
 }
 
-/// Encodes the answer to [`Status::Alive`]. If `is_lost` is true, the old connection is dead and the new one replaces
-/// it.
+/// Encodes the answer to [`Status::Alive`]. If `is_lost` is true, the old connection is dead and
+/// the new one replaces it.
 pub(crate) fn replaces(is_lost: bool) -> &'static [u8] {
     if is_lost { b"strue" } else { b"sfalse" }
 }
 
-/// The handshake message in which a node states its name. The accepting node also includes its challenge.
+/// The handshake message in which a node states its name. The accepting node also includes its
+/// challenge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Introduction {
     pub name: Atom,
@@ -127,8 +132,8 @@ pub(crate) struct Introduction {
 }
 
 impl Introduction {
-    /// Encodes the handshake message in which this node states its name. On the accepting side, `challenge` holds this
-    /// node's challenge and the connecting node's capabilities.
+    /// Encodes the handshake message in which this node states its name. On the accepting side,
+    /// `challenge` holds this node's challenge and the connecting node's capabilities.
     pub(crate) fn message(own: &Identity, challenge: Option<(u32, Capabilities)>) -> Vec<u8> {
         let mut out = vec![b'N'];
         // A connecting node accepts its assigned name only if the `NAME_ME` flag is echoed back.
@@ -146,7 +151,8 @@ impl Introduction {
         out
     }
 
-    /// Parses the other node's introduction. `is_accepting` is true if the other node is the accepting side.
+    /// Parses the other node's introduction. `is_accepting` is true if the other node is the
+    /// accepting side.
     pub(crate) fn read(message: &[u8], is_accepting: bool) -> Option<Self> {
         let (flags, mut rest) = message.strip_prefix(b"N")?.split_first_chunk()?;
         let flags = u64::from_be_bytes(*flags);
@@ -193,12 +199,14 @@ fn digest(cookie: &str, challenge: u32) -> [u8; 16] {
         .into()
 }
 
-/// Encodes the reply to the accepting node's challenge `theirs`. The reply also carries this node's challenge `ours`.
+/// Encodes the reply to the accepting node's challenge `theirs`. The reply also carries this node's
+/// challenge `ours`.
 pub(crate) fn reply(cookie: &str, theirs: u32, ours: u32) -> Vec<u8> {
     [&b"r"[..], &ours.to_be_bytes(), &digest(cookie, theirs)].concat()
 }
 
-/// Checks the reply to this node's challenge `ours`. Returns the other node's challenge if the digest is correct.
+/// Checks the reply to this node's challenge `ours`. Returns the other node's challenge if the
+/// digest is correct.
 pub(crate) fn check_reply(cookie: &str, ours: u32, message: &[u8]) -> Option<u32> {
     let (theirs, proof) = message.strip_prefix(b"r")?.split_first_chunk()?;
     is_same(proof, &digest(cookie, ours)).then(|| u32::from_be_bytes(*theirs))

@@ -22,10 +22,11 @@ pub struct Listen {
 }
 
 impl Listen {
-    /// Listens on the first free port. If `host` resolves to a loopback address, the node listens only on that address
-    /// by default.
+    /// Listens on the first free port. If `host` resolves to a loopback address, the node listens
+    /// only on that address by default.
     pub(super) async fn bind(&self, host: &str) -> io::Result<TcpListener> {
-        // A failed lookup is not an error, because other machines may be able to resolve the host name.
+        // A failed lookup is not an error, because other machines may be able to resolve the host
+        // name.
         let loopback = connect::address(host)
             .await
             .ok()

@@ -1,5 +1,5 @@
-//! The crate-internal handle to an Erlang node in this process. The node runs as long as its [`Node`](super::Node)
-//! exists.
+//! The crate-internal handle to an Erlang node in this process. The node runs as long as its
+//! [`Node`](super::Node) exists.
 
 use std::io;
 use std::net::IpAddr;
@@ -42,7 +42,8 @@ impl Member {
         self.0.lookup.epmd_port
     }
 
-    /// Makes the shared EPMD also listen on `ip`, so that the cluster can find nodes whose host has this address.
+    /// Makes the shared EPMD also listen on `ip`, so that the cluster can find nodes whose host has
+    /// this address.
     pub async fn admit_host(&self, ip: IpAddr) -> io::Result<()> {
         server::extend(self.epmd_port(), ip).await
     }
@@ -55,8 +56,8 @@ impl Member {
         Process::new(Arc::clone(&self.0))
     }
 
-    /// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result. Returns `None` if the
-    /// call is not to such a function.
+    /// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result.
+    /// Returns `None` if the call is not to such a function.
     pub(crate) fn about_nodes(
         &self,
         module: &str,
@@ -67,12 +68,13 @@ impl Member {
     }
 
     pub async fn connect(&self, node: &str) {
-        // Ignore a failure here: each later operation tries to connect again, and reports its own error.
+        // Ignore a failure here: each later operation tries to connect again, and reports its own
+        // error.
         let _ = self.0.connect(&Atom::new(node.to_owned())).await;
     }
 
-    /// Calls a function on `node` with an encoded argument list. The function's output goes to the group leader
-    /// `leader`.
+    /// Calls a function on `node` with an encoded argument list. The function's output goes to the
+    /// group leader `leader`.
     pub async fn call(
         &self,
         leader: Pid,
@@ -111,13 +113,15 @@ impl Member {
         );
     }
 
-    /// Sends an encoded message. As in Erlang, the message is silently lost if its node is unreachable.
+    /// Sends an encoded message. As in Erlang, the message is silently lost if its node is
+    /// unreachable.
     pub async fn send(&self, to: &Pid, message: Vec<u8>) {
         self.route(&to.node, Control::Send { to: to.clone() }, message)
             .await;
     }
 
-    /// Sends an encoded message to a connected node, and waits until it is written or the connection has ended.
+    /// Sends an encoded message to a connected node, and waits until it is written or the
+    /// connection has ended.
     pub(crate) async fn send_and_flush(&self, to: &Pid, message: Vec<u8>) {
         self.0.route(vec![Sent::new(
             to,

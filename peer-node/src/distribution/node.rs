@@ -33,18 +33,19 @@ use super::user;
 use crate::diag::error::{Error, ErrorKind};
 use crate::term::{self, Atom, Pid, Reference};
 
-/// Makes this process a hidden node of an Erlang cluster. Other nodes connect to a hidden node only on request. OTP's
-/// `net_kernel:start/2`.
+/// Makes this process a hidden node of an Erlang cluster. Other nodes connect to a hidden node only
+/// on request. OTP's `net_kernel:start/2`.
 ///
 /// Needs the feature `erlang`.
 ///
 /// Other nodes can call the `#[remote]` functions of this process, and
 /// send messages to its [`Process`]es.
 ///
-/// By default, the node uses a private EPMD (Erlang's port mapper daemon) inside this process. So the nodes of a test
-/// never touch the machine's EPMD, and leave no daemon behind. The option `peer::erlang::Erlang::cluster`
-/// starts Erlang nodes that join the cluster. If you start `erl` yourself, set the environment variable
-/// `ERL_EPMD_PORT`, use the same cookie, and pass `-start_epmd false`.
+/// By default, the node uses a private EPMD (Erlang's port mapper daemon) inside this process. So
+/// the nodes of a test never touch the machine's EPMD, and leave no daemon behind. The option
+/// `peer::erlang::Erlang::cluster` starts Erlang nodes that join the cluster. If you start `erl`
+/// yourself, set the environment variable `ERL_EPMD_PORT`, use the same cookie, and pass
+/// `-start_epmd false`.
 ///
 /// ```no_run
 /// use peer::erlang::{self, Erlang};
@@ -104,31 +105,33 @@ impl NodeOptions {
     /// Sets the name: `name@host`, or `name` alone for `name@localhost`. The default is a
     /// random name on `localhost`.
     ///
-    /// The node listens on the loopback interface if its host resolves to a loopback address, and on all interfaces
-    /// otherwise.
+    /// The node listens on the loopback interface if its host resolves to a loopback address, and
+    /// on all interfaces otherwise.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
         self
     }
 
-    /// Sets the cookie, which all nodes of a cluster share. Anyone who knows the cookie can run any command on the
-    /// Erlang nodes. The default is a random cookie.
+    /// Sets the cookie, which all nodes of a cluster share. Anyone who knows the cookie can run any
+    /// command on the Erlang nodes. The default is a random cookie.
     #[doc(alias = "setcookie", alias = "set_cookie")]
     pub fn cookie(mut self, cookie: impl Into<String>) -> Self {
         self.cookie = Some(cookie.into());
         self
     }
 
-    /// Registers the node with the EPMD at this port of the local machine. The machine's standard EPMD uses port 4369.
-    /// By default, all nodes of this process share a private EPMD that stops when the last of them stops.
+    /// Registers the node with the EPMD at this port of the local machine. The machine's standard
+    /// EPMD uses port 4369. By default, all nodes of this process share a private EPMD that stops
+    /// when the last of them stops.
     #[doc(alias = "ERL_EPMD_PORT")]
     pub fn epmd_port(mut self, port: u16) -> Self {
         self.epmd_port = Some(port);
         self
     }
 
-    /// Sets how long a connected node may be silent before it counts as lost. The actual time can differ by a quarter
-    /// of this value. The default is 60 s, and the minimum is 4 s. OTP's `net_ticktime`.
+    /// Sets how long a connected node may be silent before it counts as lost. The actual time can
+    /// differ by a quarter of this value. The default is 60 s, and the minimum is 4 s. OTP's
+    /// `net_ticktime`.
     #[doc(alias = "net_ticktime")]
     pub fn ticktime(mut self, ticktime: Duration) -> Self {
         self.ticktime = ticktime;
@@ -238,7 +241,8 @@ impl NodeOptions {
         user::serve(&cluster);
         let accepting = listener
             .map(|listener| io_thread::spawn(accept(listener, cluster.clone())).abort_handle());
-        // A message to a registered name needs a sender pid. The Erlang process `sender` exists to provide that pid.
+        // A message to a registered name needs a sender pid. The Erlang process `sender` exists to
+        // provide that pid.
         let sender = Process::new(cluster.clone());
         Ok(Node {
             cluster,
@@ -256,8 +260,8 @@ fn failed(step: &str, error: io::Error) -> Error {
     Error::new(ErrorKind::Io, OPERATION, format!("{step}: {error}"))
 }
 
-/// Registers a node with EPMD. A node with a fixed port needs no EPMD, so for such a node a failed registration returns
-/// `None` instead of an error.
+/// Registers a node with EPMD. A node with a fixed port needs no EPMD, so for such a node a failed
+/// registration returns `None` instead of an error.
 async fn register(
     name: &str,
     address: SocketAddr,
@@ -298,7 +302,8 @@ async fn accept(listener: TcpListener, cluster: Arc<Cluster>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => drop(io_thread::spawn(cluster.clone().accept(stream))),
-            // `accept` most likely failed because this process is out of file descriptors, so wait before retrying.
+            // `accept` most likely failed because this process is out of file descriptors, so wait
+            // before retrying.
             Err(_) => Deadline::after(ACCEPT_AGAIN).passed().await,
         }
     }
@@ -326,15 +331,16 @@ impl std::fmt::Debug for NodeOptions {
 ///
 /// Needs the feature `erlang`.
 ///
-/// Dropping this value stops the node, and ends all its connections and processes. Use [`stop`](Self::stop) to send
-/// queued messages first.
+/// Dropping this value stops the node, and ends all its connections and processes. Use
+/// [`stop`](Self::stop) to send queued messages first.
 ///
 /// Operations connect to other nodes as needed, as in Erlang. A process can have several nodes.
 ///
 /// The node is hidden: on other nodes, `nodes(hidden)` lists it, but `nodes()` does not.
 ///
-/// Unlike `Peer::send` and `Peer::cast`, which only print their errors, [`send`](Self::send) and [`cast`](Self::cast)
-/// return them. A message of more than 1 GiB is not sent, and receiving one ends the connection.
+/// Unlike `Peer::send` and `Peer::cast`, which only print their errors, [`send`](Self::send) and
+/// [`cast`](Self::cast) return them. A message of more than 1 GiB is not sent, and receiving one
+/// ends the connection.
 ///
 /// ```
 /// use peer::erlang::{self, Atom};
@@ -364,10 +370,12 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// Waits up to 2 s until all queued messages have been written, and then stops the node. OTP's `net_kernel:stop/0`.
+    /// Waits up to 2 s until all queued messages have been written, and then stops the node. OTP's
+    /// `net_kernel:stop/0`.
     #[doc(alias = "net_kernel")]
     pub async fn stop(self) {
-        // If another node is not reading, the wait times out, and the remaining messages to that node are discarded.
+        // If another node is not reading, the wait times out, and the remaining messages to that
+        // node are discarded.
         let _ = io_thread::within(Deadline::after(LAST_WORDS), self.cluster.is_written()).await;
     }
 
@@ -377,8 +385,8 @@ impl Node {
         &self.cluster.own.name
     }
 
-    /// Returns the cookie. You need it to start an Erlang node without
-    /// the option `peer::erlang::Erlang::cluster`. Note that other users of the machine can read a cookie that
+    /// Returns the cookie. You need it to start an Erlang node without the option
+    /// `peer::erlang::Erlang::cluster`. Note that other users of the machine can read a cookie that
     /// is passed on a command line.
     #[doc(alias = "get_cookie")]
     pub fn cookie(&self) -> &str {
@@ -390,8 +398,8 @@ impl Node {
         self.cluster.lookup.epmd_port
     }
 
-    /// Returns the names, without the host part, of all nodes that are registered with this node's EPMD. OTP's
-    /// `net_adm:names/0`.
+    /// Returns the names, without the host part, of all nodes that are registered with this node's
+    /// EPMD. OTP's `net_adm:names/0`.
     ///
     /// # Errors
     /// Fails if EPMD does not answer.
@@ -400,11 +408,12 @@ impl Node {
         self.cluster.names().await
     }
 
-    /// Connects to a node, unless it is already connected. Gives up after 7 s. OTP's `net_kernel:connect_node/1`.
+    /// Connects to a node, unless it is already connected. Gives up after 7 s. OTP's
+    /// `net_kernel:connect_node/1`.
     ///
     /// # Errors
-    /// Fails if the node is not running, has a different cookie, or refuses the connection. The error message names the
-    /// cause.
+    /// Fails if the node is not running, has a different cookie, or refuses the connection. The
+    /// error message names the cause.
     #[doc(alias = "connect_node", alias = "net_kernel")]
     pub async fn connect(&self, node: &str) -> Result<(), Error> {
         self.cluster.connect(&Atom::new(node.to_owned())).await
@@ -434,8 +443,9 @@ impl Node {
             .is_ok()
     }
 
-    /// Returns a monitor that reports when `node` connects and disconnects. If the node is not connected now, the first
-    /// event is [`Down`](super::NodeEvent::Down), so call [`connect`](Self::connect) first. OTP's `monitor_node/2`.
+    /// Returns a monitor that reports when `node` connects and disconnects. If the node is not
+    /// connected now, the first event is [`Down`](super::NodeEvent::Down), so call
+    /// [`connect`](Self::connect) first. OTP's `monitor_node/2`.
     ///
     /// ```no_run
     /// use peer::erlang::{self, NodeEvent};
@@ -452,19 +462,20 @@ impl Node {
         self.cluster.monitor(Some(Atom::new(node.to_owned())))
     }
 
-    /// Reports when any node connects or disconnects, from now on. OTP's `net_kernel:monitor_nodes/1`.
+    /// Reports when any node connects or disconnects, from now on. OTP's
+    /// `net_kernel:monitor_nodes/1`.
     #[doc(alias = "net_kernel")]
     pub fn monitor_nodes(&self) -> NodeMonitor {
         self.cluster.monitor(None)
     }
 
-    /// Calls a function on another node. The arguments are a tuple of serde values, such as `&(1, "two")`. OTP's
-    /// `erpc:call/4`. It corresponds to `Peer::apply`, not to `Peer::call`.
+    /// Calls a function on another node. The arguments are a tuple of serde values, such as
+    /// `&(1, "two")`. OTP's `erpc:call/4`. It corresponds to `Peer::apply`, not to `Peer::call`.
     ///
     /// # Errors
     /// - The function raises an exception ([`exception`](Error::exception)).
-    /// - The node is not connected ([`is_noconnection`](Error::is_noconnection)), or does not answer in time
-    ///   ([`is_timeout`](Error::is_timeout)).
+    /// - The node is not connected ([`is_noconnection`](Error::is_noconnection)), or does not
+    ///   answer in time ([`is_timeout`](Error::is_timeout)).
     /// - The result is not a `T` ([`is_codec`](Error::is_codec)).
     #[doc(alias = "erpc", alias = "rpc")]
     pub fn call<T>(
@@ -512,20 +523,23 @@ impl Node {
         Ok(())
     }
 
-    /// Sends a message to a process. It is not an error if the process does not exist. OTP's `Pid ! Message`.
+    /// Sends a message to a process. It is not an error if the process does not exist. OTP's
+    /// `Pid ! Message`.
     ///
     /// # Errors
-    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded
+    /// as an Erlang term.
     pub async fn send(&self, to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         self.send_encoded(&to.node, &Item::Pid(to.clone()), encode(message)?)
             .await
     }
 
-    /// Sends a message to the process that is registered as `name`. It is not an error if there is no such process.
-    /// OTP's `{Name, Node} ! Message`.
+    /// Sends a message to the process that is registered as `name`. It is not an error if there is
+    /// no such process. OTP's `{Name, Node} ! Message`.
     ///
     /// # Errors
-    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded
+    /// as an Erlang term.
     pub async fn send_to_name(
         &self,
         node: &str,
@@ -540,10 +554,12 @@ impl Node {
             .await
     }
 
-    /// Sends a message to a process alias. The message is dropped if the alias is inactive. OTP's `Alias ! Message`.
+    /// Sends a message to a process alias. The message is dropped if the alias is inactive. OTP's
+    /// `Alias ! Message`.
     ///
     /// # Errors
-    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded
+    /// as an Erlang term.
     pub async fn send_to_alias(
         &self,
         alias: &Reference,
@@ -603,7 +619,8 @@ mod tests {
     use super::*;
     use peer_base::util::threads;
 
-    /// The restarted node connects before the other node has noticed that the first incarnation is gone.
+    /// The restarted node connects before the other node has noticed that the first incarnation is
+    /// gone.
     #[test]
     fn a_node_that_starts_again_replaces_its_old_connection() {
         let test = async {

@@ -1,5 +1,5 @@
-//! Tracks which other nodes are connected or connecting, and decides which attempt wins when two nodes connect to each
-//! other at the same time.
+//! Tracks which other nodes are connected or connecting, and decides which attempt wins when two
+//! nodes connect to each other at the same time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,8 +21,9 @@ pub(super) struct Peers {
     is_closed: bool,
 }
 
-/// The connection state of another node. A connection and a connection attempt can exist at the same time. This happens
-/// if the other node restarts and reconnects before this node notices that the old connection is lost.
+/// The connection state of another node. A connection and a connection attempt can exist at the
+/// same time. This happens if the other node restarts and reconnects before this node notices that
+/// the old connection is lost.
 #[derive(Debug, Default)]
 struct Peer {
     connection: Option<Arc<Connection>>,
@@ -76,8 +77,8 @@ impl Peers {
         Next::Dial(number, result)
     }
 
-    /// Decides how to answer an incoming connection from `node`. Returns the status, and the attempt number unless the
-    /// attempt is rejected.
+    /// Decides how to answer an incoming connection from `node`. Returns the status, and the
+    /// attempt number unless the attempt is rejected.
     pub(super) fn admit(&mut self, own: &Atom, node: &Atom) -> (Status, Option<u64>) {
         if self.is_closed || own == node {
             return (Status::NotAllowed, None);
@@ -104,11 +105,11 @@ impl Peers {
         attempt.is_some_and(|attempt| attempt.number == number)
     }
 
-    /// Makes the outgoing attempt `number` the current attempt, even if this node has started a later attempt since.
-    /// Returns false if no outgoing attempt is pending any more.
+    /// Makes the outgoing attempt `number` the current attempt, even if this node has started a
+    /// later attempt since. Returns false if no outgoing attempt is pending any more.
     ///
-    /// Call this when the other node has accepted attempt `number`. That node refuses all other attempts until the
-    /// accepted attempt ends.
+    /// Call this when the other node has accepted attempt `number`. That node refuses all other
+    /// attempts until the accepted attempt ends.
     pub(super) fn prefer(&mut self, node: &Atom, number: u64) -> bool {
         let attempt = self
             .nodes
@@ -121,8 +122,8 @@ impl Peers {
         true
     }
 
-    /// Records that attempt `number` has established `connection`. Returns false if that attempt is no longer the
-    /// current one.
+    /// Records that attempt `number` has established `connection`. Returns false if that attempt is
+    /// no longer the current one.
     pub(super) fn up(&mut self, node: &Atom, number: u64, connection: &Arc<Connection>) -> bool {
         if !self.is_current(node, number) {
             return false;
@@ -137,7 +138,8 @@ impl Peers {
         true
     }
 
-    /// Records that attempt `number` has failed. Does nothing if that attempt is no longer the current one.
+    /// Records that attempt `number` has failed. Does nothing if that attempt is no longer the
+    /// current one.
     pub(super) fn fail(&mut self, node: &Atom, number: u64, error: &Error) {
         if !self.is_current(node, number) {
             return;
@@ -153,8 +155,8 @@ impl Peers {
         self.forget(node);
     }
 
-    /// Removes and returns the connection to `node`. If `only` holds a connection that is not the current one to
-    /// `node`, removes nothing and returns `None`.
+    /// Removes and returns the connection to `node`. If `only` holds a connection that is not the
+    /// current one to `node`, removes nothing and returns `None`.
     pub(super) fn take(
         &mut self,
         node: &Atom,

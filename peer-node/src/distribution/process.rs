@@ -18,13 +18,14 @@ use super::table::{Event, Sent};
 use crate::diag::error::{Error, ErrorKind};
 use crate::term::{self, Atom, Pid, Reference, Term};
 
-/// A process of an Erlang [`Node`](super::Node): other nodes can send it messages, link to it and monitor it.
+/// A process of an Erlang [`Node`](super::Node): other nodes can send it messages, link to it and
+/// monitor it.
 ///
 /// Needs the feature `erlang`.
 ///
-/// [`Node::process`](super::Node::process) creates a `Process`. Dropping the value ends the process with the reason
-/// `normal`. Unlike an ordinary Erlang process, a `Process` does not exit when a linked process exits. Instead it
-/// receives a [`Signal`], as with `trap_exit`.
+/// [`Node::process`](super::Node::process) creates a `Process`. Dropping the value ends the process
+/// with the reason `normal`. Unlike an ordinary Erlang process, a `Process` does not exit when a
+/// linked process exits. Instead it receives a [`Signal`], as with `trap_exit`.
 ///
 /// ```
 /// use peer::erlang::{self, Atom, Pid};
@@ -67,7 +68,8 @@ pub struct Process {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Signal {
-    /// A linked process has exited, or a process has sent an exit signal. OTP's `{'EXIT', From, Reason}`.
+    /// A linked process has exited, or a process has sent an exit signal. OTP's
+    /// `{'EXIT', From, Reason}`.
     Exit {
         /// The process that exited or sent the signal.
         from: Pid,
@@ -78,8 +80,8 @@ pub enum Signal {
     Down {
         /// The reference that [`Process::monitor`] returned.
         reference: Reference,
-        /// The exit reason. It is `noproc` if the process did not exist, and `noconnection` if the connection to its
-        /// node was lost.
+        /// The exit reason. It is `noproc` if the process did not exist, and `noconnection` if the
+        /// connection to its node was lost.
         reason: Term,
     },
 }
@@ -102,10 +104,12 @@ impl Process {
         &self.pid
     }
 
-    /// Registers the process under `name` on this node. A process can have several names. OTP's `register/2`.
+    /// Registers the process under `name` on this node. A process can have several names. OTP's
+    /// `register/2`.
     ///
     /// # Errors
-    /// Fails if another process of this node has the name ([`is_name_in_use`](Error::is_name_in_use)).
+    /// Fails if another process of this node has the name
+    /// ([`is_name_in_use`](Error::is_name_in_use)).
     pub fn register(&self, name: &str) -> Result<(), Error> {
         if self
             .cluster
@@ -126,8 +130,9 @@ impl Process {
     /// Waits for the next message.
     ///
     /// # Errors
-    /// Fails if no message arrives within `timeout`, or if the message is not a `T` ([`is_codec`](Error::is_codec)). A
-    /// message that is not a `T` is lost, so receive a [`Term`] if messages can have several shapes.
+    /// Fails if no message arrives within `timeout`, or if the message is not a `T`
+    /// ([`is_codec`](Error::is_codec)). A message that is not a `T` is lost, so receive a [`Term`]
+    /// if messages can have several shapes.
     pub async fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, Error> {
         let message = self
             .message(Deadline::of_user(timeout))
@@ -136,11 +141,12 @@ impl Process {
         self.decode(&message)
     }
 
-    /// Waits for the next `gen_server:call` or `GenServer.call`, and returns its caller and its request. Other messages
-    /// stay in the mailbox. [`Caller`] has an example.
+    /// Waits for the next `gen_server:call` or `GenServer.call`, and returns its caller and its
+    /// request. Other messages stay in the mailbox. [`Caller`] has an example.
     ///
     /// # Errors
-    /// Fails if no call arrives within `timeout`, or if its request is not a `T` ([`is_codec`](Error::is_codec)).
+    /// Fails if no call arrives within `timeout`, or if its request is not a `T`
+    /// ([`is_codec`](Error::is_codec)).
     #[doc(alias = "handle_call", alias = "gen_server", alias = "GenServer")]
     pub async fn receive_call<T: DeserializeOwned>(
         &mut self,
@@ -161,7 +167,8 @@ impl Process {
     /// Answers a call. A caller that has timed out receives nothing. OTP's `gen_server:reply/2`.
     ///
     /// # Errors
-    /// Fails if the caller's node is unreachable, or if the answer cannot be encoded as an Erlang term.
+    /// Fails if the caller's node is unreachable, or if the answer cannot be encoded as an Erlang
+    /// term.
     #[doc(alias = "gen_server", alias = "GenServer")]
     pub async fn reply<T: Serialize + ?Sized>(
         &self,
@@ -228,8 +235,9 @@ impl Process {
         )
     }
 
-    /// Links this process to `other`, which can be on any node. If `other` exits, this process receives
-    /// [`Signal::Exit`]. If this process exits, `other` receives an exit signal. OTP's `link/1`.
+    /// Links this process to `other`, which can be on any node. If `other` exits, this process
+    /// receives [`Signal::Exit`]. If this process exits, `other` receives an exit signal. OTP's
+    /// `link/1`.
     ///
     /// # Errors
     /// Fails if the node of `other` is unreachable.
@@ -246,8 +254,8 @@ impl Process {
         self.cluster.route(sent);
     }
 
-    /// Monitors `other`, which can be on any node. When `other` exits, this process receives [`Signal::Down`] with the
-    /// returned reference. OTP's `monitor/2`.
+    /// Monitors `other`, which can be on any node. When `other` exits, this process receives
+    /// [`Signal::Down`] with the returned reference. OTP's `monitor/2`.
     ///
     /// # Errors
     /// Fails if the node of `other` is unreachable.
@@ -255,7 +263,8 @@ impl Process {
         self.watch(&other.node, Item::Pid(other.clone())).await
     }
 
-    /// Like [`monitor`](Self::monitor), but identifies the process by its registered name on `node`.
+    /// Like [`monitor`](Self::monitor), but identifies the process by its registered name on
+    /// `node`.
     ///
     /// # Errors
     /// Fails if `node` is unreachable.
@@ -273,8 +282,8 @@ impl Process {
         Ok(self.watch_connected(node, item))
     }
 
-    /// Monitors `item` without connecting to `node`. If the node is not connected, a `Down` event is queued after the
-    /// messages that have already arrived.
+    /// Monitors `item` without connecting to `node`. If the node is not connected, a `Down` event
+    /// is queued after the messages that have already arrived.
     #[doc(hidden)]
     pub fn watch_connected(&self, node: &Atom, item: Item) -> Reference {
         let reference = self
@@ -301,11 +310,12 @@ impl Process {
         self.cluster.route(sent);
     }
 
-    /// Sends an exit signal to another process, which exits unless it traps exits. The reason `kill` cannot be trapped.
-    /// OTP's `exit/2`.
+    /// Sends an exit signal to another process, which exits unless it traps exits. The reason
+    /// `kill` cannot be trapped. OTP's `exit/2`.
     ///
     /// # Errors
-    /// Fails if the node of `other` is unreachable, or if the reason cannot be encoded as an Erlang term.
+    /// Fails if the node of `other` is unreachable, or if the reason cannot be encoded as an Erlang
+    /// term.
     pub async fn exit<T: Serialize + ?Sized>(&self, other: &Pid, reason: &T) -> Result<(), Error> {
         let reason = encode(reason)?;
         self.cluster.reach(&other.node).await?;
@@ -339,8 +349,8 @@ impl Process {
         }
     }
 
-    /// Waits for the next event for which `wanted` returns true, and keeps other events for later calls. Returns `None`
-    /// if the deadline passes or the process has ended.
+    /// Waits for the next event for which `wanted` returns true, and keeps other events for later
+    /// calls. Returns `None` if the deadline passes or the process has ended.
     #[doc(hidden)]
     pub async fn next(
         &mut self,

@@ -1,10 +1,12 @@
-//! Reads and writes the messages of the EPMD protocol and the handshake. Each message has a two-byte length prefix.
+//! Reads and writes the messages of the EPMD protocol and the handshake. Each message has a
+//! two-byte length prefix.
 
 use std::io;
 
 use tokio::net::TcpStream;
 
-/// The maximum message size, in bytes. It leaves room for a node name of 255 characters, which needs up to 1020 bytes.
+/// The maximum message size, in bytes. It leaves room for a node name of 255 characters, which
+/// needs up to 1020 bytes.
 const LONGEST: usize = 2048;
 
 /// Reads exactly `bytes.len()` bytes. Fails if the connection closes first.

@@ -1,5 +1,5 @@
-//! The table of this node's processes, with their names, links and monitors. The table does no I/O: each change returns
-//! the control messages that must be sent.
+//! The table of this node's processes, with their names, links and monitors. The table does no I/O:
+//! each change returns the control messages that must be sent.
 
 use std::collections::{HashMap, HashSet};
 
@@ -26,7 +26,8 @@ pub enum Event {
         item: Item,
         reason: Vec<u8>,
     },
-    /// A spawn request has succeeded. The exit of the new process arrives later as an [`Event::Down`].
+    /// A spawn request has succeeded. The exit of the new process arrives later as an
+    /// [`Event::Down`].
     Spawned {
         request: Reference,
     },
@@ -57,11 +58,11 @@ struct ProcessEntry {
     links: HashSet<Pid>,
     /// The ID of each unlink request that the other process has not yet acknowledged.
     unlinks: HashMap<Pid, u64>,
-    /// The processes that monitor this process. Each entry holds the pid of the monitoring process, and the pid or name
-    /// that its monitor request used for this process.
+    /// The processes that monitor this process. Each entry holds the pid of the monitoring process,
+    /// and the pid or name that its monitor request used for this process.
     watchers: HashMap<Reference, (Pid, Item)>,
-    /// The processes that this process monitors. A process whose spawn request is still pending is recorded with an
-    /// empty name.
+    /// The processes that this process monitors. A process whose spawn request is still pending is
+    /// recorded with an empty name.
     watched: HashMap<Reference, (Atom, Item)>,
 }
 
@@ -95,8 +96,8 @@ impl Table {
     pub(super) fn create(&mut self, inbox: UnboundedSender<Event>) -> Pid {
         self.last_process += 1;
         let number = self.last_process;
-        // Split the counter into `id` (low half) and `serial` (high half). Since OTP 24, both have 32 bits in the
-        // distribution protocol.
+        // Split the counter into `id` (low half) and `serial` (high half). Since OTP 24, both have
+        // 32 bits in the distribution protocol.
         #[expect(clippy::cast_possible_truncation, reason = "it splits the number")]
         let (id, serial) = (number as u32, (number >> 32) as u32);
         if !self.is_closed {
@@ -123,8 +124,8 @@ impl Table {
     pub(super) fn reference(&mut self) -> Reference {
         self.last_reference += 1;
         let number = self.last_reference;
-        // An Erlang reference consists of several numbers, and the first of them holds only 18 bits. So split the
-        // counter across three numbers.
+        // An Erlang reference consists of several numbers, and the first of them holds only 18
+        // bits. So split the counter across three numbers.
         let parts = [
             number & 0x3_ffff,
             (number >> 18) & 0xffff_ffff,
@@ -181,7 +182,8 @@ impl Table {
     /// Delivers an event to a process. The event is dropped if the process has ended.
     fn deliver(&mut self, pid: &Pid, event: Event) {
         if let Some(process) = self.find(pid) {
-            // The send fails for a process that only runs one function, because nothing reads its inbox.
+            // The send fails for a process that only runs one function, because nothing reads its
+            // inbox.
             let _ = process.inbox.send(event);
         }
     }
@@ -203,8 +205,8 @@ impl Table {
                     };
                     return vec![Sent::new(&from, exit, atom("noproc"))];
                 };
-                // Ignore the link request if the local process has sent an unlink request that is not acknowledged yet.
-                // That unlink request will remove the link on the other side.
+                // Ignore the link request if the local process has sent an unlink request that is
+                // not acknowledged yet. That unlink request will remove the link on the other side.
                 if !process.unlinks.contains_key(&from) {
                     process.links.insert(from);
                 }
@@ -294,14 +296,16 @@ impl Table {
                     process.unlinks.remove(&from);
                 }
             }
-            // The table handles neither: `Cluster` handles spawn requests, and local processes have no aliases.
+            // The table handles neither: `Cluster` handles spawn requests, and local processes have
+            // no aliases.
             Control::Spawn(_) | Control::SendToAlias { .. } => {}
         }
         Vec::new()
     }
 
-    /// Delivers an exit signal to the inbox of the process `to`. A process that was spawned to run one function is an
-    /// exception, because nothing reads its inbox. The signal ends such a process, unless the reason is `normal`.
+    /// Delivers an exit signal to the inbox of the process `to`. A process that was spawned to run
+    /// one function is an exception, because nothing reads its inbox. The signal ends such a
+    /// process, unless the reason is `normal`.
     fn exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<Sent> {
         if self
             .find(to)
@@ -323,7 +327,8 @@ impl Table {
                 *item = Item::Pid(pid);
                 self.deliver(&to, Event::Spawned { request });
             }
-            // The process that sent the spawn request has ended, so remove its monitor on the new process.
+            // The process that sent the spawn request has ended, so remove its monitor on the new
+            // process.
             (None, Ok(pid)) => {
                 let demonitor = Control::Demonitor {
                     from: to,
@@ -362,7 +367,8 @@ impl Table {
     }
 
     pub(super) fn unlink(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
-        // The unlink ID only has to differ from the IDs of other pending unlinks between these processes.
+        // The unlink ID only has to differ from the IDs of other pending unlinks between these
+        // processes.
         self.last_reference += 1;
         let id = self.last_reference;
         let Some(process) = self.find(pid) else {
@@ -380,7 +386,8 @@ impl Table {
         vec![Sent::new(other, unlink, Vec::new())]
     }
 
-    /// Records that `pid` monitors the process `item` on `node`. Returns the reference to use in the monitor request.
+    /// Records that `pid` monitors the process `item` on `node`. Returns the reference to use in
+    /// the monitor request.
     pub(super) fn watch(&mut self, pid: &Pid, node: &Atom, item: Item) -> Reference {
         let reference = self.reference();
         if let Some(process) = self.find(pid) {
@@ -431,8 +438,8 @@ impl Table {
         exits.chain(downs).chain(others).collect()
     }
 
-    /// Handles the loss of `node`: every link and monitor to a process on that node fires with the reason
-    /// `noconnection`.
+    /// Handles the loss of `node`: every link and monitor to a process on that node fires with the
+    /// reason `noconnection`.
     pub(super) fn lose(&mut self, node: &Atom) {
         for process in self.processes.values_mut() {
             process
@@ -465,12 +472,14 @@ impl Table {
     }
 }
 
-/// Whether `term` is the atom `name`. The term is decoded first, because an atom has several encodings.
+/// Whether `term` is the atom `name`. The term is decoded first, because an atom has several
+/// encodings.
 fn is_atom(term: &[u8], name: &str) -> bool {
     Reader::new(term).atom().is_ok_and(|atom| atom == name)
 }
 
-/// Builds the `Demonitor` message for a monitor. Returns `None` if the monitored process has not been spawned yet.
+/// Builds the `Demonitor` message for a monitor. Returns `None` if the monitored process has not
+/// been spawned yet.
 fn stop_watching(pid: &Pid, reference: Reference, (node, item): (Atom, Item)) -> Option<Sent> {
     let is_known = item != Item::Name(Atom::new(""));
     let control = Control::Demonitor {

@@ -21,7 +21,8 @@ use crate::term::{self, Atom, Pid, Term};
 /// Starts the `user` process.
 pub(super) fn serve(cluster: &Arc<Cluster>) {
     let mut process = Process::new(Arc::clone(cluster));
-    // Neither call can fail: this function runs once per node, and no other process has the name yet.
+    // Neither call can fail: this function runs once per node, and no other process has the name
+    // yet.
     let _ = (
         process.register("user"),
         cluster.user.set(process.pid().clone()),
@@ -111,8 +112,8 @@ async fn answer(cluster: &Arc<Cluster>, from: &Pid, request: &[u8]) -> Vec<u8> {
     let Some(text) = text else {
         return tuple(&[&atom("error"), &atom("badarg")]);
     };
-    // Print on a blocking thread, because the reader of standard output may be slow. The write fails if standard output
-    // is closed.
+    // Print on a blocking thread, because the reader of standard output may be slow. The write
+    // fails if standard output is closed.
     let print = move || {
         let mut output = std::io::stdout().lock();
         output

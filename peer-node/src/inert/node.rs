@@ -1,4 +1,5 @@
-//! Stubs of the node functions for Windows. They let a server that runs as a node on other platforms compile unchanged.
+//! Stubs of the node functions for Windows. They let a server that runs as a node on other
+//! platforms compile unchanged.
 
 use std::convert::Infallible;
 use std::ffi::OsString;

@@ -25,7 +25,8 @@ pub(super) struct AsyncCall {
 struct AsyncCallState {
     /// The future of the call, or `None` once it has finished.
     future: Option<Future>,
-    /// Holds the outcome if the future finished during the extra poll in `place`, which runs on another thread.
+    /// Holds the outcome if the future finished during the extra poll in `place`, which runs on
+    /// another thread.
     outcome: Option<ResultOrPanic>,
     /// Wakes the task that runs the function.
     waker: Option<Waker>,
@@ -34,8 +35,8 @@ struct AsyncCallState {
 /// A callback that describes where a test body is currently waiting.
 type FindPlace = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
-/// Set if this node is a rank, that is, one of several nodes that run the same test body. Holds the path of the test
-/// function, and a callback that finds where the body is waiting.
+/// Set if this node is a rank, that is, one of several nodes that run the same test body. Holds the
+/// path of the test function, and a callback that finds where the body is waiting.
 pub static RANK: OnceLock<(String, FindPlace)> = OnceLock::new();
 
 /// All async calls that are in progress.
@@ -76,18 +77,21 @@ impl AsyncCall {
         poll(&mut state.future, cx)
     }
 
-    /// Describes where the function is waiting. Returns `None` if the function is being polled right now.
+    /// Describes where the function is waiting. Returns `None` if the function is being polled
+    /// right now.
     fn place(&self) -> Option<String> {
         let mut state = self.state.try_lock()?;
         let waker = state.waker.clone()?;
         let (polled, clones) = awaits::poll_again(&waker, |cx| poll(&mut state.future, cx));
         if let Poll::Ready(outcome) = polled {
-            // The future was ready, although nothing had woken its task. Store the outcome, and wake the task.
+            // The future was ready, although nothing had woken its task. Store the outcome, and
+            // wake the task.
             state.outcome = Some(outcome);
             waker.wake();
             return Some("and is ready to continue, but nothing has woken its task".to_owned());
         }
-        // Release the lock first: resolving function names is slow, and the function may be woken meanwhile.
+        // Release the lock first: resolving function names is slow, and the function may be woken
+        // meanwhile.
         drop(state);
         clones.trace().map(|trace| trace.path())
     }
@@ -99,8 +103,8 @@ fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<ResultOrPanic
             .as_mut()
             .map_or(Poll::Pending, |future| future.as_mut().poll(cx));
         if poll.is_ready() {
-            // Drop the future inside `catch_unwind`, so that a panic in its destructor counts as a panic of the called
-            // function.
+            // Drop the future inside `catch_unwind`, so that a panic in its destructor counts as a
+            // panic of the called function.
             *future = None;
         }
         poll
@@ -114,8 +118,8 @@ fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<ResultOrPanic
     }
 }
 
-/// Returns the name of each waiting async function, and where it waits. `runtime` is the runtime that runs these
-/// functions.
+/// Returns the name of each waiting async function, and where it waits. `runtime` is the runtime
+/// that runs these functions.
 pub(super) fn places(runtime: &Handle) -> Vec<(String, String)> {
     let _entered = runtime.enter();
     let running: Vec<_> = RUNNING.lock().iter().filter_map(Weak::upgrade).collect();

@@ -6,8 +6,8 @@ use peer_base::os;
 use peer_base::util::threads::CALL_STACK;
 use tokio::runtime::Runtime;
 
-/// The maximum number of blocking threads. These threads run the calls that other nodes make through Erlang
-/// distribution. The limit is so high that no call has to wait for a thread.
+/// The maximum number of blocking threads. These threads run the calls that other nodes make
+/// through Erlang distribution. The limit is so high that no call has to wait for a thread.
 const BLOCKING: usize = 1 << 20;
 
 static RUNTIME: OnceLock<Result<Runtime, String>> = OnceLock::new();

@@ -1,7 +1,8 @@
 //! Finds out where a future waits.
 //!
-//! A future that has to wait clones its waker, so that it can be woken later. This module polls the future once more,
-//! and captures the stack when the future clones the waker. That stack shows the source location of the wait.
+//! A future that has to wait clones its waker, so that it can be woken later. This module polls the
+//! future once more, and captures the stack when the future clones the waker. That stack shows the
+//! source location of the wait.
 
 use std::task::{Context, Poll, Waker};
 
@@ -18,7 +19,8 @@ pub struct Clones(Vec<CapturedStack>);
 const KEPT: usize = 32;
 
 impl Clones {
-    /// Returns where the future waits. For a `join!` or a `select!`, that is the first branch that waits.
+    /// Returns where the future waits. For a `join!` or a `select!`, that is the first branch that
+    /// waits.
     pub fn trace(self) -> Option<Trace> {
         self.0.into_iter().find_map(|trace| trace())
     }

@@ -1,5 +1,5 @@
-//! The node's side of a barrier. The node tells the origin that it has arrived, and the origin answers whether the
-//! barrier was passed or has failed.
+//! The node's side of a barrier. The node tells the origin that it has arrived, and the origin
+//! answers whether the barrier was passed or has failed.
 
 use std::sync::Arc;
 
@@ -12,15 +12,16 @@ use crate::protocol::wire::message::ToOrigin;
 /// The pending barrier waits of this process, each with its arrival id.
 static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
 
-/// Waits at the barrier `name` until all participants have arrived. In an origin, this function waits for all of the
-/// origin's nodes. In a node, it waits for the origin, and for the other nodes in the origin's scope.
+/// Waits at the barrier `name` until all participants have arrived. In an origin, this function
+/// waits for all of the origin's nodes. In a node, it waits for the origin, and for the other nodes
+/// in the origin's scope.
 ///
-/// [`Barrier`] describes the participants, the time-out and the errors. A node that is also an origin waits for its own
-/// peers with `Peer::barrier`.
+/// [`Barrier`] describes the participants, the time-out and the errors. A node that is also an
+/// origin waits for its own peers with `Peer::barrier`.
 ///
 /// # Errors
-/// See [`Barrier`]. In a test executable, the error is `is_noscope` if the scope of the calling thread has ended. The error
-/// is `is_bad_option` if `name` is empty or longer than 256 bytes.
+/// See [`Barrier`]. In a test executable, the error is `is_noscope` if the scope of the calling
+/// thread has ended. The error is `is_bad_option` if `name` is empty or longer than 256 bytes.
 ///
 /// ```no_run
 /// use peer::prelude::*;

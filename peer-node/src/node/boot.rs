@@ -1,4 +1,5 @@
-//! Boots a node: reads the boot specification, connects to the origin, and sends the first message (`Hello`).
+//! Boots a node: reads the boot specification, connects to the origin, and sends the first message
+//! (`Hello`).
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -22,8 +23,8 @@ use crate::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
 /// How long a node tries to connect to the origin's TCP port.
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// A node that has read its boot specification and set up its file descriptors, but has not yet sent `Hello` to the
-/// origin.
+/// A node that has read its boot specification and set up its file descriptors, but has not yet
+/// sent `Hello` to the origin.
 pub struct Prepared {
     pub(super) spec: BootSpec,
     pub(super) args: Vec<OsString>,
@@ -35,15 +36,15 @@ pub struct Prepared {
     pub(super) erlang: Option<ErlangOrigin>,
 }
 
-/// Holds the prepared node if this process also runs its own main. The value is stored before main runs, and `enter`
-/// takes it.
+/// Holds the prepared node if this process also runs its own main. The value is stored before main
+/// runs, and `enter` takes it.
 pub(super) static PREPARED: Mutex<Option<Prepared>> = Mutex::new(None);
 
-/// Reads the boot specification, and sets up the file descriptors. `args` are the command-line arguments that follow
-/// the argument that marks this process as a node.
+/// Reads the boot specification, and sets up the file descriptors. `args` are the command-line
+/// arguments that follow the argument that marks this process as a node.
 ///
-/// This function runs before main, because main could otherwise print into the control connection. If the process
-/// cannot become a node, this function prints the reason and exits.
+/// This function runs before main, because main could otherwise print into the control connection.
+/// If the process cannot become a node, this function prints the reason and exits.
 pub(crate) fn prepare(args: Vec<OsString>) -> Prepared {
     begun();
     halt::find_keeper();
@@ -56,8 +57,8 @@ pub(crate) fn prepare(args: Vec<OsString>) -> Prepared {
     }
 }
 
-/// Waits for a debugger if this node's name contains the value of `PEER_DEBUG`. Runs before main, so that the debugger
-/// can set breakpoints.
+/// Waits for a debugger if this node's name contains the value of `PEER_DEBUG`. Runs before main,
+/// so that the debugger can set breakpoints.
 fn wait_for_debugger(name: &str) {
     if !debugged().is_some_and(|part| name.contains(part)) {
         return;
@@ -69,8 +70,8 @@ fn wait_for_debugger(name: &str) {
         io::stderr(),
         "[peer] waits for a debugger: {debugger} -p {pid}, then `continue`"
     );
-    // There is no deadline, because a person attaches the debugger. If the origin exits, the keeper (the helper process
-    // that supervises this node) ends this process.
+    // There is no deadline, because a person attaches the debugger. If the origin exits, the keeper
+    // (the helper process that supervises this node) ends this process.
     while !processes::is_debugged() {
         // Poll, because no event signals that a debugger has attached.
         std::thread::park_timeout(LOOK_AGAIN);
@@ -144,7 +145,8 @@ impl Prepared {
         &self.spec.name
     }
 
-    /// Connects to the origin, and sends the `Hello` message. A control connection over standard I/O is already open.
+    /// Connects to the origin, and sends the `Hello` message. A control connection over standard
+    /// I/O is already open.
     pub(super) fn connect(self) -> io::Result<(NodeRuntime, Incoming)> {
         let Self {
             spec,

@@ -31,8 +31,8 @@ pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, why: &str) {
     }
 }
 
-/// Runs `function`, and queues its reply. Returns false if the caller must flush the reply at once, instead of batching
-/// it with the next reply.
+/// Runs `function`, and queues its reply. Returns false if the caller must flush the reply at once,
+/// instead of batching it with the next reply.
 pub(super) fn run(
     node: &'static NodeRuntime,
     seq: Option<u64>,
@@ -82,8 +82,8 @@ pub(super) fn run(
     reply(node, seq, function, outcome)
 }
 
-/// Refuses a typed call if the origin runs a different build. In another build, the same name could refer to a
-/// different function or to different types.
+/// Refuses a typed call if the origin runs a different build. In another build, the same name could
+/// refer to a different function or to different types.
 fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusal, String)> {
     match function {
         Function::Typed(_) if node.spec.build != os::build_id() => Err((
@@ -94,8 +94,8 @@ fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusa
     }
 }
 
-/// Answers the origin's request `seq` with the bytes that `find` returns. `find` runs on another thread, because
-/// resolving the names of stack frames may take a second.
+/// Answers the origin's request `seq` with the bytes that `find` returns. `find` runs on another
+/// thread, because resolving the names of stack frames may take a second.
 pub(super) fn send_result(
     node: &'static NodeRuntime,
     seq: u64,
@@ -118,8 +118,8 @@ fn short(text: &str, limit: usize) -> &str {
 }
 
 enum CallOutcome {
-    /// The reply frame, with its length field not filled in yet. For a cast, this is the encoded result, which is not
-    /// sent.
+    /// The reply frame, with its length field not filled in yet. For a cast, this is the encoded
+    /// result, which is not sent.
     Reply(Vec<u8>),
     Panic(panic::RemotePanic),
     Later,
@@ -152,7 +152,8 @@ fn start(
     Ok(CallOutcome::Later)
 }
 
-/// Returns an encoded list that says where each async function is waiting. To find out, it polls the user's futures.
+/// Returns an encoded list that says where each async function is waiting. To find out, it polls
+/// the user's futures.
 pub(super) fn places() -> Vec<u8> {
     codec::encoded(
         &async_runtime::started()
@@ -161,8 +162,8 @@ pub(super) fn places() -> Vec<u8> {
     )
 }
 
-/// Copies the stacks of all other threads, and encodes them. The origin requests this if it cannot attach to this
-/// process to read the stacks itself.
+/// Copies the stacks of all other threads, and encodes them. The origin requests this if it cannot
+/// attach to this process to read the stacks itself.
 pub(super) fn stacks() -> Vec<u8> {
     os::copy_process(Deadline::after(STOPPED))
         .map(|copy| codec::encoded(&copy))
@@ -188,7 +189,8 @@ fn reply(
         // A cast needs no result. Its panic has been printed, and the origin reads it there.
         (_, Ok(CallOutcome::Later)) | (None, Ok(_)) => return true,
         (Some(_), Ok(CallOutcome::Reply(mut frame))) => match frame::finish(&mut frame, limit) {
-            // If the queue is empty, a large frame becomes the queue's new buffer. This avoids copying the frame.
+            // If the queue is empty, a large frame becomes the queue's new buffer. This avoids
+            // copying the frame.
             Ok(()) => {
                 return node.out.hold(|queue| {
                     match queue.is_empty() && frame.len() > queue.capacity() {
@@ -206,8 +208,8 @@ fn reply(
         },
         (Some(seq), Ok(CallOutcome::Panic(panic))) => {
             return node.out.hold(|queue| {
-                // A panic message that exceeds the frame limit cannot be sent. Send `Refused` instead, so that the
-                // origin still gets an answer.
+                // A panic message that exceeds the frame limit cannot be sent. Send `Refused`
+                // instead, so that the origin still gets an answer.
                 if message::append(queue, limit, &ToOrigin::Panic { seq, panic: panic.clone() }, &[]).is_err() {
                     let text = "the function panicked with a message that exceeds the limit on the size of messages \
                         (the option `frame_limit`)";
@@ -232,8 +234,8 @@ fn reply(
     })
 }
 
-/// Builds the text that explains why the node refused a call. If the arguments could not be decoded, the text includes
-/// the function signatures.
+/// Builds the text that explains why the node refused a call. If the arguments could not be
+/// decoded, the text includes the function signatures.
 fn explain(refusal: Refusal, function: &Function<'_>, signature: &str, problem: String) -> String {
     match (refusal, function) {
         (

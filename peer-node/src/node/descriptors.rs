@@ -1,8 +1,9 @@
-//! Sets up the three standard descriptors of a node. They are reserved for the console and for the test's input, so
-//! protocol frames use other descriptors.
+//! Sets up the three standard descriptors of a node. They are reserved for the console and for the
+//! test's input, so protocol frames use other descriptors.
 //!
-//! Standard error remains a pipe that the origin reads. Standard output becomes a duplicate of that pipe, so the origin
-//! reads both streams in the order in which they were written. Standard input delivers the input that the test sends.
+//! Standard error remains a pipe that the origin reads. Standard output becomes a duplicate of that
+//! pipe, so the origin reads both streams in the order in which they were written. Standard input
+//! delivers the input that the test sends.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IsTerminal};
@@ -15,13 +16,13 @@ use rustix::stdio;
 
 /// The first descriptor number after standard input, output and error.
 const FIRST_FREE: i32 = 3;
-/// The node moves its own descriptors to this number or higher, if it can. A server may close all descriptors and then
-/// open files, which get the lowest numbers. If the node used low numbers, it would then write protocol frames into
-/// those files.
+/// The node moves its own descriptors to this number or higher, if it can. A server may close all
+/// descriptors and then open files, which get the lowest numbers. If the node used low numbers, it
+/// would then write protocol frames into those files.
 const ASIDE: i32 = 200;
 
-/// A duplicate of the console descriptor, made before main. It is also used to detect whether the server has closed the
-/// node's descriptors.
+/// A duplicate of the console descriptor, made before main. It is also used to detect whether the
+/// server has closed the node's descriptors.
 static CONSOLE: OnceLock<OwnedFd> = OnceLock::new();
 
 /// Copies a descriptor to a number that the server is unlikely to use.
@@ -42,7 +43,8 @@ pub(super) fn console() -> Option<BorrowedFd<'static>> {
     CONSOLE.get().map(AsFd::as_fd)
 }
 
-/// Whether the server has closed the node's own descriptors, for example by closing all descriptors.
+/// Whether the server has closed the node's own descriptors, for example by closing all
+/// descriptors.
 pub(super) fn are_closed() -> bool {
     console().is_some_and(|console| rustix::io::fcntl_getfd(console).is_err())
 }
@@ -52,23 +54,24 @@ pub(super) fn take_input() -> io::Result<OwnedFd> {
     set_aside(stdio::stdin())
 }
 
-/// Duplicates standard output for use by protocol frames, and then redirects standard output to the console.
+/// Duplicates standard output for use by protocol frames, and then redirects standard output to the
+/// console.
 pub(super) fn take_output() -> io::Result<OwnedFd> {
     let frames = set_aside(stdio::stdout())?;
     stdio::dup2_stdout(stdio::stderr())?;
     Ok(frames)
 }
 
-/// Replaces standard input with a pipe, and returns the write end. Once the write end is dropped, reads return
-/// end-of-file.
+/// Replaces standard input with a pipe, and returns the write end. Once the write end is dropped,
+/// reads return end-of-file.
 pub(super) fn feed_input() -> io::Result<OwnedFd> {
     let (read, write) = io::pipe()?;
     stdio::dup2_stdin(&read)?;
     set_aside(write)
 }
 
-/// Replaces standard input with the standard input of process `pid` if that is a terminal, and with `/dev/null`
-/// otherwise.
+/// Replaces standard input with the standard input of process `pid` if that is a terminal, and with
+/// `/dev/null` otherwise.
 pub(super) fn share_input(pid: u32) -> io::Result<()> {
     let input = OpenOptions::new()
         .read(true)
@@ -82,8 +85,8 @@ pub(super) fn share_input(pid: u32) -> io::Result<()> {
                 Err(io::ErrorKind::Unsupported.into())
             }
         })
-        // Do not share a pipe or a file with the origin, because each of the two readers would get only part of the
-        // data.
+        // Do not share a pipe or a file with the origin, because each of the two readers would get
+        // only part of the data.
         .or_else(|_| File::open("/dev/null"))?;
     Ok(stdio::dup2_stdin(&input)?)
 }
@@ -99,8 +102,9 @@ pub(super) fn empty_input() -> io::Result<()> {
     Ok(stdio::dup2_stdin(File::open("/dev/null")?)?)
 }
 
-/// Redirects standard output and standard error to a new pipe. Returns two descriptors. The first is a duplicate of the
-/// original standard output, or `None` unless `carries_frames` is set. The second is the read end of the pipe.
+/// Redirects standard output and standard error to a new pipe. Returns two descriptors. The first
+/// is a duplicate of the original standard output, or `None` unless `carries_frames` is set. The
+/// second is the read end of the pipe.
 #[cfg(feature = "erlang")]
 pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
     let frames = if carries_frames {

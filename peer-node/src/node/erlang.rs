@@ -1,7 +1,8 @@
-//! Runs this process as the peer of an Erlang origin, which started it with OTP's `peer:start_link` or `?CT_PEER`.
+//! Runs this process as the peer of an Erlang origin, which started it with OTP's `peer:start_link`
+//! or `?CT_PEER`.
 //!
-//! The process receives the command line arguments of `erl`. The control connection uses OTP's protocol, and console
-//! output is sent to the origin as print requests.
+//! The process receives the command line arguments of `erl`. The control connection uses OTP's
+//! protocol, and console output is sent to the origin as print requests.
 
 use std::ffi::{OsString, c_int, c_void};
 use std::io;
@@ -37,15 +38,16 @@ use arguments::CommandLine;
 pub(super) use call::run;
 pub use exception::raise;
 
-/// The environment variable that declares that an Erlang node started this process. It is needed if the Erlang node is
-/// not an ancestor of this process, for example when the process is started through `ssh` or `docker`.
+/// The environment variable that declares that an Erlang node started this process. It is needed if
+/// the Erlang node is not an ancestor of this process, for example when the process is started
+/// through `ssh` or `docker`.
 const PARENT: &str = "PEER_OTP";
 /// The helper program through which an Erlang node starts operating system processes.
 const STARTER: &str = "erl_child_setup";
 
-/// Returns the node that represents this process in its origin's cluster, or `None` if the process is in no cluster. A
-/// process is in a cluster if it is a named peer of an Erlang origin, or if it uses
-/// `peer::Connection::Distribution`.
+/// Returns the node that represents this process in its origin's cluster, or `None` if the process
+/// is in no cluster. A process is in a cluster if it is a named peer of an Erlang origin, or if it
+/// uses `peer::Connection::Distribution`.
 ///
 /// Needs the feature `erlang`.
 ///
@@ -72,8 +74,8 @@ pub(super) fn relay_console(node: &'static NodeRuntime) {
     }
 }
 
-/// Handles `message` if it is addressed to an Erlang pid, or if it is the reply to an I/O request. Returns false for
-/// all other messages.
+/// Handles `message` if it is addressed to an Erlang pid, or if it is the reply to an I/O request.
+/// Returns false for all other messages.
 pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]) -> bool {
     match (message, &node.erlang) {
         (
@@ -91,7 +93,8 @@ pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]
     }
 }
 
-/// Forwards a message from the origin to the Erlang process `to`. Returns false if this node is in no cluster.
+/// Forwards a message from the origin to the Erlang process `to`. Returns false if this node is in
+/// no cluster.
 fn forward(to: &Pid, message: &[u8]) -> bool {
     let Some(node) = own_node() else { return false };
     let (to, message) = (to.clone(), message.to_vec());
@@ -99,8 +102,8 @@ fn forward(to: &Pid, message: &[u8]) -> bool {
     true
 }
 
-/// An exit handler. If the process exits before main has called `enter`, this handler copies the output that the
-/// process has printed so far to the original standard error.
+/// An exit handler. If the process exits before main has called `enter`, this handler copies the
+/// output that the process has printed so far to the original standard error.
 extern "C" fn show_unentered() {
     if let Some(erlang) = boot::PREPARED
         .lock()
@@ -111,7 +114,8 @@ extern "C" fn show_unentered() {
     }
 }
 
-/// An exit handler that prints the remaining output, and writes a crash dump if the process has panicked.
+/// An exit handler that prints the remaining output, and writes a crash dump if the process has
+/// panicked.
 extern "C" fn finish(status: c_int, _: *mut c_void) {
     if status == halt::PANICKED
         && let Some(file) = std::env::var_os(console::DUMP)
@@ -150,8 +154,8 @@ pub fn prepare(args: &[OsString], start: &Start) -> Option<Prepared> {
     Some(try_prepare(found, settings).unwrap_or_else(|error| boot::fail(&error.to_string())))
 }
 
-/// Whether an Erlang node started this process, directly or through a shell. The arguments alone do not prove this,
-/// because other programs may have similar arguments.
+/// Whether an Erlang node started this process, directly or through a shell. The arguments alone do
+/// not prove this, because other programs may have similar arguments.
 fn is_child_of_erlang() -> bool {
     let mut parent = Some(std::os::unix::process::parent_id());
     while let Some(pid) = parent.filter(|pid| *pid > 1) {
@@ -186,7 +190,8 @@ fn try_prepare(arguments: CommandLine, settings: Settings) -> io::Result<Prepare
         Framing::Length
     };
     if settings.has("-init_debug") {
-        // Print the same first line as `erl -init_debug`. The write fails only if the console is closed.
+        // Print the same first line as `erl -init_debug`. The write fails only if the console is
+        // closed.
         let _ = io::Write::write_all(&mut io::stdout(), b"{progress,preloaded}\n");
     }
     let control = match control {

@@ -1,7 +1,7 @@
 //! The state of a node whose origin is an Erlang node.
 //!
-//! `NodeRuntime` stores this state, and the logic in `node/erlang` uses `NodeRuntime`. One module for both would form
-//! an import cycle.
+//! `NodeRuntime` stores this state, and the logic in `node/erlang` uses `NodeRuntime`. One module
+//! for both would form an import cycle.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -38,14 +38,15 @@ pub(super) struct ErlangOrigin {
 /// The parameters with which a node will join its cluster.
 pub(super) struct Joins {
     pub(super) name: String,
-    /// Set if the control connection uses Erlang distribution as its transport. Holds the pid of the controlling Erlang
-    /// process, and one end of a socket pair. The node uses the other end as its control connection.
+    /// Set if the control connection uses Erlang distribution as its transport. Holds the pid of
+    /// the controlling Erlang process, and one end of a socket pair. The node uses the other end as
+    /// its control connection.
     pub(super) control: Option<(Pid, UnixStream)>,
 }
 
 impl ErlangOrigin {
-    /// Creates the state. `console` is the read end of the pipe that receives this node's standard output and standard
-    /// error.
+    /// Creates the state. `console` is the read end of the pipe that receives this node's standard
+    /// output and standard error.
     pub(super) fn new(
         framing: Framing,
         console: OwnedFd,
@@ -86,8 +87,8 @@ impl ErlangOrigin {
         Stream::translated(Decoder::new(self.framing, read_to_peer), FRAME_LIMIT)
     }
 
-    /// Joins the Erlang cluster, if this node was started with a name. If the control connection uses Erlang
-    /// distribution as its transport, `lost` is called when that connection is lost.
+    /// Joins the Erlang cluster, if this node was started with a name. If the control connection
+    /// uses Erlang distribution as its transport, `lost` is called when that connection is lost.
     pub(super) fn join(&self, lost: fn() -> !) -> io::Result<()> {
         let Some(Joins { name, control }) = self.joins.lock().take() else {
             return Ok(());
@@ -105,8 +106,8 @@ impl ErlangOrigin {
     /// Copies the output to the original standard error, where the origin may read it.
     pub(super) fn show_output(&self) {
         let text = self.console.taken();
-        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and could
-        // mistake non-ASCII bytes for such a message.
+        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard
+        // error, and could mistake non-ASCII bytes for such a message.
         let text: String = text
             .chars()
             .map(|char| if char.is_ascii() { char } else { '?' })
@@ -115,13 +116,13 @@ impl ErlangOrigin {
         let _ = rustix::io::write(&self.errors, text.as_bytes());
     }
 
-    /// Creates an error with the text `why`. Also restores the original standard error, so that the origin sees the
-    /// error when it is printed.
+    /// Creates an error with the text `why`. Also restores the original standard error, so that the
+    /// origin sees the error when it is printed.
     fn failed(&self, why: &str) -> io::Error {
         // Restore the original standard error. Otherwise nothing could read the error message.
         let _ = rustix::stdio::dup2_stderr(&self.errors);
-        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and could
-        // mistake non-ASCII bytes for such a message.
+        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard
+        // error, and could mistake non-ASCII bytes for such a message.
         io::Error::other(why.replace(|char: char| !char.is_ascii(), "?"))
     }
 }

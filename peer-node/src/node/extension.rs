@@ -1,8 +1,10 @@
-//! The interface through which `peer-runtime` adds its features to a process: starting peers, scopes and tests.
+//! The interface through which `peer-runtime` adds its features to a process: starting peers,
+//! scopes and tests.
 //!
-//! A server that links only `peer-node` has no extension, and gets the default methods of the trait. `peer-runtime`
-//! registers its extension in a table that the linker builds. A cargo feature of this crate would not work instead:
-//! cargo unifies features, so a feature that the tests enable would also be enabled in the server.
+//! A server that links only `peer-node` has no extension, and gets the default methods of the
+//! trait. `peer-runtime` registers its extension in a table that the linker builds. A cargo feature
+//! of this crate would not work instead: cargo unifies features, so a feature that the tests enable
+//! would also be enabled in the server.
 
 use std::backtrace::Backtrace;
 use std::ffi::OsString;
@@ -18,8 +20,8 @@ use crate::api::barrier::BarrierGate;
 use crate::api::mailbox::{DeliveryProblem, Mailboxes, Message};
 use crate::diag::error::{Break, Error, ErrorKind};
 
-/// A closure that owns a captured stack. Calling the closure looks up the source locations of the user's frames, which
-/// is slow.
+/// A closure that owns a captured stack. Calling the closure looks up the source locations of the
+/// user's frames, which is slow.
 pub type CapturedStack = Box<dyn FnOnce() -> Option<Trace> + Send>;
 
 /// Holds the extension, if this executable links one.
@@ -28,10 +30,11 @@ pub static PEER_EXTENSIONS: [&'static dyn Extension];
 
 /// The behaviour that differs between a plain server and a process that can also start peers.
 pub trait Extension: Sync {
-    /// Runs before `main`, and before the process becomes a node. Returns whether this executable contains tests.
+    /// Runs before `main`, and before the process becomes a node. Returns whether this executable
+    /// contains tests.
     ///
-    /// If the process was started as a helper of this library, such as the keeper that supervises a peer, this method
-    /// never returns.
+    /// If the process was started as a helper of this library, such as the keeper that supervises a
+    /// peer, this method never returns.
     fn before_main(&self, _start: &Start, _args: &[OsString]) -> bool {
         false
     }
@@ -42,13 +45,14 @@ pub trait Extension: Sync {
     /// Runs before a node sends its last message to its origin.
     fn before_halt(&self) {}
 
-    /// Returns the mailboxes of the calling thread's scope, or `None` to use the mailboxes of the process.
+    /// Returns the mailboxes of the calling thread's scope, or `None` to use the mailboxes of the
+    /// process.
     fn mailboxes(&self) -> Option<Arc<Mailboxes>> {
         None
     }
 
-    /// Returns the gate to which the calling thread reports its arrival at the barrier `name`. In a node, `origin` is
-    /// the gate that forwards arrivals to the node's origin.
+    /// Returns the gate to which the calling thread reports its arrival at the barrier `name`. In a
+    /// node, `origin` is the gate that forwards arrivals to the node's origin.
     fn barrier_gate(
         &self,
         name: &str,
@@ -64,8 +68,8 @@ pub trait Extension: Sync {
         })
     }
 
-    /// Sends `message` to a peer that this process has started. `home` is the id that identifies the peer in mailbox
-    /// addresses. Returns `None` if there is no such peer.
+    /// Sends `message` to a peer that this process has started. `home` is the id that identifies
+    /// the peer in mailbox addresses. Returns `None` if there is no such peer.
     fn send_to_peer(&self, _home: u128, _message: &Message) -> Option<Result<(), DeliveryProblem>> {
         None
     }
@@ -83,8 +87,8 @@ pub trait Extension: Sync {
 
     /// Captures the stack of the calling thread.
     ///
-    /// A server that links only this crate has no unwinder of ours, so it uses the slower backtrace of the standard
-    /// library.
+    /// A server that links only this crate has no unwinder of ours, so it uses the slower backtrace
+    /// of the standard library.
     fn capture_stack(&self) -> CapturedStack {
         let captured = Backtrace::force_capture();
         Box::new(move || place::trace(&backtrace::parse(&captured.to_string(), "")))

@@ -18,14 +18,15 @@ use crate::protocol::wire::message::{self, ToOrigin};
 
 /// How long a graceful stop waits for main to register a stop hook or another shutdown mechanism.
 ///
-/// The time normally starts when main reports the node as started. But on a busy machine, main may not get to run
-/// between that report and the stop request. So if main has not blocked since the report, the time starts only when
-/// main first blocks.
+/// The time normally starts when main reports the node as started. But on a busy machine, main may
+/// not get to run between that report and the stop request. So if main has not blocked since the
+/// report, the time starts only when main first blocks.
 const STOP_HOOK_WAIT: Duration = Duration::from_millis(500);
 
 /// The exit status of a node whose control connection closed, as in OTP.
 const CONNECTION_LOST: i32 = 1;
-/// The exit status of a node whose stop hook panicked. It is the same as for a program whose main panicked.
+/// The exit status of a node whose stop hook panicked. It is the same as for a program whose main
+/// panicked.
 pub(super) const PANICKED: i32 = 101;
 
 type Hook = Box<dyn FnOnce() + Send>;
@@ -39,7 +40,8 @@ struct Plan {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AfterHooks {
     Halt,
-    /// The process runs its own main. If there are no stop hooks, it gets SIGTERM. Otherwise it halts after the hooks.
+    /// The process runs its own main. If there are no stop hooks, it gets SIGTERM. Otherwise it
+    /// halts after the hooks.
     Terminate,
     /// Main awaits [`stopping`], and ends the process itself.
     LeaveToMain,
@@ -49,13 +51,15 @@ static PLAN: Mutex<Plan> = Mutex::new(Plan {
     hooks: Vec::new(),
     after_hooks: AfterHooks::Halt,
 });
-/// Set when main reports the node as started. Holds the deadline by which main must set up its shutdown. Also holds a
-/// snapshot of the main thread, which is used to tell whether main has blocked since the report.
+/// Set when main reports the node as started. Holds the deadline by which main must set up its
+/// shutdown. Also holds a snapshot of the main thread, which is used to tell whether main has
+/// blocked since the report.
 static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
 static PLANNED: Condvar = Condvar::new();
-/// Whether a graceful stop has begun. `STOPPING` wakes the tasks that wait for this flag. A semaphore that is closed at
-/// the stop would need less code. But a failure report would then list the waiting tasks as a possible cause of a hang,
-/// because they would wait for a permit that no task holds.
+/// Whether a graceful stop has begun. `STOPPING` wakes the tasks that wait for this flag. A
+/// semaphore that is closed at the stop would need less code. But a failure report would then list
+/// the waiting tasks as a possible cause of a hang, because they would wait for a permit that no
+/// task holds.
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 static STOPPING: Notify = Notify::const_new();
 
@@ -75,8 +79,8 @@ pub(super) fn has_main() {
     PLAN.lock().after_hooks = AfterHooks::Terminate;
 }
 
-/// Ends this process at once, with the exit status `status`. Earlier output and messages still reach the origin. Stop
-/// hooks do not run.
+/// Ends this process at once, with the exit status `status`. Earlier output and messages still
+/// reach the origin. Stop hooks do not run.
 ///
 /// It corresponds to OTP's `erlang:halt/1`.
 ///
@@ -108,21 +112,22 @@ pub fn halt(status: i32) -> ! {
     std::process::exit(status)
 }
 
-/// Whether the kernel kills this process when its parent exits. This is the case if the parent is a keeper, the helper
-/// process that supervises a peer.
+/// Whether the kernel kills this process when its parent exits. This is the case if the parent is a
+/// keeper, the helper process that supervises a peer.
 static KEPT: OnceLock<bool> = OnceLock::new();
 
-/// Sets `KEPT`. Must run on the main thread, because the kernel stores the parent-death signal per thread.
+/// Sets `KEPT`. Must run on the main thread, because the kernel stores the parent-death signal per
+/// thread.
 pub(super) fn find_keeper() {
     // This cannot fail, because the function runs only once, before main.
     let _ = KEPT.set(os::dies_with_parent());
 }
 
-/// Kills the other processes in this node's process group. The node leaves the group first, so that it survives and can
-/// exit with its own status.
+/// Kills the other processes in this node's process group. The node leaves the group first, so that
+/// it survives and can exit with its own status.
 ///
-/// Does nothing if the parent is the keeper, which ends all descendants itself. The parent is the keeper unless the
-/// node runs on another machine, or under a wrapper command that stays alive.
+/// Does nothing if the parent is the keeper, which ends all descendants itself. The parent is the
+/// keeper unless the node runs on another machine, or under a wrapper command that stays alive.
 fn end_group() {
     if KEPT.get() == Some(&true) {
         return;
@@ -138,13 +143,13 @@ fn end_group() {
     }
 }
 
-/// Registers `hook` to run when this node is stopped with `Shutdown::Graceful`. Hooks run in reverse order of
-/// registration, and must finish within the time-out of `Shutdown::Graceful`. After the hooks, the node halts, unless
-/// it has called [`stopping`].
+/// Registers `hook` to run when this node is stopped with `Shutdown::Graceful`. Hooks run in
+/// reverse order of registration, and must finish within the time-out of `Shutdown::Graceful`.
+/// After the hooks, the node halts, unless it has called [`stopping`].
 ///
-/// If a node runs its own main and has no stop hook, a graceful stop sends it SIGTERM. So a server that shuts down
-/// gracefully on SIGTERM needs no hook. To run an async function in a hook, use tokio's `Handle::block_on`. To wait for
-/// the stop in a `select!`, use [`stopping`].
+/// If a node runs its own main and has no stop hook, a graceful stop sends it SIGTERM. So a server
+/// that shuts down gracefully on SIGTERM needs no hook. To run an async function in a hook, use
+/// tokio's `Handle::block_on`. To wait for the stop in a `select!`, use [`stopping`].
 ///
 /// ```
 /// use peer::prelude::*;
@@ -165,15 +170,15 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
     plan(|plan| plan.hooks.push(Box::new(hook)));
 }
 
-/// Returns a future that completes when this node is stopped with `Shutdown::Graceful`, after the stop hooks have run.
-/// Use it in the `select!` of a server, or as the shutdown signal of a framework. In a process that is not a node, the
-/// future never completes.
+/// Returns a future that completes when this node is stopped with `Shutdown::Graceful`, after the
+/// stop hooks have run. Use it in the `select!` of a server, or as the shutdown signal of a
+/// framework. In a process that is not a node, the future never completes.
 ///
-/// Once this function has been called, a graceful stop no longer ends the process. Main must then exit within the
-/// time-out of `Shutdown::Graceful`.
+/// Once this function has been called, a graceful stop no longer ends the process. Main must then
+/// exit within the time-out of `Shutdown::Graceful`.
 ///
-/// A main that handles SIGTERM does not need this function. A node without a main must call [`halt`] after the future
-/// completes.
+/// A main that handles SIGTERM does not need this function. A node without a main must call
+/// [`halt`] after the future completes.
 ///
 /// ```
 /// # async fn serve(listener: tokio::net::TcpListener) -> std::io::Result<()> {
@@ -188,8 +193,9 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
 pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
     plan(|plan| plan.after_hooks = AfterHooks::LeaveToMain);
     async {
-        // Create the `Notified` future before checking the flag. It receives every `notify_waiters` call after its
-        // creation, so it cannot miss a stop that begins between the check and the `await`.
+        // Create the `Notified` future before checking the flag. It receives every `notify_waiters`
+        // call after its creation, so it cannot miss a stop that begins between the check and the
+        // `await`.
         let stopped = STOPPING.notified();
         if !IS_STOPPING.load(Ordering::SeqCst) {
             stopped.await;
@@ -203,7 +209,8 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
     let (mut has_hooks, mut status) = (false, status);
     while let Some(hook) = { PLAN.lock().hooks.pop() } {
         has_hooks = true;
-        // If a stop hook panics, the panic hook has already printed the panic. The remaining stop hooks still run.
+        // If a stop hook panics, the panic hook has already printed the panic. The remaining stop
+        // hooks still run.
         if let Err(payload) = catch_unwind(AssertUnwindSafe(hook)) {
             status = PANICKED;
             panic::quietly(|| drop(payload));
@@ -224,21 +231,24 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
     }
 }
 
-/// If main has only just reported the node as started, gives it time to register a stop hook or a signal handler.
+/// If main has only just reported the node as started, gives it time to register a stop hook or a
+/// signal handler.
 fn wait_for_main() {
     let has_waited = || STARTED.get().filter(|(_, main)| main.has_waited_since());
-    // The deadline that was set when main reported the node as started. It applies only if main has blocked since then.
-    // For a server that has been running for a while, this deadline has already passed.
+    // The deadline that was set when main reported the node as started. It applies only if main has
+    // blocked since then. For a server that has been running for a while, this deadline has already
+    // passed.
     let mut deadline = has_waited().map(|(deadline, _)| *deadline);
     let is_unplanned =
         |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
     loop {
-        // If there is no deadline yet, set one as soon as main has blocked. Until then, main may not have had a chance
-        // to run since it reported the start, because the machine is busy. Check this in each iteration, because main
-        // may block for the first time during this loop, on the `PLAN` lock.
+        // If there is no deadline yet, set one as soon as main has blocked. Until then, main may
+        // not have had a chance to run since it reported the start, because the machine is busy.
+        // Check this in each iteration, because main may block for the first time during this loop,
+        // on the `PLAN` lock.
         deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
-        // No event reports a new signal handler, so this loop polls. The wait below also gives the code that installed
-        // the handler time to finish its setup.
+        // No event reports a new signal handler, so this loop polls. The wait below also gives the
+        // code that installed the handler time to finish its setup.
         let is_handled = os::handles(Signal::TERM);
         let is_planned = PLANNED.wait_while_for(PLAN.lock(), LOOK_AGAIN, is_unplanned);
         if is_planned || is_handled || deadline.is_some_and(|deadline| deadline.left().is_zero()) {
@@ -247,12 +257,13 @@ fn wait_for_main() {
     }
 }
 
-/// Handles the loss of the control connection: ends this process and its whole process group at once.
+/// Handles the loss of the control connection: ends this process and its whole process group at
+/// once.
 pub(crate) fn connection_lost() -> ! {
     if descriptors::are_closed() {
-        // The server has closed the node's descriptors. Wait before exiting, because the server may be about to crash,
-        // and the exit status of a crash is more informative. If it does not crash, the origin kills this process and
-        // reports why.
+        // The server has closed the node's descriptors. Wait before exiting, because the server may
+        // be about to crash, and the exit status of a crash is more informative. If it does not
+        // crash, the origin kills this process and reports why.
         let deadline = Deadline::after(2 * EXIT_AFTER_SERVER_LINK);
         while !deadline.left().is_zero() {
             std::thread::park_timeout(deadline.left());
@@ -260,7 +271,8 @@ pub(crate) fn connection_lost() -> ! {
     }
     let own = rustix::process::getpid();
     if rustix::process::getpgrp() == own {
-        // This also kills the node itself. Its exit status does not matter, because the connection is gone.
+        // This also kills the node itself. Its exit status does not matter, because the connection
+        // is gone.
         let _ = rustix::process::kill_process_group(own, Signal::KILL);
     }
     os::exit_now(CONNECTION_LOST)

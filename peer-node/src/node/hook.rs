@@ -7,10 +7,11 @@ use crate::protocol::wire::{MAIN, SELF};
 
 os::before_main!(before_main);
 
-/// Runs in every process that links this crate, so it must be cheap in a process that is not a node.
+/// Runs in every process that links this crate, so it must be cheap in a process that is not a
+/// node.
 fn before_main(start: &os::Start) {
-    // Keep the string `MAIN` in the executable. If a process does not become a node, the origin searches its executable
-    // for this string to see whether it links this crate.
+    // Keep the string `MAIN` in the executable. If a process does not become a node, the origin
+    // searches its executable for this string to see whether it links this crate.
     std::hint::black_box(MAIN);
     let args = start.args();
     os::loader::hide_variable(start);

@@ -1,5 +1,5 @@
-//! The standard input of a node. A dedicated thread writes the test's input to the pipe, so that a full pipe blocks
-//! nothing else.
+//! The standard input of a node. A dedicated thread writes the test's input to the pipe, so that a
+//! full pipe blocks nothing else.
 
 use std::fs::File;
 use std::io::{self, Write};

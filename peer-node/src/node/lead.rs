@@ -1,9 +1,10 @@
-//! The leader/followers pattern for the control connection. The "lead" is the right to read the connection. The thread
-//! that holds the lead is the leader, and the threads that wait for it are followers.
+//! The leader/followers pattern for the control connection. The "lead" is the right to read the
+//! connection. The thread that holds the lead is the leader, and the threads that wait for it are
+//! followers.
 //!
-//! The leader releases the lead before it runs a remote function. Followers sleep, and incoming data wakes them only
-//! while the lead is free. So a follower wakes only if a message arrives while a function runs, and a short function
-//! wakes no thread.
+//! The leader releases the lead before it runs a remote function. Followers sleep, and incoming
+//! data wakes them only while the lead is free. So a follower wakes only if a message arrives while
+//! a function runs, and a short function wakes no thread.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -17,8 +18,8 @@ use peer_base::util::mutex::{Condvar, Mutex};
 use super::descriptors::set_aside;
 use crate::protocol::link::blocking::Incoming;
 
-/// How long the leader waits for a follower if the node cannot start another thread. A thread that has just sent a
-/// reply needs a moment to become a follower again.
+/// How long the leader waits for a follower if the node cannot start another thread. A thread that
+/// has just sent a reply needs a moment to become a follower again.
 const THREAD_RETURN: Duration = Duration::from_millis(50);
 
 /// The maximum number of threads that wait for the lead. Additional threads exit.
@@ -30,7 +31,8 @@ pub(super) struct Lead {
     incoming: Mutex<Incoming>,
     wakeups: Wakeups,
     is_watched: AtomicBool,
-    /// Whether a follower is already being woken. This flag lets a burst of calls share one wake-up.
+    /// Whether a follower is already being woken. This flag lets a burst of calls share one
+    /// wake-up.
     is_waking: AtomicBool,
     /// How many threads wait for the lead.
     followers: Mutex<usize>,
@@ -52,9 +54,9 @@ impl Lead {
         })
     }
 
-    /// Increments the number of followers. The new follower is either the calling thread, or a thread that the caller
-    /// is about to start. That follower must then call [`wait`](Self::wait). Returns false if there are already enough
-    /// followers.
+    /// Increments the number of followers. The new follower is either the calling thread, or a
+    /// thread that the caller is about to start. That follower must then call [`wait`](Self::wait).
+    /// Returns false if there are already enough followers.
     pub(super) fn join(&self) -> bool {
         let mut followers = self.followers.lock();
         if *followers >= FOLLOWERS {
@@ -76,8 +78,8 @@ impl Lead {
         *self.followers.lock() > 0
     }
 
-    /// Whether there is a follower. If there is none, waits briefly, because a thread that has just sent a reply may be
-    /// about to become a follower.
+    /// Whether there is a follower. If there is none, waits briefly, because a thread that has just
+    /// sent a reply may be about to become a follower.
     pub(super) fn has_follower_soon(&self) -> bool {
         self.joined
             .wait_while_for(self.followers.lock(), THREAD_RETURN, |followers| {
@@ -108,8 +110,8 @@ impl Lead {
 
     /// Releases the lead. A follower acquires it when bytes arrive, or when the connection closes.
     pub(super) fn release(&self, leader: Leader<'_>) {
-        // Unlock before enabling wake-ups. Otherwise a follower could wake, find the lead still taken, and go back to
-        // sleep.
+        // Unlock before enabling wake-ups. Otherwise a follower could wake, find the lead still
+        // taken, and go back to sleep.
         drop(leader);
         self.wakeups.wake_on_input();
         self.is_watched.store(true, Ordering::Relaxed);

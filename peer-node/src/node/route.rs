@@ -87,7 +87,8 @@ pub(super) fn report(sent: Result<(), DeliveryProblem>) {
     }
 }
 
-/// Opens the mailbox `name`. The mailbox belongs to the current scope. In a node, it belongs to the node.
+/// Opens the mailbox `name`. The mailbox belongs to the current scope. In a node, it belongs to the
+/// node.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -104,8 +105,8 @@ pub fn mailbox<T>(name: &str) -> Mailbox<T> {
         .open(name)
 }
 
-/// Sends `message` to the mailbox `name` in the root scope of the node with the id `home`. That node must run the same
-/// build as this process.
+/// Sends `message` to the mailbox `name` in the root scope of the node with the id `home`. That
+/// node must run the same build as this process.
 pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
     let to = Target::Address {
         home,
@@ -136,8 +137,9 @@ pub(super) fn encode<M: Serialize>(
 }
 
 impl<T: Serialize> Address<T> {
-    /// Sends `message` to the mailbox, which may be in this process, in one of its peers, in its origin, or in another
-    /// peer of that origin. If the message is lost, the test gets a warning of the kind `lost`.
+    /// Sends `message` to the mailbox, which may be in this process, in one of its peers, in its
+    /// origin, or in another peer of that origin. If the message is lost, the test gets a warning
+    /// of the kind `lost`.
     ///
     /// See [`Mailbox`](crate::Mailbox) for an example.
     pub fn send(&self, message: impl Borrow<T>) {

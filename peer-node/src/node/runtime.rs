@@ -50,8 +50,8 @@ impl NodeRuntime {
         self.spec.frame_limit as usize
     }
 
-    /// Sends a user's message to the origin. If `patient` is set, this method applies backpressure: it blocks while the
-    /// node sends faster than the origin reads.
+    /// Sends a user's message to the origin. If `patient` is set, this method applies backpressure:
+    /// it blocks while the node sends faster than the origin reads.
     pub(super) fn post(&self, message: &Message, patient: bool) {
         let Message {
             to,
@@ -81,7 +81,8 @@ impl NodeRuntime {
         }
     }
 
-    /// Reports an error that no caller receives. Erlang and older releases can only show it on the console.
+    /// Reports an error that no caller receives. Erlang and older releases can only show it on the
+    /// console.
     pub(super) fn report_lost(&self, text: &str) {
         let text = truncate::start(text, self.limit().saturating_sub(MARGIN));
         if os::reads_values(self.spec.build) {
@@ -100,8 +101,8 @@ impl NodeRuntime {
         self.send(&ToOrigin::Note { text }, &[]);
     }
 
-    /// Sends a message that is known to be far below the frame limit. This method never waits for another thread,
-    /// because the thread that reads the control connection also calls it.
+    /// Sends a message that is known to be far below the frame limit. This method never waits for
+    /// another thread, because the thread that reads the control connection also calls it.
     pub(super) fn send(&self, message: &ToOrigin<'_>, payload: &[u8]) {
         self.queue(message, payload);
         self.out.flush_if_idle();

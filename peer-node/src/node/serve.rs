@@ -1,12 +1,12 @@
 //! Serves the control connection with a pool of threads, in the leader/followers pattern.
 //!
-//! The leader is the thread that holds the [`Lead`], the right to read the connection. When it reads a call, it
-//! releases the lead, runs the function and sends the reply. Then it takes the lead back, unless another thread has
-//! taken it. So a short call needs no second thread, and a long call does not block other calls. `Halt` is read even
-//! while functions are running.
+//! The leader is the thread that holds the [`Lead`], the right to read the connection. When it
+//! reads a call, it releases the lead, runs the function and sends the reply. Then it takes the
+//! lead back, unless another thread has taken it. So a short call needs no second thread, and a
+//! long call does not block other calls. `Halt` is read even while functions are running.
 //!
-//! The replies to a burst of calls are batched. If they are still queued when the leader changes, the next leader sends
-//! them.
+//! The replies to a burst of calls are batched. If they are still queued when the leader changes,
+//! the next leader sends them.
 
 use std::thread;
 
@@ -25,8 +25,8 @@ use crate::protocol::link::blocking::Incoming;
 use crate::protocol::wire::frame::Item;
 use crate::protocol::wire::message::{self, Connect, ToOrigin, ToPeer};
 
-/// Runs a node that does not run its own main. Starts the node's threads, reports the node as started, and never
-/// returns.
+/// Runs a node that does not run its own main. Starts the node's threads, reports the node as
+/// started, and never returns.
 pub(crate) fn serve_here(prepared: Prepared) -> ! {
     os::ignore_sigpipe();
     os::report_stack_overflow();
@@ -54,8 +54,8 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
     if node.spec.is_watched
         && let Some(console) = descriptors::console()
     {
-        // The crash handlers must be installed after the standard library's handlers. If this node runs its own main,
-        // those are already installed at this point.
+        // The crash handlers must be installed after the standard library's handlers. If this node
+        // runs its own main, those are already installed at this point.
         os::announce_crashes(console);
     }
     erlang::relay_console(node);
@@ -65,8 +65,8 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
         ))
     });
     let lead = Box::leak(Box::new(lead));
-    // Start two threads now, one to read and one to run calls. The node then works even if it cannot start more threads
-    // later.
+    // Start two threads now, one to read and one to run calls. The node then works even if it
+    // cannot start more threads later.
     if let Err(error) = follower(node, lead).and_then(|()| follower(node, lead)) {
         boot::fail(&format!(
             "cannot start a thread for calls: {error}; see `ulimit -u`"
@@ -77,8 +77,8 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
 
 /// Starts a thread that takes the lead when it is free.
 fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<()> {
-    // Count the follower before starting its thread. Otherwise another thread could see no follower, and start a second
-    // one.
+    // Count the follower before starting its thread. Otherwise another thread could see no
+    // follower, and start a second one.
     if !lead.join() {
         return Ok(());
     }
@@ -94,8 +94,8 @@ fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<
 
 /// Waits for the lead. Then reads messages and runs calls, until another thread has taken the lead.
 fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
-    // If the origin sends heartbeats, some thread must always be reading. Only a reading thread notices when the
-    // heartbeats stop.
+    // If the origin sends heartbeats, some thread must always be reading. Only a reading thread
+    // notices when the heartbeats stop.
     let must_read = matches!(
         node.spec.connect,
         Connect::Tcp {
@@ -126,8 +126,8 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             && let Err(error) = follower(node, lead)
             && !lead.has_follower_soon()
         {
-            // There is no follower, so refuse the call and keep reading. If this thread ran the call, no thread would
-            // notice a halt request or a closed connection.
+            // There is no follower, so refuse the call and keep reading. If this thread ran the
+            // call, no thread would notice a halt request or a closed connection.
             call::refuse(
                 node,
                 seq,
@@ -135,9 +135,9 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             );
             continue;
         }
-        // Wake a follower at once if some thread must keep reading, or if there is buffered input or queued output.
-        // That work must not wait until the called function returns. Otherwise only release the lead, so that a
-        // follower wakes when more input arrives.
+        // Wake a follower at once if some thread must keep reading, or if there is buffered input
+        // or queued output. That work must not wait until the called function returns. Otherwise
+        // only release the lead, so that a follower wakes when more input arrives.
         if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
             lead.pass(incoming);
         } else {
@@ -147,8 +147,8 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             node.out.flush();
         }
         buffers::recycle(frame);
-        // Try to take the lead back. If that succeeds, the queued reply needs no flush here, because `next_frame`
-        // flushes it before it waits for input.
+        // Try to take the lead back. If that succeeds, the queued reply needs no flush here,
+        // because `next_frame` flushes it before it waits for input.
         match lead.take() {
             Some(leader) => incoming = leader,
             None => return node.out.flush(),
@@ -188,13 +188,14 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
             };
             route::report(route::deliver(route::root(), message));
         }
-        // Ignore the halt request if the node has crashed and is waiting for the origin to acknowledge the crash. The
-        // crash ends the node as soon as this thread reads the acknowledgement.
+        // Ignore the halt request if the node has crashed and is waiting for the origin to
+        // acknowledge the crash. The crash ends the node as soon as this thread reads the
+        // acknowledgement.
         ToPeer::Halt if os::has_unseen_crash() => {}
         ToPeer::Halt => halt::halt(0),
         ToPeer::Shutdown => {
-            // Run the stop hooks on another thread. A hook may be slow, or may wait for a message that the leader has
-            // to read.
+            // Run the stop hooks on another thread. A hook may be slow, or may wait for a message
+            // that the leader has to read.
             let hooks = threads::spawn("peer-stop", || halt::shut_down(node, 0));
             if hooks.is_err() {
                 halt::halt(0);
@@ -223,8 +224,8 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         ToPeer::Stacks { seq } => call::send_result(node, seq, call::stacks),
         ToPeer::Seen => os::crash_is_seen(),
         ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
-        // Ignore a second boot specification, and an I/O reply that was not requested. Calls and casts never get here,
-        // because `serve` handles them.
+        // Ignore a second boot specification, and an I/O reply that was not requested. Calls and
+        // casts never get here, because `serve` handles them.
         ToPeer::Boot(_)
         | ToPeer::IoReply
         | ToPeer::Call { .. }
@@ -233,7 +234,8 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
     }
 }
 
-/// Ends the node: the origin sent bytes that are not a message, so nothing after them can be trusted.
+/// Ends the node: the origin sent bytes that are not a message, so nothing after them can be
+/// trusted.
 fn protocol_broken(node: &NodeRuntime) -> ! {
     node.note("the process that started this node sent an invalid message, so the node exits");
     halt::connection_lost()

@@ -1,4 +1,5 @@
-//! Connects a node to a Rust origin by tunnelling the control connection through Erlang distribution.
+//! Connects a node to a Rust origin by tunnelling the control connection through Erlang
+//! distribution.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -20,8 +21,8 @@ struct Joined {
     node: Arc<distribution::Node>,
     /// The sending end of the control connection.
     output: OwnedFd,
-    /// The operating system's id of the process that connected. The exit handler checks it, because a forked child must
-    /// not close the connection.
+    /// The operating system's id of the process that connected. The exit handler checks it, because
+    /// a forked child must not close the connection.
     os_pid: u32,
 }
 
@@ -34,8 +35,8 @@ pub(super) fn node() -> Option<Arc<distribution::Node>> {
     JOINED.get().map(|joined| Arc::clone(&joined.node))
 }
 
-/// Joins the cluster of the Erlang process whose encoded pid is `origin`. Returns the read end and the write end of the
-/// control connection.
+/// Joins the cluster of the Erlang process whose encoded pid is `origin`. Returns the read end and
+/// the write end of the control connection.
 pub(super) fn connect(
     name: &str,
     cookie: &str,
@@ -54,14 +55,14 @@ pub(super) fn connect(
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
     let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
     let own = encoded::term(&Term::Pid(process.pid().clone()));
-    // The two tasks below ignore errors. A task that fails closes its socket, and the node then exits because it has
-    // lost its control connection.
+    // The two tasks below ignore errors. A task that fails closes its socket, and the node then
+    // exits because it has lost its control connection.
     io_thread::spawn(async move {
         let _ = tunnel::receive(&received, &mut process).await;
         if std::mem::take(&mut *IS_CLOSING.lock()) {
             CLOSED.notify_one();
-            // Keep the socket open. If it closed, the node would treat the connection as lost, and exit with the wrong
-            // status.
+            // Keep the socket open. If it closed, the node would treat the connection as lost, and
+            // exit with the wrong status.
             std::future::pending().await
         }
     });
@@ -78,8 +79,8 @@ pub(super) fn connect(
     Ok((input, output))
 }
 
-/// An exit handler that waits until the origin has received all frames from this node. The origin confirms receipt by
-/// ending the Erlang process at its end of the tunnel.
+/// An exit handler that waits until the origin has received all frames from this node. The origin
+/// confirms receipt by ending the Erlang process at its end of the tunnel.
 extern "C" fn finish() {
     let Some(joined) = JOINED
         .get()
@@ -89,8 +90,8 @@ extern "C" fn finish() {
     };
     let deadline = Deadline::after(LAST_WORDS);
     if let Some(node) = runtime::get() {
-        // Flush the output now, and drop all later messages. A write after the socket shutdown below would fail, and
-        // the process would then exit with the wrong status.
+        // Flush the output now, and drop all later messages. A write after the socket shutdown
+        // below would fail, and the process would then exit with the wrong status.
         node.out.finish(&[], deadline);
     }
     *IS_CLOSING.lock() = true;

@@ -1,5 +1,5 @@
-//! Control connections that use Erlang's formats: the protocol of OTP's `peer` module, and tunnels through Erlang
-//! distribution.
+//! Control connections that use Erlang's formats: the protocol of OTP's `peer` module, and tunnels
+//! through Erlang distribution.
 
 pub mod packets;
 pub mod tunnel;

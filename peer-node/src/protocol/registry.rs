@@ -15,8 +15,8 @@ pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_senda
 #[linkme::distributed_slice]
 pub static REMOTE_FUNCTIONS: [RemoteFunction];
 
-/// The remote functions that this library itself defines, in `peer-runtime`. They are kept here because the link-time
-/// table holds only entries that macros generate.
+/// The remote functions that this library itself defines, in `peer-runtime`. They are kept here
+/// because the link-time table holds only entries that macros generate.
 static OWN: OnceLock<&'static [RemoteFunction]> = OnceLock::new();
 
 /// Registers the remote functions that this library itself defines. Call it before `main`.
@@ -34,8 +34,8 @@ pub struct SourceLocation {
     pub line: u32,
     /// The column number, starting at 1.
     pub column: u32,
-    /// If a macro generated the item, the line and column inside the macro's definition. All items from one macro call
-    /// have the same `line` and `column`, so this field orders them.
+    /// If a macro generated the item, the line and column inside the macro's definition. All items
+    /// from one macro call have the same `line` and `column`, so this field orders them.
     pub written: (u32, u32),
 }
 
@@ -85,7 +85,8 @@ pub enum Handler {
     Async(fn(EncodedCall<'_>) -> AsyncCallResult),
 }
 
-/// Returns the remote functions of this executable, sorted by type name. Typed calls look functions up by that name.
+/// Returns the remote functions of this executable, sorted by type name. Typed calls look functions
+/// up by that name.
 fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
     static SORTED: OnceLock<Vec<(&'static RemoteFunction, &'static str)>> = OnceLock::new();
     SORTED.get_or_init(|| {
@@ -158,8 +159,8 @@ fn first_two<T>(mut items: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
     (items.next(), items.next())
 }
 
-/// Formats the end of the error message for an unknown function: a list of the functions that have the same name in
-/// other modules.
+/// Formats the end of the error message for an unknown function: a list of the functions that have
+/// the same name in other modules.
 fn similar(wanted: &Function<'_>) -> String {
     let Function::Named { name, .. } = wanted else {
         return String::new();

@@ -1,15 +1,17 @@
-//! The protocol between an origin and its peers. This code does no I/O, and no input can make it panic.
+//! The protocol between an origin and its peers. This code does no I/O, and no input can make it
+//! panic.
 //!
-//! Both directions carry frames. A frame is a four-byte big-endian length, followed by a message. A message starts with
-//! a postcard-encoded header (see [`message`]). The rest of the frame is the payload, which has its own encoding.
+//! Both directions carry frames. A frame is a four-byte big-endian length, followed by a message. A
+//! message starts with a postcard-encoded header (see [`message`]). The rest of the frame is the
+//! payload, which has its own encoding.
 //!
-//! A peer's standard output also carries console text: all bytes before [`MAGIC`], and all bytes after a
-//! [`message::ToOrigin::Bye`].
+//! A peer's standard output also carries console text: all bytes before [`MAGIC`], and all bytes
+//! after a [`message::ToOrigin::Bye`].
 //!
-//! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`, `Halt`, `Shutdown`,
-//! `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `Places`, `IsCaught`, `Stacks`, `Seen`, `Apply`.
-//! Peer to origin: `Hello` (always the first frame), `Started`, `Reply`, `Panic`, `Refused`, `Message`, `Note`, `Pong`,
-//! `Bye`, `Arrive`, `Withdraw`, `Lost`.
+//! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`,
+//! `Halt`, `Shutdown`, `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `Places`, `IsCaught`,
+//! `Stacks`, `Seen`, `Apply`. Peer to origin: `Hello` (always the first frame), `Started`, `Reply`,
+//! `Panic`, `Refused`, `Message`, `Note`, `Pong`, `Bye`, `Arrive`, `Withdraw`, `Lost`.
 //!
 //! `Apply` and `Lost` go only to a build that [knows them](peer_base::os::reads_values).
 

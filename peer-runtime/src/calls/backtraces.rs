@@ -1,5 +1,6 @@
-//! Backtraces of panics in a node. The origin fetches a backtrace from the node only when the backtrace is first read.
-//! Before stopping the node, the origin fetches every backtrace that may still be read.
+//! Backtraces of panics in a node. The origin fetches a backtrace from the node only when the
+//! backtrace is first read. Before stopping the node, the origin fetches every backtrace that may
+//! still be read.
 
 use std::sync::{Arc, LazyLock};
 
@@ -32,14 +33,15 @@ fn fetch(peer: &Incarnation, panic: u64) -> String {
     of_panic(peer, panic, Deadline::after(BACKTRACE))
 }
 
-/// Asks the peer for the backtrace of a panic, as returned by [`backtrace`](crate::diag::panic::backtrace).
+/// Asks the peer for the backtrace of a panic, as returned by
+/// [`backtrace`](crate::diag::panic::backtrace).
 pub(crate) fn of_panic(peer: &Incarnation, panic: u64, deadline: Deadline) -> String {
     let found = ask(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
     String::from_utf8_lossy(&found).into_owned()
 }
 
-/// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
-/// function.
+/// Asks the peer where its running async functions are waiting. Returns the name and the source
+/// location of each function.
 pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Places { seq })).unwrap_or_default()
 }
@@ -54,8 +56,9 @@ pub(crate) fn is_caught(peer: &Incarnation, location: &str, deadline: Deadline) 
     !ask(peer, deadline, &|seq| ToPeer::IsCaught { seq, location }).is_empty()
 }
 
-/// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer or is not a Rust
-/// node. The wait does not use tokio, because this function may block a runtime thread.
+/// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer
+/// or is not a Rust node. The wait does not use tokio, because this function may block a runtime
+/// thread.
 fn ask<'a>(
     peer: &Incarnation,
     deadline: Deadline,

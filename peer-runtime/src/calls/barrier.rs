@@ -11,8 +11,9 @@ use peer_report::facts::timeline::ActivityKind;
 
 use crate::state::incarnation::Incarnation;
 
-/// The bytes of a frame that are reserved for a barrier message apart from its error text and console output. The frame
-/// limit is always at least 4,096 bytes, so there is room left for the text.
+/// The bytes of a frame that are reserved for a barrier message apart from its error text and
+/// console output. The frame limit is always at least 4,096 bytes, so there is room left for the
+/// text.
 const REST: usize = 2_048;
 
 pub(super) fn arrive(
@@ -22,14 +23,15 @@ pub(super) fn arrive(
     members: Members,
     timeout: Duration,
 ) -> Result<(), Reason> {
-    // A node that runs this library checks the name before sending it, so an invalid name is a protocol error.
+    // A node that runs this library checks the name before sending it, so an invalid name is a
+    // protocol error.
     barrier::check(name).map_err(|error| Reason::Protocol(error.to_string()))?;
     let (arrived, barrier, since) = (Arc::clone(peer), Arc::from(name), Instant::now());
     let answer: AnswerFn = Box::new(move |verdict| {
         arrived.history.add(ActivityKind::Barrier, barrier, since);
         let verdict = fitting(verdict, arrived.link.frame_limit);
-        // The send fails if the connection is closed. In that case the node has exited and no longer waits for the
-        // answer.
+        // The send fails if the connection is closed. In that case the node has exited and no
+        // longer waits for the answer.
         arrived
             .link
             .outbox
@@ -54,7 +56,8 @@ pub(super) fn withdraw(peer: &Incarnation, id: u64) {
         .withdraw(&Who::Node(Arc::clone(&peer.identity.name)), id);
 }
 
-/// Truncates the text of the verdict so that the message fits into the frame limit of the connection.
+/// Truncates the text of the verdict so that the message fits into the frame limit of the
+/// connection.
 fn fitting(mut verdict: BarrierOutcome, limit: usize) -> BarrierOutcome {
     let room = limit.saturating_sub(REST);
     if let BarrierOutcome::Broken(Broken { text, output, .. }) = &mut verdict {

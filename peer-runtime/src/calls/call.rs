@@ -1,11 +1,11 @@
 //! The future that represents a remote call on the caller's side.
 //!
-//! The arguments are encoded when the call is created. The thread that first polls the call also writes it to the
-//! connection, unless another frame is queued.
+//! The arguments are encoded when the call is created. The thread that first polls the call also
+//! writes it to the connection, unless another frame is queued.
 //!
-//! The reply passes through the I/O thread, which costs each call a third context switch. But a caller that read the
-//! connection itself would block its runtime, and its call could return before the origin had read what the function
-//! printed.
+//! The reply passes through the I/O thread, which costs each call a third context switch. But a
+//! caller that read the connection itself would block its runtime, and its call could return before
+//! the origin had read what the function printed.
 
 use std::fmt;
 use std::future::Future;
@@ -43,14 +43,14 @@ const STALLED: &str =
 
 /// A `'static` future for a remote call. The call is sent when the future is first polled.
 ///
-/// [`Peer::call`](crate::Peer::call) and [`Peer::apply`](crate::Peer::apply) return this future. It waits 5 s for the
-/// result, unless [`timeout`](Self::timeout) sets another limit. After a timeout or a drop of the future, the function
-/// keeps running in the node, and reports show the call until the function finishes. If it then fails, the test gets a
-/// [warning](crate::Warning::Lost).
+/// [`Peer::call`](crate::Peer::call) and [`Peer::apply`](crate::Peer::apply) return this future. It
+/// waits 5 s for the result, unless [`timeout`](Self::timeout) sets another limit. After a timeout
+/// or a drop of the future, the function keeps running in the node, and reports show the call until
+/// the function finishes. If it then fails, the test gets a [warning](crate::Warning::Lost).
 ///
-/// A call does not time out if its node has exited before the limit. It fails with the reason of that exit. After a
-/// crash, this can take up to 40 s longer than the limit, because the origin first waits for the node's descendants and
-/// finds the source line.
+/// A call does not time out if its node has exited before the limit. It fails with the reason of
+/// that exit. After a crash, this can take up to 40 s longer than the limit, because the origin
+/// first waits for the node's descendants and finds the source line.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -69,8 +69,8 @@ pub struct Call<R> {
     decode: fn(&[u8]) -> Result<R, codec::CodecError>,
 }
 
-/// The part of a call that does not depend on the result type. It is a separate type so that its code is compiled only
-/// once.
+/// The part of a call that does not depend on the result type. It is a separate type so that its
+/// code is compiled only once.
 struct UntypedCall {
     peer: Arc<Incarnation>,
     name: CallName,
@@ -130,7 +130,8 @@ impl<R> Call<R> {
         }
     }
 
-    /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
+    /// Sets the time limit, measured from the first poll. The limit can be
+    /// [`UNLIMITED`](crate::UNLIMITED).
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.call.timeout = timeout;
         self
@@ -194,7 +195,8 @@ impl<R> Call<R> {
         self.call.error(ErrorKind::Returned, text)
     }
 
-    /// Returns the result for the code that awaits a future which the task `created_in` has created.
+    /// Returns the result for the code that awaits a future which the task `created_in` has
+    /// created.
     pub(super) fn hand_out(
         &self,
         mut outcome: Outcome<R>,
@@ -241,7 +243,8 @@ impl UntypedCall {
             self.caller,
             Deadline::of_user(self.timeout),
         );
-        // If the connection is closed, the send fails, and the call is answered with the reason why the peer went down.
+        // If the connection is closed, the send fails, and the call is answered with the reason why
+        // the peer went down.
         self.peer.link.outbox.send(&frame);
         buffers::recycle(frame);
         self.state = CallState::Sent { seq, answer };
@@ -270,7 +273,8 @@ impl UntypedCall {
                 returned_err = answer.failure();
                 is_negative = value::is_negative(payload);
             }
-            // A crash is reported late, and the errors that it causes in other nodes may overtake it.
+            // A crash is reported late, and the errors that it causes in other nodes may overtake
+            // it.
             CallAnswer::Down(_) => at = self.peer.life.end_began_at().unwrap_or(at),
             _ => {}
         }
@@ -295,7 +299,8 @@ impl UntypedCall {
                 };
                 return Poll::Ready(Err(error.take().unwrap_or_else(polled_again)));
             }
-            // The fallback should never be needed, because every pending call is answered before its sender is dropped.
+            // The fallback should never be needed, because every pending call is answered before
+            // its sender is dropped.
             CallState::Sent { answer, .. } => ready!(Pin::new(answer).poll(cx))
                 .unwrap_or_else(|_| Arrival::now(CallAnswer::TimedOut)),
             CallState::Unsent { .. } | CallState::Done => {

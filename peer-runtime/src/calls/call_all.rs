@@ -22,11 +22,13 @@ use crate::link::pending_calls::CallName;
 use crate::options::answer;
 use crate::state::handle::Handle;
 
-/// The future of [`Nodes::call_all`](crate::Nodes::call_all). It sends the calls when it is first polled.
+/// The future of [`Nodes::call_all`](crate::Nodes::call_all). It sends the calls when it is first
+/// polled.
 #[must_use = "the calls are not sent until they are awaited"]
 pub struct CallAll<R>(Calls<R>);
 
-/// The future of [`Nodes::try_call_all`](crate::Nodes::try_call_all). It sends the calls when it is first polled.
+/// The future of [`Nodes::try_call_all`](crate::Nodes::try_call_all). It sends the calls when it is
+/// first polled.
 #[must_use = "the calls are not sent until they are awaited"]
 pub struct TryCallAll<R>(Calls<R>);
 
@@ -69,7 +71,8 @@ impl<R> Future for TryCallAll<R> {
 
 /// What both futures share.
 pub(crate) struct Calls<R> {
-    /// The peers that have not been called yet. A restart before the first poll replaces their processes.
+    /// The peers that have not been called yet. A restart before the first poll replaces their
+    /// processes.
     peers: Vec<Arc<Handle>>,
     function: &'static str,
     arguments: Result<Vec<u8>, ValueError>,

@@ -32,8 +32,8 @@ use crate::verdicts::incident::InnerCrash;
 use crate::verdicts::lost_error::one_line;
 use crate::verdicts::owner::PeerEvent;
 
-/// Maximum number of bytes to read after a peer has exited, in case a child process keeps writing. This is more than a
-/// pipe or a socket can buffer.
+/// Maximum number of bytes to read after a peer has exited, in case a child process keeps writing.
+/// This is more than a pipe or a socket can buffer.
 const DRAINED: usize = 8 << 20;
 
 #[derive(Debug)]
@@ -44,8 +44,8 @@ pub(crate) enum ConnectionEvent {
     Ready,
     /// The peer has missed its heartbeats.
     Silent,
-    /// The connection has ended. The `Reason` is present if the peer violated the protocol, or if the origin itself
-    /// failed.
+    /// The connection has ended. The `Reason` is present if the peer violated the protocol, or if
+    /// the origin itself failed.
     Ended(Option<Reason>),
 }
 
@@ -63,12 +63,13 @@ pub(crate) struct ConnectionContext {
     pub(crate) intercept: Option<Intercept>,
 }
 
-/// A hook that sees each message and its payload before the default handling. Returns `true` if it has handled the
-/// message.
+/// A hook that sees each message and its payload before the default handling. Returns `true` if it
+/// has handled the message.
 type Intercept = fn(&ConnectionContext, &ToOrigin<'_>, &[u8]) -> bool;
 
 impl ConnectionContext {
-    /// Attaches the origin's ends of the peer's pipes, and sends the boot specification as the first frame.
+    /// Attaches the origin's ends of the peer's pipes, and sends the boot specification as the
+    /// first frame.
     pub(crate) fn attach(
         self,
         stdin: OwnedFd,
@@ -80,8 +81,8 @@ impl ConnectionContext {
     ) -> io::Result<()> {
         self.relay(console, tasks)?;
         let Some(frames) = frames else {
-            // The pipe is empty, so one write sends the whole frame. `EPIPE` means that the process has exited. Ignore
-            // that error, because the exit status is more informative.
+            // The pipe is empty, so one write sends the whole frame. `EPIPE` means that the process
+            // has exited. Ignore that error, because the exit status is more informative.
             match rustix::io::write(&stdin, boot) {
                 Ok(_) | Err(rustix::io::Errno::PIPE) => {}
                 Err(error) => return Err(error.into()),
@@ -172,11 +173,12 @@ pub(crate) struct FrameReader {
 }
 
 impl FrameReader {
-    /// Handles incoming data until the connection closes, or until the process has exited and all remaining data is
-    /// handled.
+    /// Handles incoming data until the connection closes, or until the process has exited and all
+    /// remaining data is handled.
     pub(crate) async fn run(mut self) {
         let mut ending = self.context.ending.clone();
-        // Create this future outside the loop, to avoid registering and removing a waiter for every message.
+        // Create this future outside the loop, to avoid registering and removing a waiter for every
+        // message.
         let mut ended = pin!(io_thread::is_set(&mut ending));
         let mut is_full = false;
         let why = loop {
@@ -188,8 +190,8 @@ impl FrameReader {
                 Ok(_) => {}
                 Err(reason) => break Some(reason),
             }
-            // Wake the callers before acknowledging the data. The acknowledgement sends a packet, which would delay
-            // them.
+            // Wake the callers before acknowledging the data. The acknowledgement sends a packet,
+            // which would delay them.
             if self.stream.is_delayed() {
                 self.reader.acknowledge();
             }
@@ -216,8 +218,8 @@ impl FrameReader {
         self.context.report(ConnectionEvent::Ended(why));
     }
 
-    /// Reads the data that has already arrived. Does not wait for the end of the stream, because a child process may
-    /// keep the stream open.
+    /// Reads the data that has already arrived. Does not wait for the end of the stream, because a
+    /// child process may keep the stream open.
     fn drain(&mut self) -> Result<(), Reason> {
         let mut drained = 0;
         while drained < DRAINED
@@ -261,14 +263,16 @@ impl FrameReader {
 #[derive(PartialEq, Eq)]
 enum NextRead {
     Frames,
-    /// Let the control task run before reading the next message. The control task must first learn that the node has
-    /// started, because the test may react to the next message by calling the node.
+    /// Let the control task run before reading the next message. The control task must first learn
+    /// that the node has started, because the test may react to the next message by calling the
+    /// node.
     ControlTask,
     /// That was the last message. The rest of the stream is console text.
     Text,
 }
 
-/// The ids that the nodes of this process have had in their mailbox addresses. An address may outlive its node.
+/// The ids that the nodes of this process have had in their mailbox addresses. An address may
+/// outlive its node.
 static HOMES: Mutex<BTreeSet<u128>> = Mutex::new(BTreeSet::new());
 
 pub(crate) fn has_greeted(home: u128) -> bool {
@@ -291,7 +295,8 @@ pub(crate) fn answered(peer: &Incarnation, seq: u64, answer: CallAnswer) {
         return;
     };
 
-    // Record the call before its caller wakes, because the timeline ends when that caller fails its test.
+    // Record the call before its caller wakes, because the timeline ends when that caller fails its
+    // test.
     let error = answer.failure().map(|text| one_line(&text));
     if is_kept || error.is_some() {
         peer.history
@@ -302,14 +307,15 @@ pub(crate) fn answered(peer: &Incarnation, seq: u64, answer: CallAnswer) {
     }
 }
 
-/// Forwards output to the console. The output may contain a crash notice, which means that the node is crashing and is
-/// waiting to be inspected. In that case, copies the node's stack first.
+/// Forwards output to the console. The output may contain a crash notice, which means that the node
+/// is crashing and is waiting to be inspected. In that case, copies the node's stack first.
 fn print(peer: &Incarnation, source: Source, bytes: &[u8]) {
     let Some((line, notice)) = CrashNotice::find(bytes) else {
         return peer.console.print(source, bytes);
     };
     peer.crash_site.look(peer.identity.os_pid(), notice);
-    // The send fails if the connection is closed. The node then stops waiting after a while and exits.
+    // The send fails if the connection is closed. The node then stops waiting after a while and
+    // exits.
     peer.link.outbox.send(&message::small(&ToPeer::Seen));
     peer.console.print(source, &bytes[..line.start]);
     peer.console.print(source, &bytes[line.end..]);
@@ -395,8 +401,9 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason>
     Ok(NextRead::Frames)
 }
 
-/// Relays a peer's console output until the pipe closes, or until the process has exited and the remaining output is
-/// read. `seen` is called with the output that is read before the process exits.
+/// Relays a peer's console output until the pipe closes, or until the process has exited and the
+/// remaining output is read. `seen` is called with the output that is read before the process
+/// exits.
 pub(crate) async fn relay_console(
     peer: Arc<Incarnation>,
     source: Source,

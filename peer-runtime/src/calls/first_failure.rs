@@ -46,9 +46,11 @@ impl<R> EndedCall<R> {
     }
 }
 
-/// Returns the call that failed first, with the other failures added to its error. At least one call must have failed.
+/// Returns the call that failed first, with the other failures added to its error. At least one
+/// call must have failed.
 pub(super) fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
-    // An `Err` that a function returns as its value may be only data, but it can explain why the other nodes hang.
+    // An `Err` that a function returns as its value may be only data, but it can explain why the
+    // other nodes hang.
     if !all.iter().any(EndedCall::has_definite_error) {
         for EndedCall { call, outcome } in &mut all {
             if let Some(text) = &outcome.returned_err {
@@ -80,8 +82,8 @@ pub(super) fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
     first
 }
 
-/// Makes incidents of the panics, unless a panic at one source location is all that went wrong. A test that expects the
-/// error of one node would otherwise miss the panic of another.
+/// Makes incidents of the panics, unless a panic at one source location is all that went wrong. A
+/// test that expects the error of one node would otherwise miss the panic of another.
 fn record_panics<R>(all: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPanics {
     let mut leading = LeadingPanics(Vec::new());
     if all

@@ -20,7 +20,8 @@ pub(crate) async fn beat(
         return;
     }
     let mut beat = tokio::time::interval(heartbeat());
-    // If the origin itself was suspended, `Delay` leaves time to read pending data before the next heartbeat.
+    // If the origin itself was suspended, `Delay` leaves time to read pending data before the next
+    // heartbeat.
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut missed = 0;
     loop {

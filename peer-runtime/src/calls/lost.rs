@@ -65,8 +65,8 @@ pub(super) fn of_failure(name: &CallName, failure: &str, at: Instant) -> LostErr
     }
 }
 
-/// Returns `None` if the error of a call may be dropped. After a time-out, the function runs on and can still report its
-/// own error. The end of a node is judged by itself.
+/// Returns `None` if the error of a call may be dropped. After a time-out, the function runs on and
+/// can still report its own error. The end of a node is judged by itself.
 pub(super) fn of_error(error: &Error, at: Instant) -> Option<LostError> {
     let kind = match error.unwatched_kind() {
         ErrorKind::Timeout | ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) => return None,

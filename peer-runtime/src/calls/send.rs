@@ -1,4 +1,5 @@
-//! Sends calls, messages and input to a peer. Each function validates the operation, and then writes one frame.
+//! Sends calls, messages and input to a peer. Each function validates the operation, and then
+//! writes one frame.
 
 use std::time::Instant;
 
@@ -21,8 +22,8 @@ use crate::state::incarnation::Incarnation;
 /// A function that appends the encoded arguments of a call to a buffer.
 type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), CodecError> + 'a;
 
-/// Encodes a call for a node that runs the same build as the origin. `name` is the function's type name. Returns the
-/// sequence number and the frame of the call.
+/// Encodes a call for a node that runs the same build as the origin. `name` is the function's type
+/// name. Returns the sequence number and the frame of the call.
 pub(crate) fn typed_call(
     peer: &Incarnation,
     name: &str,
@@ -36,8 +37,8 @@ pub(crate) fn typed_call(
     Ok((seq, frame))
 }
 
-/// Encodes a call to a function that the node looks up by module and name. Returns the sequence number and the frame of
-/// the call.
+/// Encodes a call to a function that the node looks up by module and name. Returns the sequence
+/// number and the frame of the call.
 pub(crate) fn named_call<A: Serialize>(
     peer: &Incarnation,
     function: Function<'_>,
@@ -77,7 +78,8 @@ pub(crate) fn cast_named<A: Serialize>(
     send_frame(peer, &frame, operation)
 }
 
-/// Rejects module and function names that are too long for Erlang, because they would make the Erlang node exit.
+/// Rejects module and function names that are too long for Erlang, because they would make the
+/// Erlang node exit.
 fn check_names(
     peer: &Incarnation,
     function: &Function<'_>,
@@ -94,7 +96,8 @@ fn check_names(
     Ok(())
 }
 
-/// Returns the encoding of arguments and results for calls by module and function name, as in `Peer::apply`.
+/// Returns the encoding of arguments and results for calls by module and function name, as in
+/// `Peer::apply`.
 pub(crate) fn names_encoding(peer: &Incarnation) -> Encoding {
     match peer.identity.kind {
         PeerKind::Erlang => Encoding::Term,
@@ -165,8 +168,8 @@ pub(crate) fn post(peer: &Incarnation, message: &Message) -> Result<(), Error> {
     send_frame(peer, &frame, operation)
 }
 
-/// Writes to the peer's standard input. A Rust node receives the bytes in a protocol frame. A peer that is not a node
-/// receives the raw bytes.
+/// Writes to the peer's standard input. A Rust node receives the bytes in a protocol frame. A peer
+/// that is not a node receives the raw bytes.
 pub(crate) fn feed(peer: &Incarnation, bytes: &[u8]) -> Result<(), Error> {
     let operation = || "input".to_owned();
     check_fed(peer)?;
@@ -220,7 +223,8 @@ fn check_fed(peer: &Incarnation) -> Result<(), Error> {
     Err(error.hint("start it with `input: Input::Fed`"))
 }
 
-/// Checks that the function can be called by its type name, and returns the key that identifies it in the node.
+/// Checks that the function can be called by its type name, and returns the key that identifies it
+/// in the node.
 fn check_typed<'a>(peer: &Incarnation, name: &'a str, what: &str) -> Result<Function<'a>, Error> {
     let operation = || format!("{what} to `{name}`");
     check_node(peer, operation)?;

@@ -1,11 +1,12 @@
 //! Finds out whether the error of a call in a spawned task reaches the code of the test.
 //!
-//! After `tokio::spawn(node.call(..))`, the error is the output of the task. If nothing takes it from the `JoinHandle`,
-//! tokio drops it under the id of that task. An error that was taken is dropped elsewhere.
+//! After `tokio::spawn(node.call(..))`, the error is the output of the task. If nothing takes it
+//! from the `JoinHandle`, tokio drops it under the id of that task. An error that was taken is
+//! dropped elsewhere.
 //!
-//! The code of a task can also drop an error under that id, after it has asked `is_err`. So an unread error counts as
-//! lost only if it is a panic, if its call was handed to the task, or if the body of the test drops it with the
-//! `JoinHandle`.
+//! The code of a task can also drop an error under that id, after it has asked `is_err`. So an
+//! unread error counts as lost only if it is a panic, if its call was handed to the task, or if the
+//! body of the test drops it with the `JoinHandle`.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -22,7 +23,8 @@ use crate::verdicts::observation::Poller;
 pub(super) struct TaskId(u64);
 
 impl TaskId {
-    /// Returns `None` outside a spawned task, and always with a tokio before 1.41, whose tasks have no ids.
+    /// Returns `None` outside a spawned task, and always with a tokio before 1.41, whose tasks have
+    /// no ids.
     #[allow(
         dead_code,
         unused_imports,
@@ -42,8 +44,9 @@ impl TaskId {
     }
 }
 
-/// Follows a failure that a call is about to return, if a spawned task polls that call. `created_in` is the task that
-/// has created the call. There is no `error` to follow if the function has returned an `Err` as its value.
+/// Follows a failure that a call is about to return, if a spawned task polls that call.
+/// `created_in` is the task that has created the call. There is no `error` to follow if the
+/// function has returned an `Err` as its value.
 pub(super) fn watch(
     peer: &Incarnation,
     failure: LostError,

@@ -1,4 +1,5 @@
-//! Starts a peer: reserves its name and its port, then spawns its OS process and its control process.
+//! Starts a peer: reserves its name and its port, then spawns its OS process and its control
+//! process.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -53,8 +54,8 @@ use crate::verdicts::announcements::Announcements;
 use crate::verdicts::caveat::Doubt;
 use crate::{erlang, os};
 
-/// A `'static` future that starts a peer when it is first polled. If the future is dropped before it completes, the
-/// peer is killed.
+/// A `'static` future that starts a peer when it is first polled. If the future is dropped before
+/// it completes, the peer is killed.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -112,8 +113,8 @@ impl Drop for Unfinished {
 
 pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, membership: Membership) -> Start {
     let mut options = given.clone();
-    // Assign the endpoint before the future is polled, so that peers get their endpoints in the order of the `start`
-    // calls.
+    // Assign the endpoint before the future is polled, so that peers get their endpoints in the
+    // order of the `start` calls.
     if let Err(error) = owner.place(&mut options, membership.label.as_ref()) {
         return Start::failed(error);
     }
@@ -143,7 +144,8 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, membership: Me
                     Err(error)
                 }
             };
-            // The send fails if the `Start` future was dropped. `begun` is then dropped too, which kills the peer.
+            // The send fails if the `Start` future was dropped. `begun` is then dropped too, which
+            // kills the peer.
             let _ = early.send(begun);
             drop(starting);
         });
@@ -223,7 +225,8 @@ pub(crate) async fn begin(
             request.current_dir.clone_from(&directory);
         }
     }
-    // Copy the files only after the name is reserved. Until then, another peer may be running in this directory.
+    // Copy the files only after the name is reserved. Until then, another peer may be running in
+    // this directory.
     let kept = own_files::copy(
         options,
         &launch_spec.copied,
@@ -240,7 +243,8 @@ pub(crate) async fn begin(
         .map_err(|error| error.on(&*node))?;
     let spec = specification(launch_spec, listener.as_ref(), directory);
     let spec = erlang.complete(spec);
-    // `erlang::prepare` has added flags to the request of an Erlang node, so rebuild the command line.
+    // `erlang::prepare` has added flags to the request of an Erlang node, so rebuild the command
+    // line.
     let command_line = if *kind == PeerKind::Erlang {
         launch::command_line(&request).into()
     } else {
@@ -429,9 +433,10 @@ async fn spawn(
     };
     let spawned = match host {
         Some(host) => {
-            // Two different launcher commands may lead to the same machine. So unless the host has a known name, pass
-            // the plain peer name, without the location that `reserved` includes. The keeper on that machine can then
-            // detect that two peers have the same name.
+            // Two different launcher commands may lead to the same machine. So unless the host has
+            // a known name, pass the plain peer name, without the location that `reserved`
+            // includes. The keeper on that machine can then detect that two peers have the same
+            // name.
             let is_named = location.as_ref().is_some_and(HostLocation::is_named);
             host.spawn(
                 request,
@@ -459,7 +464,8 @@ async fn spawn(
     })
 }
 
-/// Returns the provisional full name of a peer, which is used until the peer reports its actual name.
+/// Returns the provisional full name of a peer, which is used until the peer reports its actual
+/// name.
 fn first_name(options: &Resolved, name: &str) -> String {
     let own = if options.given.longnames == Some(true) {
         name::full_host()

@@ -10,12 +10,13 @@ use peer_report::facts::clock_fault::ClockFault;
 use super::peer::Peer;
 use crate::faults::clock::{ClockDevice, Passage};
 
-/// The clock of a peer that has the option [`clock`](crate::StartOptions::clock), and of all its descendants.
-/// Needs the feature `faults`. OTP has no such type.
+/// The clock of a peer that has the option [`clock`](crate::StartOptions::clock), and of all its
+/// descendants. Needs the feature `faults`. OTP has no such type.
 ///
-/// [`skip`](Self::skip) and [`run_for`](Self::run_for) let time pass, also for `Instant` and for sleeps. The other
-/// methods are faults of the wall clock alone. Jumps add up, also with a drift and a strobe, and last until
-/// [`heal`](Self::heal). All changes last over a restart, and the peer may be paused or down meanwhile.
+/// [`skip`](Self::skip) and [`run_for`](Self::run_for) let time pass, also for `Instant` and for
+/// sleeps. The other methods are faults of the wall clock alone. Jumps add up, also with a drift
+/// and a strobe, and last until [`heal`](Self::heal). All changes last over a restart, and the peer
+/// may be paused or down meanwhile.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -45,43 +46,51 @@ use crate::faults::clock::{ClockDevice, Passage};
 /// | a timerfd with a wall-clock deadline, after its first descriptor is closed | is not moved | is not moved |
 /// | the times of files and packets, TCP's timers, `/proc/uptime`, and the processor's cycle counter | the true time | the true time |
 ///
-/// What warns keeps the true time. These warnings are of the kind [`Warning::Clock`](crate::Warning::Clock), and none
-/// appears before the first change. A change that no process has noticed by the end of the test, through a read or a
-/// timer, gives a [`Warning::Fault`](crate::Warning::Fault).
+/// What warns keeps the true time. These warnings are of the kind
+/// [`Warning::Clock`](crate::Warning::Clock), and none appears before the first change. A change
+/// that no process has noticed by the end of the test, through a read or a timer, gives a
+/// [`Warning::Fault`](crate::Warning::Fault).
 ///
-/// A call that sets or adjusts the time fails with `EPERM` even for root, so that no fault reaches the machine.
+/// A call that sets or adjusts the time fails with `EPERM` even for root, so that no fault reaches
+/// the machine.
 ///
 /// # Errors
-/// Each change fails with `is_bad_option` if the peer does not have the option `clock`, or if the clock would leave the
-/// years 1970 to 2199.
+/// Each change fails with `is_bad_option` if the peer does not have the option `clock`, or if the
+/// clock would leave the years 1970 to 2199.
 ///
-/// It also fails, and names the process, if a process of the peer has not got this clock. That happens to a 32-bit
-/// program, to an executable that is not readable, in a time namespace, and under a debugger or `strace`. A process that
-/// is not dumpable misses the clock in its wall-clock deadlines and in the programs that it starts. The error repeats
-/// until the peer restarts, and the test also warns.
+/// It also fails, and names the process, if a process of the peer has not got this clock. That
+/// happens to a 32-bit program, to an executable that is not readable, in a time namespace, and
+/// under a debugger or `strace`. A process that is not dumpable misses the clock in its wall-clock
+/// deadlines and in the programs that it starts. The error repeats until the peer restarts, and the
+/// test also warns.
 ///
 /// # Limits
-/// - A skip misses the remaining time that an interrupted `nanosleep` stores in a second variable. Where the vDSO
-///   cannot read the machine's clock source, a direct system call returns the true monotonic time.
-/// - If a process cannot stay traced, a signal handler without `SA_RESTART` can, rarely, make `execve`, `sigaction` or
-///   a call for a timer or the time fail with `EINTR`.
-/// - A signal with `SA_RESTART` that arrives in the first microseconds of a timed wait does not end that wait.
-/// - Where `pidfd_getfd` is refused, a timerfd does not follow, and the time-out of a socket gets no warning.
+/// - A skip misses the remaining time that an interrupted `nanosleep` stores in a second variable.
+///   Where the vDSO cannot read the machine's clock source, a direct system call returns the true
+///   monotonic time.
+/// - If a process cannot stay traced, a signal handler without `SA_RESTART` can, rarely, make
+///   `execve`, `sigaction` or a call for a timer or the time fail with `EINTR`.
+/// - A signal with `SA_RESTART` that arrives in the first microseconds of a timed wait does not end
+///   that wait.
+/// - Where `pidfd_getfd` is refused, a timerfd does not follow, and the time-out of a socket gets
+///   no warning.
 /// - The clock does not follow a jump or a suspension of the machine itself.
 #[derive(Clone, Debug)]
 pub struct Clock(pub(crate) Peer);
 
 impl Clock {
-    /// Lets this time pass at once, on the wall clock and on the monotonic clocks. The sleeps and time-outs that are then
-    /// due end, and the others end that much earlier. A periodic task wakes only once; see [`run_for`](Self::run_for).
-    /// [`Clocks`] does this for several peers. Nothing undoes a skip.
+    /// Lets this time pass at once, on the wall clock and on the monotonic clocks. The sleeps and
+    /// time-outs that are then due end, and the others end that much earlier. A periodic task wakes
+    /// only once; see [`run_for`](Self::run_for). [`Clocks`] does this for several peers. Nothing
+    /// undoes a skip.
     ///
-    /// Before and after the skip, this waits until all threads of the peer sleep, so a timer that a request has just
-    /// started counts, and the work of an expired one is usually done. Each of these waits ends after 100 ms of the
-    /// peer's processor time, or after 5 s, as with a delayed sync.
+    /// Before and after the skip, this waits until all threads of the peer sleep, so a timer that a
+    /// request has just started counts, and the work of an expired one is usually done. Each of
+    /// these waits ends after 100 ms of the peer's processor time, or after 5 s, as with a delayed
+    /// sync.
     ///
-    /// A thread that is still running at the skip gets one spurious wake-up, or
-    /// `EINTR`, from its next wait for an event, so that it reads the clock again. Its next relative sleep or timerfd
+    /// A thread that is still running at the skip gets one spurious wake-up, or `EINTR`, from its
+    /// next wait for an event, so that it reads the clock again. Its next relative sleep or timerfd
     /// takes its whole time.
     ///
     /// The time-outs of requests that are under way expire, too. Those of the test itself do not.
@@ -90,20 +99,24 @@ impl Clock {
         Clocks::of([&self.0]).skip(by).await
     }
 
-    /// Like [`skip`](Self::skip), but in steps from one timer to the next, so that an interval ticks each time.
+    /// Like [`skip`](Self::skip), but in steps from one timer to the next, so that an interval
+    /// ticks each time.
     ///
-    /// The real time of the steps counts as a part of `time`. An interval that is shorter than a 4,000th of `time`, which
-    /// is 0.9 s of an hour, may tick only once in each such part. It can delay the other timers of its thread by as much.
-    /// While a thread does not rest, time passes in such parts.
+    /// The real time of the steps counts as a part of `time`. An interval that is shorter than a
+    /// 4,000th of `time`, which is 0.9 s of an hour, may tick only once in each such part. It can
+    /// delay the other timers of its thread by as much. While a thread does not rest, time passes
+    /// in such parts.
     ///
-    /// After the peer has sent data over TCP, a step waits up to 100 ms for a reply, but at most its share of 20 s for the
-    /// whole run. Time runs past a slower reply, and past one over UDP or a Unix socket, unless a peer of the same
-    /// [`Clocks`] is at work on it. Dropping the future ends the run after the present step.
+    /// After the peer has sent data over TCP, a step waits up to 100 ms for a reply, but at most
+    /// its share of 20 s for the whole run. Time runs past a slower reply, and past one over UDP or
+    /// a Unix socket, unless a peer of the same [`Clocks`] is at work on it. Dropping the future
+    /// ends the run after the present step.
     pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
         Clocks::of([&self.0]).run_for(time).await
     }
 
-    /// Makes the wall clock jump forward. This expires nothing that uses `Instant`; [`skip`](Self::skip) does.
+    /// Makes the wall clock jump forward. This expires nothing that uses `Instant`;
+    /// [`skip`](Self::skip) does.
     #[doc(alias("jump", "skew", "bump"))]
     pub async fn advance(&self, by: Duration) -> Result<(), Error> {
         self.inject("advance", ClockFault::Advance(by))
@@ -114,27 +127,28 @@ impl Clock {
         self.inject("set_back", ClockFault::SetBack(by))
     }
 
-    /// Lets the clock run at `rate` times its true speed from now on, without a jump. At 1.05, it gains 3 s in a minute.
-    /// The rate is between 0.001 and 1,000, and replaces the previous one.
+    /// Lets the clock run at `rate` times its true speed from now on, without a jump. At 1.05, it
+    /// gains 3 s in a minute. The rate is between 0.001 and 1,000, and replaces the previous one.
     pub async fn drift(&self, rate: f64) -> Result<(), Error> {
         self.inject("drift", ClockFault::Drift(rate))
     }
 
-    /// Makes the clock jump forward by `by` now, back after `period`, forward after another `period`, and so on. This
-    /// replaces the previous strobe. The period must not be zero.
+    /// Makes the clock jump forward by `by` now, back after `period`, forward after another
+    /// `period`, and so on. This replaces the previous strobe. The period must not be zero.
     pub async fn strobe(&self, by: Duration, period: Duration) -> Result<(), Error> {
         self.inject("strobe", ClockFault::Strobe { by, period })
     }
 
-    /// Ends all faults of the wall clock, which jumps to the true time plus the skipped time. It does so even if it
-    /// reports a process that has missed the clock.
+    /// Ends all faults of the wall clock, which jumps to the true time plus the skipped time. It
+    /// does so even if it reports a process that has missed the clock.
     pub async fn heal(&self) -> Result<(), Error> {
         self.device("heal")?
             .heal()
             .map_err(|error| error.on(self.0.node()))
     }
 
-    /// Returns the time that the peer would read now. Without the option `clock`, that is the time of this machine.
+    /// Returns the time that the peer would read now. Without the option `clock`, that is the time
+    /// of this machine.
     pub fn now(&self) -> SystemTime {
         self.0
             .handle
@@ -161,8 +175,8 @@ impl Clock {
     }
 }
 
-/// The clocks of several peers, on which time passes at once: after one peer has read the new time, no other reads the
-/// old one. Needs the feature `faults`. OTP has no such type.
+/// The clocks of several peers, on which time passes at once: after one peer has read the new time,
+/// no other reads the old one. Needs the feature `faults`. OTP has no such type.
 ///
 /// ```no_run
 /// use peer::prelude::*;

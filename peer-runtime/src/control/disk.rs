@@ -22,13 +22,15 @@ const HELD: Duration = Duration::from_secs(30);
 /// How long a torn power loss of the nemesis waits for a sync to begin.
 const NEXT_SYNC: Duration = Duration::from_millis(250);
 
-/// The disk of a peer that has the option [`disk`](crate::StartOptions::disk). A test can make the disk hold, delay or
-/// fail syncs, tear writes, or appear full. Needs the feature `faults`. OTP has no such type.
+/// The disk of a peer that has the option [`disk`](crate::StartOptions::disk). A test can make the
+/// disk hold, delay or fail syncs, tear writes, or appear full. Needs the feature `faults`. OTP has
+/// no such type.
 ///
-/// A sync is a system call such as `fsync` on a file or directory in the peer's directory. Sync faults do not affect
-/// writes to a file that was opened with `O_SYNC` or `O_DSYNC`. A new sync fault replaces the previous one. A sync
-/// does not save what is written while it is held or delayed. But it can save what another thread writes just after the
-/// sync has begun. To rule that out, as for a group commit, set [`fillable`](crate::StartOptions::fillable).
+/// A sync is a system call such as `fsync` on a file or directory in the peer's directory. Sync
+/// faults do not affect writes to a file that was opened with `O_SYNC` or `O_DSYNC`. A new sync
+/// fault replaces the previous one. A sync does not save what is written while it is held or
+/// delayed. But it can save what another thread writes just after the sync has begun. To rule that
+/// out, as for a group commit, set [`fillable`](crate::StartOptions::fillable).
 ///
 /// Every method fails with `is_bad_option` if the peer does not have the option `disk`.
 ///
@@ -59,102 +61,112 @@ const NEXT_SYNC: Duration = Duration::from_millis(250);
 /// | a write with `RWF_SYNC` or `RWF_DSYNC` | the same |
 /// | `close`, `sync_file_range`, `msync` with `MS_ASYNC`, a write with `O_DIRECT` alone | nothing |
 ///
-/// [`power_off`](Peer::power_off) undoes everything else, however long ago it happened. A file is empty if only its
-/// name was synced. One exception bounds the memory: once about 1,000 files or 256 MiB are deleted without a sync, all
-/// names become durable.
+/// [`power_off`](Peer::power_off) undoes everything else, however long ago it happened. A file is
+/// empty if only its name was synced. One exception bounds the memory: once about 1,000 files or
+/// 256 MiB are deleted without a sync, all names become durable.
 ///
-/// A sync saves what was written and named before it began. The moment that the test process needs to see the sync has
-/// passed when [`held`](Self::held) returns. With `fillable`, later `write` calls wait for that moment, so use that
-/// option to find the race of a group commit.
+/// A sync saves what was written and named before it began. The moment that the test process needs
+/// to see the sync has passed when [`held`](Self::held) returns. With `fillable`, later `write`
+/// calls wait for that moment, so use that option to find the race of a group commit.
 ///
-/// - **A new file needs no sync of its directory**, if the file itself is synced. POSIX does not promise that, but
-///   programs for Linux rely on it.
-/// - **A rename is atomic.** A sync of either directory, or of the file, makes all of it durable. A synced file that
-///   the node has not deleted always keeps a name.
-/// - **A sync does not cover unrelated names.** The journal of ext4 would often save an earlier rename, too. This disk
-///   does not.
-/// - **An exit, a kill or a restart syncs nothing.** A later power loss still undoes the writes of the earlier process.
-/// - **What the test prepares is durable**: the option `files`, and each file or directory that changes while the node
-///   is down. A change of one name syncs its whole directory, so cut the power first.
-/// - **Nothing outside the directory changes.** Symbolic links are not followed. A file that has a hard link outside is
-///   replaced by a copy. The report mentions the first file that the node syncs outside.
+/// - **A new file needs no sync of its directory**, if the file itself is synced. POSIX does not
+///   promise that, but programs for Linux rely on it.
+/// - **A rename is atomic.** A sync of either directory, or of the file, makes all of it durable. A
+///   synced file that the node has not deleted always keeps a name.
+/// - **A sync does not cover unrelated names.** The journal of ext4 would often save an earlier
+///   rename, too. This disk does not.
+/// - **An exit, a kill or a restart syncs nothing.** A later power loss still undoes the writes of
+///   the earlier process.
+/// - **What the test prepares is durable**: the option `files`, and each file or directory that
+///   changes while the node is down. A change of one name syncs its whole directory, so cut the
+///   power first.
+/// - **Nothing outside the directory changes.** Symbolic links are not followed. A file that has a
+///   hard link outside is replaced by a copy. The report mentions the first file that the node
+///   syncs outside.
 /// - Owners, modes and extended attributes are not rolled back.
 ///
 /// ## Files from outside the directory
 ///
-/// A file that the node moves or links into its directory keeps its bytes if it is older than the node's process, or if
-/// it keeps a hard link outside. The same holds for a new file that the node links to a place outside. The disk does
-/// not see the syncs of other processes, so call [`sync`](Self::sync) after the test has written a file that the node
-/// will move in.
+/// A file that the node moves or links into its directory keeps its bytes if it is older than the
+/// node's process, or if it keeps a hard link outside. The same holds for a new file that the node
+/// links to a place outside. The disk does not see the syncs of other processes, so call
+/// [`sync`](Self::sync) after the test has written a file that the node will move in.
 ///
-/// A new file that the node has synced outside, or before it had a name (`O_TMPFILE`), keeps the bytes of that sync.
-/// This holds for the last 64 such files and 64 MiB; others keep all their bytes. If the node creates a file outside
-/// with `O_SYNC` and moves it, the disk cannot tell which file it is. Every file that has only a synced name then keeps
-/// its bytes, and is listed as not tested.
+/// A new file that the node has synced outside, or before it had a name (`O_TMPFILE`), keeps the
+/// bytes of that sync. This holds for the last 64 such files and 64 MiB; others keep all their
+/// bytes. If the node creates a file outside with `O_SYNC` and moves it, the disk cannot tell which
+/// file it is. Every file that has only a synced name then keeps its bytes, and is listed as not
+/// tested.
 ///
 /// # The cost of a sync
 ///
-/// A sync reads its whole file, or lists its whole directory, so its time grows with their size. `sync` and `syncfs`
-/// visit every file. The test process keeps the synced bytes in memory, without holes and pages of zeros.
+/// A sync reads its whole file, or lists its whole directory, so its time grows with their size.
+/// `sync` and `syncfs` visit every file. The test process keeps the synced bytes in memory, without
+/// holes and pages of zeros.
 ///
 /// If a node often syncs files of many megabytes, or directories with thousands of names, set
-/// [`incremental_syncs`](crate::StartOptions::incremental_syncs). A sync of a large file then reads only the pages that
-/// the node has mapped or recently used. Once the node has punched a hole into the file, the sync also lists all holes.
-/// A sync of a large directory reads only the names that inotify has reported, unless the user's inotify instances are
-/// used up.
+/// [`incremental_syncs`](crate::StartOptions::incremental_syncs). A sync of a large file then reads
+/// only the pages that the node has mapped or recently used. Once the node has punched a hole into
+/// the file, the sync also lists all holes. A sync of a large directory reads only the names that
+/// inotify has reported, unless the user's inotify instances are used up.
 ///
-/// **An incremental sync can miss a change**, and a power loss then undoes data that the node has synced. This happens
-/// if a process outside the node evicts only a part of the file from the page cache, or if another thread is still
-/// creating a name when its directory is synced.
+/// **An incremental sync can miss a change**, and a power loss then undoes data that the node has
+/// synced. This happens if a process outside the node evicts only a part of the file from the page
+/// cache, or if another thread is still creating a name when its directory is synced.
 ///
-/// To learn which pages are used, `peer` removes the file from the page cache now and then, so some of the node's reads
-/// reach the real disk. That needs ext4 and Linux 6.5. An incremental sync still reads its whole file:
+/// To learn which pages are used, `peer` removes the file from the page cache now and then, so some
+/// of the node's reads reach the real disk. That needs ext4 and Linux 6.5. An incremental sync
+/// still reads its whole file:
 ///
-/// - on other file systems, including the overlay of a container, and on older kernels; put cargo's target directory on
-///   an ext4 volume;
-/// - once the node has used `O_DIRECT`, `POSIX_FADV_DONTNEED`, `RWF_DONTCACHE`, or a `fallocate` that zeroes or shifts
-///   data;
-/// - in the first syncs of a file, after a truncation or a new hole, and after another process has dropped the page
-///   cache;
+/// - on other file systems, including the overlay of a container, and on older kernels; put cargo's
+///   target directory on an ext4 volume;
+/// - once the node has used `O_DIRECT`, `POSIX_FADV_DONTNEED`, `RWF_DONTCACHE`, or a `fallocate`
+///   that zeroes or shifts data;
+/// - in the first syncs of a file, after a truncation or a new hole, and after another process has
+///   dropped the page cache;
 /// - while the file has [dropped pages](Self::fail_syncs_and_drop_pages);
-/// - if the test process tracks more than about 16,000 files, or a container forbids `process_vm_writev`.
+/// - if the test process tracks more than about 16,000 files, or a container forbids
+///   `process_vm_writev`.
 ///
 /// # The seccomp filter
 ///
 /// A seccomp filter reports the node's syncs to the test process. That has these effects:
 ///
 /// - A process can have only one such listener, so the node cannot give disks to its own peers.
-/// - Unless the test has `CAP_SYS_ADMIN`, the node cannot gain rights by `sudo` or other setuid programs.
+/// - Unless the test has `CAP_SYS_ADMIN`, the node cannot gain rights by `sudo` or other setuid
+///   programs.
 /// - `io_uring_setup` fails with `ENOSYS`, as on a kernel without it, and the report says so.
 /// - If a sync through `io_submit` is held, delayed or failed, that call itself blocks or fails.
-/// - A signal whose handler lacks `SA_RESTART` can make a reported call fail with `EINTR`, in the moment before the
-///   test process receives the call. Before Linux 5.19, that can happen until the call returns, and a restarted sync
-///   also saves the writes since its first start. The reported calls are the syncs, `sync_file_range`, those that punch
-///   holes or bypass the page cache, and with `fillable` the writes.
+/// - A signal whose handler lacks `SA_RESTART` can make a reported call fail with `EINTR`, in the
+///   moment before the test process receives the call. Before Linux 5.19, that can happen until the
+///   call returns, and a restarted sync also saves the writes since its first start. The reported
+///   calls are the syncs, `sync_file_range`, those that punch holes or bypass the page cache, and
+///   with `fillable` the writes.
 #[derive(Clone, Debug)]
 pub struct Disk(pub(crate) Peer);
 
 impl Disk {
-    /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The fault also ends when the
-    /// process exits. In that case the blocked syncs have no effect.
+    /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The fault
+    /// also ends when the process exits. In that case the blocked syncs have no effect.
     pub async fn hold_syncs(&self) -> Result<(), Error> {
         self.change("hold_syncs", Change::Inject(SyncFault::Hold))
             .await
     }
 
-    /// Waits until `hold_syncs` is blocking a sync. Returns the path of the file being synced, relative to the peer's
-    /// directory.
+    /// Waits until `hold_syncs` is blocking a sync. Returns the path of the file being synced,
+    /// relative to the peer's directory.
     ///
     /// # Errors
-    /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if that fault ends during the
-    /// wait.
+    /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if that
+    /// fault ends during the wait.
     pub async fn held(&self) -> Result<PathBuf, Error> {
         self.wait_for_held("held", self.device("held")?.held(false))
             .await
     }
 
-    /// Completes the oldest held sync, and keeps holding all others. If no sync is held yet, waits for one. Returns the
-    /// path of the synced file, as [`held`](Self::held) does, and fails in the same cases.
+    /// Completes the oldest held sync, and keeps holding all others. If no sync is held yet, waits
+    /// for one. Returns the path of the synced file, as [`held`](Self::held) does, and fails in the
+    /// same cases.
     ///
     /// ```no_run
     /// # async fn example(node: peer::Peer) -> peer::Result {
@@ -192,35 +204,37 @@ impl Disk {
         })
     }
 
-    /// Makes every sync wait for `delay` before it takes effect. The fault lasts until [`heal`](Self::heal), even
-    /// across a restart.
+    /// Makes every sync wait for `delay` before it takes effect. The fault lasts until
+    /// [`heal`](Self::heal), even across a restart.
     pub async fn delay_syncs(&self, delay: Duration) -> Result<(), Error> {
         self.change("delay_syncs", Change::Inject(SyncFault::Delay(delay)))
             .await
     }
 
-    /// Makes every sync fail with `EIO` without saving anything. A later successful sync saves the whole file. The
-    /// fault lasts until [`heal`](Self::heal), even across a restart.
+    /// Makes every sync fail with `EIO` without saving anything. A later successful sync saves the
+    /// whole file. The fault lasts until [`heal`](Self::heal), even across a restart.
     pub async fn fail_syncs(&self) -> Result<(), Error> {
         self.change("fail_syncs", Change::Inject(SyncFault::Fail))
             .await
     }
 
-    /// Makes every sync fail with `EIO` as Linux does after a write error: the unsynced pages count as clean, although
-    /// they were not saved. The node still reads them, but a later sync saves only those that it has written again.
+    /// Makes every sync fail with `EIO` as Linux does after a write error: the unsynced pages count
+    /// as clean, although they were not saved. The node still reads them, but a later sync saves
+    /// only those that it has written again.
     ///
-    /// Syncs fail until [`heal`](Self::heal). The pages stay dropped until the next power loss, even across a restart.
-    /// A store that restarts in between reads data that is not on the disk. Linux does the same, but few stores promise
-    /// to survive it.
+    /// Syncs fail until [`heal`](Self::heal). The pages stay dropped until the next power loss,
+    /// even across a restart. A store that restarts in between reads data that is not on the disk.
+    /// Linux does the same, but few stores promise to survive it.
     ///
-    /// A dropped page that the node writes again with the same bytes is noticed after a truncation to length 0. Without
-    /// one, it is noticed only on ext4 with Linux 6.5 or later, and only until the kernel writes the page back.
-    /// Otherwise it stays dropped. On other systems, the node's output has a line that says so.
+    /// A dropped page that the node writes again with the same bytes is noticed after a truncation
+    /// to length 0. Without one, it is noticed only on ext4 with Linux 6.5 or later, and only until
+    /// the kernel writes the page back. Otherwise it stays dropped. On other systems, the node's
+    /// output has a line that says so.
     ///
-    /// After `FALLOC_FL_COLLAPSE_RANGE` or `FALLOC_FL_INSERT_RANGE`, a failed sync drops no page of that file, until
-    /// its next successful sync. Such a call also saves the pages that were dropped before it. In both cases, a test
-    /// that passes prints a warning. The disk does not see the result of the call, so this also holds if the file
-    /// system refuses it.
+    /// After `FALLOC_FL_COLLAPSE_RANGE` or `FALLOC_FL_INSERT_RANGE`, a failed sync drops no page of
+    /// that file, until its next successful sync. Such a call also saves the pages that were
+    /// dropped before it. In both cases, a test that passes prints a warning. The disk does not see
+    /// the result of the call, so this also holds if the file system refuses it.
     pub async fn fail_syncs_and_drop_pages(&self) -> Result<(), Error> {
         self.change(
             "fail_syncs_and_drop_pages",
@@ -229,10 +243,11 @@ impl Disk {
         .await
     }
 
-    /// Makes each [power loss](Peer::power_off) keep a part of the unsynced changes, until [`heal`](Self::heal). The
-    /// seed chooses the pages and the length of each file, and whether the unsynced names survive. The same seed and
-    /// the same unsynced changes give the same result. Synced data that the node has not overwritten always survives.
-    /// In a loop, set another seed for each power loss.
+    /// Makes each [power loss](Peer::power_off) keep a part of the unsynced changes, until
+    /// [`heal`](Self::heal). The seed chooses the pages and the length of each file, and whether
+    /// the unsynced names survive. The same seed and the same unsynced changes give the same
+    /// result. Synced data that the node has not overwritten always survives. In a loop, set
+    /// another seed for each power loss.
     ///
     /// ```no_run
     /// # async fn example(node: peer::Peer) -> peer::Result {
@@ -251,25 +266,28 @@ impl Disk {
     /// | a truncation to length 0, as in `fs::write` | The whole old file, or a part of the new one, perhaps empty. |
     /// | creations, renames and removals | All of them or none. |
     ///
-    /// These vary separately, so a renamed file can be empty, and a log can end in zeros. POSIX allows each of these
-    /// states, though the default journal mode of ext4 avoids some.
+    /// These vary separately, so a renamed file can be empty, and a log can end in zeros. POSIX
+    /// allows each of these states, though the default journal mode of ext4 avoids some.
     ///
-    /// A store that syncs each commit has unsynced data only for a moment. So cut the power while a sync is
-    /// [held](Self::hold_syncs), or let an `Exploration` tear every sync.
+    /// A store that syncs each commit has unsynced data only for a moment. So cut the power while a
+    /// sync is [held](Self::hold_syncs), or let an `Exploration` tear every sync.
     ///
-    /// The disk infers how a length changed. Growth counts as an append unless it contains a page of zeros. If a file
-    /// was truncated to a length other than 0 and written again, a tear treats that as an overwrite. It does the same
-    /// for length 0 if the test process tracks more than 16,384 files, or if a container forbids `process_vm_writev`.
+    /// The disk infers how a length changed. Growth counts as an append unless it contains a page
+    /// of zeros. If a file was truncated to a length other than 0 and written again, a tear treats
+    /// that as an overwrite. It does the same for length 0 if the test process tracks more than
+    /// 16,384 files, or if a container forbids `process_vm_writev`.
     ///
-    /// After `FALLOC_FL_COLLAPSE_RANGE` or `FALLOC_FL_INSERT_RANGE`, even if the file system refuses the call, a tear
-    /// keeps or loses all unsynced changes of that file together. That lasts until its next successful sync.
+    /// After `FALLOC_FL_COLLAPSE_RANGE` or `FALLOC_FL_INSERT_RANGE`, even if the file system
+    /// refuses the call, a tear keeps or loses all unsynced changes of that file together. That
+    /// lasts until its next successful sync.
     pub async fn tear(&self, seed: u64) -> Result<(), Error> {
         self.change("tear", Change::Tear(seed)).await
     }
 
-    /// Simulates a full disk: every write that extends a file or fills a hole fails with `ENOSPC`. Overwrites, stores
-    /// to mapped memory, and new empty files and directories succeed. Deleting files frees no space, and `statfs`
-    /// reports the real disk. The fault lasts until [`heal`](Self::heal), even across a restart.
+    /// Simulates a full disk: every write that extends a file or fills a hole fails with `ENOSPC`.
+    /// Overwrites, stores to mapped memory, and new empty files and directories succeed. Deleting
+    /// files frees no space, and `statfs` reports the real disk. The fault lasts until
+    /// [`heal`](Self::heal), even across a restart.
     ///
     /// # Errors
     /// `is_bad_option` if the peer lacks the option [`fillable`](crate::StartOptions::fillable).
@@ -297,14 +315,15 @@ impl Disk {
         self.change("heal", Change::HealIo).await
     }
 
-    /// Makes the current contents of the peer's whole directory durable, regardless of any disk faults. Call this after
-    /// the test or another peer has written to the directory while this peer is running.
+    /// Makes the current contents of the peer's whole directory durable, regardless of any disk
+    /// faults. Call this after the test or another peer has written to the directory while this
+    /// peer is running.
     pub async fn sync(&self) -> Result<(), Error> {
         self.change("sync", Change::Sync).await
     }
 
-    /// With a seed in `tear`, this one power loss is torn. It then waits briefly for the next sync, because a node
-    /// that syncs each write has unsynced changes at hardly any other time.
+    /// With a seed in `tear`, this one power loss is torn. It then waits briefly for the next sync,
+    /// because a node that syncs each write has unsynced changes at hardly any other time.
     #[doc(hidden)]
     pub async fn power_off(self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         // Run on the I/O thread, so that the power loss continues if this future is dropped.
@@ -321,7 +340,8 @@ impl Disk {
                 "a restart or power loss of the node is in progress",
             )
         })?;
-        // An ending scope waits for this guard to be dropped before it removes the peer's directory.
+        // An ending scope waits for this guard to be dropped before it removes the peer's
+        // directory.
         let _starting = handle.launch_spec().owner.starting();
         handle
             .adopt()
@@ -397,8 +417,9 @@ impl Handle {
             .filter(|_| self.launch_spec().options.own_dir)
     }
 
-    /// Calls `edit` with the peer's own directory, on a thread that may block. No restart can begin meanwhile. Returns
-    /// `None` without a call if the peer is running or restarting, or if its scope has ended.
+    /// Calls `edit` with the peer's own directory, on a thread that may block. No restart can begin
+    /// meanwhile. Returns `None` without a call if the peer is running or restarting, or if its
+    /// scope has ended.
     pub async fn edit_while_down<T: Send + 'static>(
         self: &Arc<Self>,
         edit: impl FnOnce(&Path) -> T + Send + 'static,

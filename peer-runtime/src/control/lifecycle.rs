@@ -25,14 +25,16 @@ use crate::verdicts::ending::{Cause, Ending};
 use crate::verdicts::observation::Observation;
 
 impl Peer {
-    /// Stops the peer as specified by its option `shutdown`, and waits until the peer is gone: the process has exited,
-    /// and its name and ports are free. Mirrors OTP's `stop/1`, except that OTP does not wait.
+    /// Stops the peer as specified by its option `shutdown`, and waits until the peer is gone: the
+    /// process has exited, and its name and ports are free. Mirrors OTP's `stop/1`, except that OTP
+    /// does not wait.
     ///
-    /// With [`Shutdown::Close`](crate::Shutdown::Close) it returns at once. Use [`gone`](Self::gone) to wait.
+    /// With [`Shutdown::Close`](crate::Shutdown::Close) it returns at once. Use
+    /// [`gone`](Self::gone) to wait.
     ///
     /// # Errors
-    /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash still fails the
-    /// test, even if the test ignores this error.
+    /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash
+    /// still fails the test, even if the test ignores this error.
     pub fn stop(&self) -> Stop {
         let current = self.to_be_ended();
         Stop(Box::pin(async move {
@@ -42,20 +44,21 @@ impl Peer {
             if done.await.is_ok() {
                 return Ok(());
             }
-            // The process exited for another reason first. Wait on the I/O thread, because the caller may be a
-            // thread-local destructor, in which waiting with tokio panics.
+            // The process exited for another reason first. Wait on the I/O thread, because the
+            // caller may be a thread-local destructor, in which waiting with tokio panics.
             let error = io_thread::run(async move { went_down(&current, "stop").await });
             Err(error.await.unwrap_or_else(|| io_thread_ended("stop")))
         }))
     }
 
-    /// Waits until the peer is gone for any reason, and returns that reason. By then the process has exited, and its
-    /// name and ports are free. The wait applies to the current process, so a [`restart`](Self::restart) also completes
-    /// it.
+    /// Waits until the peer is gone for any reason, and returns that reason. By then the process
+    /// has exited, and its name and ports are free. The wait applies to the current process, so a
+    /// [`restart`](Self::restart) also completes it.
     ///
-    /// This is the way to expect a crash: a peer that ends by itself does not fail the test that has received the
-    /// reason. [`Crashes`](crate::Crashes) has the exceptions. After [`stop`](Self::stop), the reason is
-    /// `Reason::Stopped`, and [`exit_status`](Self::exit_status) says how the process ended.
+    /// This is the way to expect a crash: a peer that ends by itself does not fail the test that
+    /// has received the reason. [`Crashes`](crate::Crashes) has the exceptions. After
+    /// [`stop`](Self::stop), the reason is `Reason::Stopped`, and
+    /// [`exit_status`](Self::exit_status) says how the process ended.
     #[doc(alias = "wait")]
     pub fn gone(&self) -> impl Future<Output = Reason> + Send + 'static {
         let current = self.current();
@@ -66,21 +69,24 @@ impl Peer {
         }
     }
 
-    /// Kills the node's process (SIGKILL), whatever it is doing, and waits until the peer is gone: the process has
-    /// ended, and its name and ports are free. The state is then down for `Reason::Killed(9)`, and calls in flight fail
-    /// with that reason. In OTP, `os:cmd("kill -9 ...")` does this.
+    /// Kills the node's process (SIGKILL), whatever it is doing, and waits until the peer is gone:
+    /// the process has ended, and its name and ports are free. The state is then down for
+    /// `Reason::Killed(9)`, and calls in flight fail with that reason. In OTP,
+    /// `os:cmd("kill -9 ...")` does this.
     ///
-    /// A kill does not count as a crash: it fails no test, even with [`PeerDown::Crash`](crate::PeerDown::Crash). With
-    /// [`PeerDown::Continue`](crate::PeerDown::Continue), [`stop`](Self::stop) still succeeds afterwards. `kill` also
-    /// works on a peer that is booting, paused or being stopped. A `stop` in progress then fails, and reports the kill
-    /// as the reason. If the node was started through a prefix such as `ssh`, `kill` kills the prefix process, and the
-    /// node exits when it loses its connection.
+    /// A kill does not count as a crash: it fails no test, even with
+    /// [`PeerDown::Crash`](crate::PeerDown::Crash). With
+    /// [`PeerDown::Continue`](crate::PeerDown::Continue), [`stop`](Self::stop) still succeeds
+    /// afterwards. `kill` also works on a peer that is booting, paused or being stopped. A `stop`
+    /// in progress then fails, and reports the kill as the reason. If the node was started through
+    /// a prefix such as `ssh`, `kill` kills the prefix process, and the node exits when it loses
+    /// its connection.
     ///
-    /// If the process has already begun to crash, its exit still counts as a crash. `kill` then waits a few seconds for
-    /// the exit status, and returns an error.
+    /// If the process has already begun to crash, its exit still counts as a crash. `kill` then
+    /// waits a few seconds for the exit status, and returns an error.
     ///
-    /// Unlike [`stop`](Self::stop), a kill does not wait until the process is idle. So it can hide a crash that the
-    /// server has not announced yet. Prefer `stop` for cleanup.
+    /// Unlike [`stop`](Self::stop), a kill does not wait until the process is idle. So it can hide
+    /// a crash that the server has not announced yet. Prefer `stop` for cleanup.
     ///
     /// # Errors
     /// `is_noproc` if the peer is already down, or if it exited for another reason before the kill.
@@ -103,8 +109,8 @@ impl Peer {
         async move {
             current.observe(Observation::Attempt);
             check_alive(&current, "kill", true)?;
-            // Run on the I/O thread, because the caller may be a thread-local destructor, in which waiting with tokio
-            // panics.
+            // Run on the I/O thread, because the caller may be a thread-local destructor, in which
+            // waiting with tokio panics.
             let killed = io_thread::run(async move {
                 if current.kill("kill").await {
                     Ok(())
@@ -116,16 +122,17 @@ impl Peer {
         }
     }
 
-    /// Simulates a power loss: kills the node as [`kill`](Self::kill) does, and rolls its directory back to the
-    /// contents and file names that the node had synced. [`restart`](Self::restart) starts the node again. Needs the
-    /// feature `faults`. OTP has no such function.
+    /// Simulates a power loss: kills the node as [`kill`](Self::kill) does, and rolls its directory
+    /// back to the contents and file names that the node had synced. [`restart`](Self::restart)
+    /// starts the node again. Needs the feature `faults`. OTP has no such function.
     ///
-    /// This also works on a node that is already down, because neither an exit nor a kill syncs anything. If the future
-    /// is dropped, the power loss continues.
+    /// This also works on a node that is already down, because neither an exit nor a kill syncs
+    /// anything. If the future is dropped, the power loss continues.
     ///
     /// # Errors
-    /// `is_bad_option` if the peer lacks the option [`disk`](crate::StartOptions::disk); `is_noproc` during a restart.
-    /// If the node's syncs could not be tracked, the error says why, and no file is changed.
+    /// `is_bad_option` if the peer lacks the option [`disk`](crate::StartOptions::disk);
+    /// `is_noproc` during a restart. If the node's syncs could not be tracked, the error says why,
+    /// and no file is changed.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -146,37 +153,40 @@ impl Peer {
         self.disk().power_off(None)
     }
 
-    /// Returns the disk of the peer, which can hold, delay or fail syncs. Needs the feature `faults`. OTP has no such
-    /// function.
+    /// Returns the disk of the peer, which can hold, delay or fail syncs. Needs the feature
+    /// `faults`. OTP has no such function.
     ///
     /// See [`Disk`](crate::Disk) for an example.
     pub fn disk(&self) -> super::disk::Disk {
         super::disk::Disk(self.clone())
     }
 
-    /// Returns the clock of the peer, which can skip, jump and drift. Needs the feature `faults`. OTP has no such
-    /// function.
+    /// Returns the clock of the peer, which can skip, jump and drift. Needs the feature `faults`.
+    /// OTP has no such function.
     ///
     /// See [`Clock`](crate::Clock) for an example.
     pub fn clock(&self) -> super::clock::Clock {
         super::clock::Clock(self.clone())
     }
 
-    /// Sends `signal` to the node's process, but not to its children. Does not wait for the signal to take effect: use
-    /// [`gone`](Self::gone) or [`wait_for_line`](Self::wait_for_line) for that. If the node was started through a
-    /// prefix that keeps running, such as `strace`, the signal goes to the node and not to the prefix. A paused peer
-    /// receives the signal after [`resume`](Self::resume). In OTP, `os:cmd("kill ...")` does this.
+    /// Sends `signal` to the node's process, but not to its children. Does not wait for the signal
+    /// to take effect: use [`gone`](Self::gone) or [`wait_for_line`](Self::wait_for_line) for that.
+    /// If the node was started through a prefix that keeps running, such as `strace`, the signal
+    /// goes to the node and not to the prefix. A paused peer receives the signal after
+    /// [`resume`](Self::resume). In OTP, `os:cmd("kill ...")` does this.
     ///
     /// An exit caused by this signal does not count as a crash: it fails no test, even with
-    /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for an exit status of 128 plus the signal number.
-    /// After `Int`, `Quit` or `Term`, it also holds for exit status 0. If the process catches the signal and exits with
-    /// another status, as a Go program does after `Quit`, that is a crash: await `gone` to expect it.
+    /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for an exit status of 128 plus
+    /// the signal number. After `Int`, `Quit` or `Term`, it also holds for exit status 0. If the
+    /// process catches the signal and exits with another status, as a Go program does after `Quit`,
+    /// that is a crash: await `gone` to expect it.
     ///
-    /// To end a peer, use [`stop`](Self::stop) or [`kill`](Self::kill), which wait until it is gone.
+    /// To end a peer, use [`stop`](Self::stop) or [`kill`](Self::kill), which wait until it is
+    /// gone.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is already down; `is_bad_option` if the option `exec` starts the peer over `ssh` or in a
-    /// container.
+    /// `is_noproc` if the peer is already down; `is_bad_option` if the option `exec` starts the
+    /// peer over `ssh` or in a container.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -204,22 +214,22 @@ impl Peer {
         Ok(())
     }
 
-    /// Pauses the node's process and all its descendants (SIGSTOP), and waits until all of them have stopped. The node
-    /// keeps its connections, files and locks, but does nothing, like a node in a long garbage collection or on an
-    /// overloaded machine. OTP has no such function.
+    /// Pauses the node's process and all its descendants (SIGSTOP), and waits until all of them
+    /// have stopped. The node keeps its connections, files and locks, but does nothing, like a node
+    /// in a long garbage collection or on an overloaded machine. OTP has no such function.
     ///
-    /// Call [`resume`](Self::resume) to let the peer continue. [`stop`](Self::stop), [`restart`](Self::restart) and the
-    /// end of the scope resume a paused peer first. A peer of a group stays as a test has left it, so resume or restart
-    /// it before that test ends.
+    /// Call [`resume`](Self::resume) to let the peer continue. [`stop`](Self::stop),
+    /// [`restart`](Self::restart) and the end of the scope resume a paused peer first. A peer of a
+    /// group stays as a test has left it, so resume or restart it before that test ends.
     ///
-    /// The state of the peer does not change, and reports show it as `running, paused`. Calls to a paused peer time out
-    /// as usual, and run after `resume`. The `wait_boot` timer keeps running. Missed heartbeats do not take a paused
-    /// peer down. Pausing a paused peer is not an error.
+    /// The state of the peer does not change, and reports show it as `running, paused`. Calls to a
+    /// paused peer time out as usual, and run after `resume`. The `wait_boot` timer keeps running.
+    /// Missed heartbeats do not take a paused peer down. Pausing a paused peer is not an error.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is down, is being stopped, or goes down; `is_timeout` if a descendant process does not
-    /// stop within 5 s, in which case all processes are resumed; `is_bad_option` if the option `exec` starts the peer
-    /// over `ssh` or in a container.
+    /// `is_noproc` if the peer is down, is being stopped, or goes down; `is_timeout` if a
+    /// descendant process does not stop within 5 s, in which case all processes are resumed;
+    /// `is_bad_option` if the option `exec` starts the peer over `ssh` or in a container.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -239,7 +249,8 @@ impl Peer {
         change(self.current(), true)
     }
 
-    /// Resumes a paused peer (SIGCONT). Has no effect on a peer that is not paused. OTP has no such function.
+    /// Resumes a paused peer (SIGCONT). Has no effect on a peer that is not paused. OTP has no such
+    /// function.
     ///
     /// As after any SIGSTOP, a system call with a time-out may then fail with `EINTR` in the peer.
     ///
@@ -272,8 +283,8 @@ fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
     peer.error(ErrorKind::NoProcess(reason), operation, what)
 }
 
-/// Fails with an error for `operation` if the peer is down. Unless `may_end` is true, also fails if the peer is being
-/// stopped.
+/// Fails with an error for `operation` if the peer is down. Unless `may_end` is true, also fails if
+/// the peer is being stopped.
 fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(), Error> {
     let status = peer.life.status();
     if matches!(status.state, PeerState::Down(_)) || status.is_stopping && !may_end {
@@ -282,7 +293,8 @@ fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(),
     Ok(())
 }
 
-/// Waits until the peer is gone, and returns the error for an `operation` that failed because the peer went down.
+/// Waits until the peer is gone, and returns the error for an `operation` that failed because the
+/// peer went down.
 async fn went_down(peer: &Incarnation, operation: &str) -> Error {
     let (reason, ending) = (peer.life.wait_gone().await, peer.life.ending.get());
     let by = match ending.map(Ending::cause) {
@@ -300,19 +312,20 @@ pub(super) fn io_thread_ended(operation: &str) -> Error {
 
 async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
     let operation = if pauses { "pause" } else { "resume" };
-    // Run on the I/O thread. That thread provides the timers, and continues the operation even if this future is
-    // dropped.
+    // Run on the I/O thread. That thread provides the timers, and continues the operation even if
+    // this future is dropped.
     let changed = io_thread::run(async move {
         check_alive(&current, operation, false)?;
-        // First wait until earlier requests are delivered, and check that the process is not crashing. A pause must not
-        // overtake an earlier signal, or suspend a process that has begun to crash.
+        // First wait until earlier requests are delivered, and check that the process is not
+        // crashing. A pause must not overtake an earlier signal, or suspend a process that has
+        // begun to crash.
         if !current.life.confirm().await {
             return Err(went_down(&current, operation).await);
         }
         let changed = {
             let _turn = current.pause.turn.lock().await;
-            // Check again under the lock, because a stop may have begun in the meantime. A stop that begins after this
-            // check undoes the pause itself.
+            // Check again under the lock, because a stop may have begun in the meantime. A stop
+            // that begins after this check undoes the pause itself.
             check_alive(&current, operation, false)?;
             address::check_here(&current, operation)?;
             // Only SIGKILL ends a paused process. Any other end shows that it has resumed.
@@ -355,8 +368,8 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
 }
 
 impl Handle {
-    /// Pauses the process for `time`, without a note in its output. Does nothing if it is paused already or is going down.
-    /// A `pause` or a stop waits until that time is over.
+    /// Pauses the process for `time`, without a note in its output. Does nothing if it is paused
+    /// already or is going down. A `pause` or a stop waits until that time is over.
     pub async fn withhold_processor(&self, time: Duration) -> Result<(), Error> {
         const OPERATION: &str = "slow";
         let current = self.current();

@@ -22,13 +22,13 @@ use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
 use crate::verdicts::observation::Observation;
 
-/// The pattern for [`Peer::wait_for_line`](crate::Peer::wait_for_line): either a string that the line must contain, or
-/// a closure that returns `true` for the line.
+/// The pattern for [`Peer::wait_for_line`](crate::Peer::wait_for_line): either a string that the
+/// line must contain, or a closure that returns `true` for the line.
 ///
-/// Each line is first matched with its colour codes removed. If the pattern is a string or a closure that captures
-/// nothing, the raw line is tried next. Such a pattern can therefore search for an escape sequence. But a negation such
-/// as `!line.contains("term=0")` can match a coloured line by mistake: capture the text in the closure, or turn the
-/// colours off.
+/// Each line is first matched with its colour codes removed. If the pattern is a string or a
+/// closure that captures nothing, the raw line is tried next. Such a pattern can therefore search
+/// for an escape sequence. But a negation such as `!line.contains("term=0")` can match a coloured
+/// line by mistake: capture the text in the closure, or turn the colours off.
 ///
 /// ```
 /// use peer::LinePattern;
@@ -39,12 +39,13 @@ pub struct LinePattern {
     matches: Box<dyn FnMut(&str) -> bool + Send>,
     /// How error messages describe the expected line.
     name: String,
-    /// Whether `matches` may be called twice for the same line. False for a closure with state, which might be counting
-    /// lines.
+    /// Whether `matches` may be called twice for the same line. False for a closure with state,
+    /// which might be counting lines.
     is_stateless: bool,
     /// The length of the search string, or 0 if the pattern is a closure.
     length: usize,
-    /// For each stream, the tail of the previous piece of a very long line. A match may begin in that tail.
+    /// For each stream, the tail of the previous piece of a very long line. A match may begin in
+    /// that tail.
     begun: [Vec<u8>; 2],
 }
 
@@ -53,7 +54,8 @@ impl LinePattern {
         self.accepts_alone(line) || self.spans_pieces(line)
     }
 
-    /// Whether a match begins in the previous piece of a very long line and ends in the piece `line`.
+    /// Whether a match begins in the previous piece of a very long line and ends in the piece
+    /// `line`.
     fn spans_pieces(&mut self, line: &Line) -> bool {
         let (bytes, begun) = (line.bytes(), &mut self.begun[usize::from(line.is_stderr())]);
         let mut seam = std::mem::take(begun);
@@ -121,12 +123,13 @@ impl fmt::Debug for LinePattern {
 
 /// A `'static` future that waits for a line of a peer's output.
 ///
-/// [`Peer::next_line`](crate::Peer::next_line) and [`Peer::wait_for_line`](crate::Peer::wait_for_line) return this
-/// future. It waits 5 s, unless [`timeout`](Self::timeout) sets another limit.
+/// [`Peer::next_line`](crate::Peer::next_line) and
+/// [`Peer::wait_for_line`](crate::Peer::wait_for_line) return this future. It waits 5 s, unless
+/// [`timeout`](Self::timeout) sets another limit.
 ///
-/// The time limit is for the peer: the wait searches all that the peer has printed in time, however long that takes. An
-/// incomplete line, such as the prompt `Name: `, is returned only once it is complete or the peer is down. To see it
-/// earlier, poll [`Peer::output`](crate::Peer::output).
+/// The time limit is for the peer: the wait searches all that the peer has printed in time, however
+/// long that takes. An incomplete line, such as the prompt `Name: `, is returned only once it is
+/// complete or the peer is down. To see it earlier, poll [`Peer::output`](crate::Peer::output).
 ///
 /// ```
 /// use peer::prelude::*;
@@ -166,13 +169,15 @@ impl LineWait {
         }
     }
 
-    /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
+    /// Sets the time limit, measured from the first poll. The limit can be
+    /// [`UNLIMITED`](crate::UNLIMITED).
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Skips what the peer has printed so far. Use it for a line that the peer prints more than once.
+    /// Skips what the peer has printed so far. Use it for a line that the peer prints more than
+    /// once.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -198,14 +203,15 @@ enum NoLine {
     TimedOut,
 }
 
-/// Searches the output that has arrived so far. The reader keeps its position if the future is dropped.
+/// Searches the output that has arrived so far. The reader keeps its position if the future is
+/// dropped.
 async fn search(
     peer: &Incarnation,
     reader: &Mutex<LineReader>,
     pattern: &mut Option<LinePattern>,
 ) -> Option<Result<Line, NoLine>> {
-    // Read the state first and the end position second. If the state is `Down`, the end position is then final, and no
-    // output is missed.
+    // Read the state first and the end position second. If the state is `Down`, the end position is
+    // then final, and no output is missed.
     let (state, end) = (peer.life.state(), peer.console.end());
     let is_complete = matches!(state, PeerState::Down(_));
     loop {
@@ -233,8 +239,8 @@ async fn search(
     }
 }
 
-/// Lets the executor run other tasks. `tokio::task::yield_now` would hang if it were polled by another executor that is
-/// blocking a tokio thread.
+/// Lets the executor run other tasks. `tokio::task::yield_now` would hang if it were polled by
+/// another executor that is blocking a tokio thread.
 pub(crate) async fn yield_now() {
     let mut has_yielded = false;
     let once = std::future::poll_fn(|cx| {
@@ -255,7 +261,8 @@ async fn wait(
 ) -> Result<Line, Error> {
     let look = async {
         loop {
-            // Register for the notification before reading the output, so that no new output is missed.
+            // Register for the notification before reading the output, so that no new output is
+            // missed.
             let printed = peer.console.printed.notified();
             match search(&peer, &reader, &mut pattern).await {
                 Some(found) => return found,
@@ -265,8 +272,8 @@ async fn wait(
     };
     let found = match io_thread::within(Deadline::of_user(timeout), look).await {
         Some(found) => found,
-        // The time limit is for the peer to print the line, not for the search to find it. So finish searching the
-        // output that has arrived, however long that takes.
+        // The time limit is for the peer to print the line, not for the search to find it. So
+        // finish searching the output that has arrived, however long that takes.
         None => search(&peer, &reader, &mut pattern)
             .await
             .unwrap_or(Err(NoLine::TimedOut)),
@@ -341,8 +348,8 @@ impl fmt::Debug for LineWait {
 }
 
 impl Handle {
-    /// Calls `found` with each complete line that the peer prints after the first poll, and with the time of its arrival.
-    /// This is no observation by the test, so it excuses no crash.
+    /// Calls `found` with each complete line that the peer prints after the first poll, and with
+    /// the time of its arrival. This is no observation by the test, so it excuses no crash.
     pub async fn follow_lines(&self, mut found: impl FnMut(Line, Instant)) -> Infallible {
         let mut process = self.current();
         let mut reader = process.console.reader_at_end();

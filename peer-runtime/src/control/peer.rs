@@ -33,8 +33,8 @@ use crate::verdicts::observation::Observation;
 
 /// A handle to a peer. Clones refer to the same peer, and dropping them does not stop it.
 ///
-/// The methods of this type correspond to the functions of OTP's `peer` module, which take the peer as their first
-/// argument.
+/// The methods of this type correspond to the functions of OTP's `peer` module, which take the peer
+/// as their first argument.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -48,8 +48,8 @@ use crate::verdicts::observation::Observation;
 /// ```
 #[derive(Clone)]
 pub struct Peer {
-    // The other crates reach the methods of `Handle` through this field. As methods of `Peer`, they would hide those of
-    // users' extension traits.
+    // The other crates reach the methods of `Handle` through this field. As methods of `Peer`, they
+    // would hide those of users' extension traits.
     #[doc(hidden)]
     pub handle: Arc<Handle>,
 }
@@ -57,33 +57,40 @@ pub struct Peer {
 impl Peer {
     /// Calls `function` on the node and returns its result. Mirrors OTP's `call/4,5`.
     ///
-    /// The arguments are encoded at once, and sent when the returned future is first polled. It waits 5 s for the
-    /// result, unless [`Call::timeout`] sets another limit. Calls run concurrently, in no particular order.
+    /// The arguments are encoded at once, and sent when the returned future is first polled. It
+    /// waits 5 s for the result, unless [`Call::timeout`] sets another limit. Calls run
+    /// concurrently, in no particular order.
     ///
     /// # Errors
     /// - `is_panic` if the function panicked, with the message, source location and backtrace
-    /// - `is_undef` if the function has no `#[remote]`, or if the node runs another build: use [`apply`](Self::apply)
+    /// - `is_undef` if the function has no `#[remote]`, or if the node runs another build: use
+    ///   [`apply`](Self::apply)
     /// - `is_returned` if the function returned the error of a [`peer::Result`](crate::Result)
     /// - `is_timeout` if the result took too long
-    /// - `is_noconnection`, at once, if the node is booting, stopping or down, or goes down during the call
+    /// - `is_noconnection`, at once, if the node is booting, stopping or down, or goes down during
+    ///   the call
     /// - `is_too_large` if the arguments or the result exceed `frame_limit`
-    /// - `is_badarg` if the type of an argument refuses its value in the node, and `is_codec` if any other encoding or
-    ///   decoding fails; both errors have the message of the type
+    /// - `is_badarg` if the type of an argument refuses its value in the node, and `is_codec` if
+    ///   any other encoding or decoding fails; both errors have the message of the type
     ///
     /// # Values
-    /// A value that survives a round trip through serde_json arrives equal. So do `Some(None)`, `Some(())`, 128-bit
-    /// integers, NaN and maps with any keys. The same holds for casts, messages, shared functions and shared hooks.
+    /// A value that survives a round trip through serde_json arrives equal. So do `Some(None)`,
+    /// `Some(())`, 128-bit integers, NaN and maps with any keys. The same holds for casts,
+    /// messages, shared functions and shared hooks.
     ///
-    /// - A value may be nested 512 levels deep. Each sequence, map, struct, variant and `Some` is a level, and so is the
-    ///   tuple of arguments.
-    /// - A type gets only what its own serde code keeps. A `skip` field gets its default, an untagged enum takes the
-    ///   first variant that fits, and a tagged or flattened type refuses 128-bit integers.
-    /// - The encoding is human-readable in serde's sense, so a type with two forms uses the one that it has in JSON.
+    /// - A value may be nested 512 levels deep. Each sequence, map, struct, variant and `Some` is a
+    ///   level, and so is the tuple of arguments.
+    /// - A type gets only what its own serde code keeps. A `skip` field gets its default, an
+    ///   untagged enum takes the first variant that fits, and a tagged or flattened type refuses
+    ///   128-bit integers.
+    /// - The encoding is human-readable in serde's sense, so a type with two forms uses the one
+    ///   that it has in JSON.
     /// - serde_json's `RawValue` arrives, but it cannot be read from a value of another type.
-    /// - If serde code can read a value in two ways, a call takes the one that encodes to what was sent. A mailbox and the
-    ///   result of `apply` cannot check that, because their types need no `Serialize`. There, bytes also fit a list of
-    ///   numbers in an untagged enum. A mailbox takes a `skip_deserializing` field directly beside a `skip_serializing`
-    ///   field of the same type for one field with two names.
+    /// - If serde code can read a value in two ways, a call takes the one that encodes to what was
+    ///   sent. A mailbox and the result of `apply` cannot check that, because their types need no
+    ///   `Serialize`. There, bytes also fit a list of numbers in an untagged enum. A mailbox takes
+    ///   a `skip_deserializing` field directly beside a `skip_serializing` field of the same type
+    ///   for one field with two names.
     #[doc(alias("rpc", "erpc"))]
     pub fn call<F, A, M>(&self, function: F, args: A) -> Call<F::Output>
     where
@@ -107,28 +114,30 @@ impl Peer {
         Call::new(current, shown, frame, |bytes| Ok(value::decode(bytes)?))
     }
 
-    /// Calls the function `name` in `module` on the node. The node may run any build, including a different executable.
-    /// The parameters mirror OTP's `call/4,5`.
+    /// Calls the function `name` in `module` on the node. The node may run any build, including a
+    /// different executable. The parameters mirror OTP's `call/4,5`.
     ///
-    /// The compiler must be able to infer the result type `R`. For a function that returns nothing, write `let () =
-    /// ...`.
+    /// The compiler must be able to infer the result type `R`. For a function that returns nothing,
+    /// write `let () = ...`.
     ///
-    /// `module` is the whole path, such as `"kv::store"` for `src/store.rs` of the crate `kv`. An executable contains
-    /// the `#[remote]` functions of every crate that it uses. If `main.rs` uses nothing from your library, add
-    /// `use mydb as _;` to it.
+    /// `module` is the whole path, such as `"kv::store"` for `src/store.rs` of the crate `kv`. An
+    /// executable contains the `#[remote]` functions of every crate that it uses. If `main.rs` uses
+    /// nothing from your library, add `use mydb as _;` to it.
     ///
-    /// Arguments and results are encoded with their field names, so that the two builds may differ. The same
-    /// [values](Self::call) arrive as with `call`, if their types read the names that they write. A server that was
-    /// built with release 5c6e9f81 or an older one gets MessagePack, which turns `Some(None)` and `Some(())` into `None`.
+    /// Arguments and results are encoded with their field names, so that the two builds may differ.
+    /// The same [values](Self::call) arrive as with `call`, if their types read the names that they
+    /// write. A server that was built with release 5c6e9f81 or an older one gets MessagePack, which
+    /// turns `Some(None)` and `Some(())` into `None`.
     ///
-    /// For a node that runs the test executable, prefer [`call`](Self::call), which the compiler checks.
+    /// For a node that runs the test executable, prefer [`call`](Self::call), which the compiler
+    /// checks.
     ///
     /// # Errors
-    /// The same as [`call`](Self::call). In addition, `is_badarg` if the node cannot decode the arguments; this error
-    /// shows the signatures of both the caller and the function.
+    /// The same as [`call`](Self::call). In addition, `is_badarg` if the node cannot decode the
+    /// arguments; this error shows the signatures of both the caller and the function.
     ///
-    /// For an Erlang or Elixir node, the arguments and the result are Erlang terms. If the function raises an
-    /// exception, the error's `exception` method returns it.
+    /// For an Erlang or Elixir node, the arguments and the result are Erlang terms. If the function
+    /// raises an exception, the error's `exception` method returns it.
     ///
     /// ```
     /// # mod admin { #[peer::remote] pub fn rows(table: String) -> usize { table.len() } }
@@ -201,14 +210,15 @@ impl Peer {
         }
     }
 
-    /// Evaluates source code in an Erlang node, and returns its value. The code is Elixir if the node was started with
-    /// [`Erlang::elixir`](crate::public::erlang::Erlang::elixir), and Erlang otherwise.
+    /// Evaluates source code in an Erlang node, and returns its value. The code is Elixir if the
+    /// node was started with [`Erlang::elixir`](crate::public::erlang::Erlang::elixir), and Erlang
+    /// otherwise.
     ///
     /// Needs the feature `erlang`.
     ///
     /// # Errors
-    /// `is_badarg` if the code is not valid; an error with an [`exception`](Error::exception) if the code raises an
-    /// exception; `is_timeout` if the evaluation takes too long.
+    /// `is_badarg` if the code is not valid; an error with an [`exception`](Error::exception) if
+    /// the code raises an exception; `is_timeout` if the evaluation takes too long.
     ///
     /// ```no_run
     /// use peer::erlang::Erlang;
@@ -223,11 +233,11 @@ impl Peer {
         crate::erlang::Eval::new(self.current(), code.into())
     }
 
-    /// Calls `function` on the node without waiting for the result. If it cannot run or returns an `Err`, the test gets a
-    /// [warning](crate::Warning::Lost). Mirrors OTP's `cast/4`.
+    /// Calls `function` on the node without waiting for the result. If it cannot run or returns an
+    /// `Err`, the test gets a [warning](crate::Warning::Lost). Mirrors OTP's `cast/4`.
     ///
-    /// Like [`send`](Self::send), it returns no error if the node is down. Reports do not list a cast among the running
-    /// calls.
+    /// Like [`send`](Self::send), it returns no error if the node is down. Reports do not list a
+    /// cast among the running calls.
     pub fn cast<F, A, M>(&self, function: F, args: A)
     where
         F: RemoteFn<A, M>,
@@ -241,8 +251,9 @@ impl Peer {
         }
     }
 
-    /// Sends `message` to a mailbox of the node, by name or address. Messages from one task to one mailbox arrive in
-    /// order. If a message is lost, the test gets a [warning](crate::Warning::Lost). Mirrors OTP's `send/3`.
+    /// Sends `message` to a mailbox of the node, by name or address. Messages from one task to one
+    /// mailbox arrive in order. If a message is lost, the test gets a
+    /// [warning](crate::Warning::Lost). Mirrors OTP's `send/3`.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -261,21 +272,22 @@ impl Peer {
         }
     }
 
-    /// Waits at the barrier `name` of the scope that owns this peer. All peers of a scope share the scope's barriers.
-    /// Use this method in tests that share the nodes of a group, and in nodes that have peers of their own.
+    /// Waits at the barrier `name` of the scope that owns this peer. All peers of a scope share the
+    /// scope's barriers. Use this method in tests that share the nodes of a group, and in nodes
+    /// that have peers of their own.
     ///
-    /// By default, the barriers of a test group wait only for the group's nodes and not for the origin, because several
-    /// tests may share those nodes. The origin does take part if all participants use [`Barrier::parties`], with a
-    /// number that includes this test.
+    /// By default, the barriers of a test group wait only for the group's nodes and not for the
+    /// origin, because several tests may share those nodes. The origin does take part if all
+    /// participants use [`Barrier::parties`], with a number that includes this test.
     pub fn barrier(&self, name: &str) -> Barrier {
         Barrier::new(name, Ok(self.handle.launch_spec().owner.clone()))
     }
 
     /// Returns the state of the peer, without waiting. Mirrors OTP's `get_state/1`.
     ///
-    /// To expect a crash, await [`gone`](Self::gone) instead. If this method returns `Down`, the test also counts as
-    /// having noticed the crash, and the crash no longer fails the test. To log the state without that effect, print
-    /// the `Peer` with `{:?}`.
+    /// To expect a crash, await [`gone`](Self::gone) instead. If this method returns `Down`, the
+    /// test also counts as having noticed the crash, and the crash no longer fails the test. To log
+    /// the state without that effect, print the `Peer` with `{:?}`.
     #[doc(alias = "get_state")]
     pub fn state(&self) -> PeerState {
         let current = self.current();
@@ -286,19 +298,22 @@ impl Peer {
         state
     }
 
-    /// Returns the full name of the node, `name@host`. If a wrapper command such as `ssh` starts the node, the host is
-    /// `nohost` until the node has started. For a distributed Erlang node, this is its name in the cluster.
+    /// Returns the full name of the node, `name@host`. If a wrapper command such as `ssh` starts
+    /// the node, the host is `nohost` until the node has started. For a distributed Erlang node,
+    /// this is its name in the cluster.
     pub fn node(&self) -> String {
         self.current().identity.node()
     }
 
-    /// Returns the IP address at which the test and other nodes can reach this peer. This is 127.0.0.1 for a peer on
-    /// this machine, and an address of the peer's host if the option [`on`](StartOptions::on) or `PEER_PLACEMENT` is
-    /// set. [`Host`](crate::Host#addresses) lists the address for each kind of host.
+    /// Returns the IP address at which the test and other nodes can reach this peer. This is
+    /// 127.0.0.1 for a peer on this machine, and an address of the peer's host if the option
+    /// [`on`](StartOptions::on) or `PEER_PLACEMENT` is set. [`Host`](crate::Host#addresses) lists
+    /// the address for each kind of host.
     ///
-    /// The node gets the same address from [`node::ip`](crate::node::ip). To choose a different address, set the
-    /// variable `PEER_IP`, either in the option `env` or on the host. Set this variable if the option `exec` starts the
-    /// node through a wrapper command such as `ssh`, because the origin does not know the host of such a node.
+    /// The node gets the same address from [`node::ip`](crate::node::ip). To choose a different
+    /// address, set the variable `PEER_IP`, either in the option `env` or on the host. Set this
+    /// variable if the option `exec` starts the node through a wrapper command such as `ssh`,
+    /// because the origin does not know the host of such a node.
     pub fn ip(&self) -> IpAddr {
         address::ip(&self.current())
     }
@@ -320,12 +335,14 @@ impl Peer {
         &self.handle.launch_spec().name
     }
 
-    /// Returns the peer's directory. This is the directory that [`priv_dir`](crate::priv_dir) returns inside the peer,
-    /// and the peer's working directory if [`own_dir`](StartOptions::own_dir) is set. The path is short enough to hold
-    /// a Unix socket with a 20-byte file name.
+    /// Returns the peer's directory. This is the directory that [`priv_dir`](crate::priv_dir)
+    /// returns inside the peer, and the peer's working directory if
+    /// [`own_dir`](StartOptions::own_dir) is set. The path is short enough to hold a Unix socket
+    /// with a 20-byte file name.
     ///
     /// # Errors
-    /// Fails if the peer runs on another host, if its scope has ended, or if the directory cannot be created.
+    /// Fails if the peer runs on another host, if its scope has ended, or if the directory cannot
+    /// be created.
     ///
     /// ```
     /// # #[tokio::main] async fn main() -> peer::Result {
@@ -348,8 +365,8 @@ impl Peer {
             .make_short_dir(&self.id().name)
     }
 
-    /// Returns the port with this name, as declared in the `ports` of `#[peer_test]` or [in the start
-    /// options](StartOptions::ports). The port stays the same across restarts.
+    /// Returns the port with this name, as declared in the `ports` of `#[peer_test]` or [in the
+    /// start options](StartOptions::ports). The port stays the same across restarts.
     ///
     /// # Panics
     /// If the peer has no port with this name.
@@ -359,8 +376,9 @@ impl Peer {
     }
 
     /// Returns the options that the peer was started with, or the options of the last
-    /// [`restart_with`](Self::restart_with). They include the peer's name and the host or endpoint that was assigned to
-    /// it. A clone of these options can be used for another start, after this peer has ended or under another name.
+    /// [`restart_with`](Self::restart_with). They include the peer's name and the host or endpoint
+    /// that was assigned to it. A clone of these options can be used for another start, after this
+    /// peer has ended or under another name.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -380,12 +398,12 @@ impl Peer {
         &self.handle.launch_spec().command_line
     }
 
-    /// Returns the id of the node's operating-system process, or `None` if the node runs on another host or in a
-    /// container. [`signal`](Self::signal) still works for such a node if it was started with the option
-    /// [`on`](StartOptions::on).
+    /// Returns the id of the node's operating-system process, or `None` if the node runs on another
+    /// host or in a container. [`signal`](Self::signal) still works for such a node if it was
+    /// started with the option [`on`](StartOptions::on).
     ///
-    /// If a wrapper command starts the node, this is the id of the wrapper's process until the node has reported its
-    /// own id.
+    /// If a wrapper command starts the node, this is the id of the wrapper's process until the node
+    /// has reported its own id.
     #[doc(alias("id", "pid"))]
     pub fn os_pid(&self) -> Option<u32> {
         address::local_pid(&self.current())
@@ -400,7 +418,8 @@ impl Peer {
         send::feed(&self.current(), bytes.as_ref())
     }
 
-    /// Closes the standard input of the peer. The peer reads end-of-file after the bytes that were already written.
+    /// Closes the standard input of the peer. The peer reads end-of-file after the bytes that were
+    /// already written.
     ///
     /// # Errors
     /// The same as [`input`](Self::input).
@@ -410,19 +429,19 @@ impl Peer {
         send::feed_end(&current)
     }
 
-    /// Returns what the peer and its children have printed so far, on standard output and standard error. The last
-    /// element can be an incomplete line.
+    /// Returns what the peer and its children have printed so far, on standard output and standard
+    /// error. The last element can be an incomplete line.
     ///
-    /// Once the peer is [`gone`](Self::gone), the output is complete. After a [`restart`](Self::restart), the output
-    /// starts empty again; [`all_output`](Self::all_output) also includes the output of the earlier processes.
-    /// [`Line::bytes`] returns the exact bytes.
+    /// Once the peer is [`gone`](Self::gone), the output is complete. After a
+    /// [`restart`](Self::restart), the output starts empty again; [`all_output`](Self::all_output)
+    /// also includes the output of the earlier processes. [`Line::bytes`] returns the exact bytes.
     ///
     /// This function reads all output into memory; [`wait_for_line`](Self::wait_for_line) and
     /// [`next_line`](Self::next_line) do not.
     ///
     /// # Panics
-    /// If part of the output was lost, as described below. If the calling thread is already panicking, the function
-    /// instead returns a single line that reports the loss.
+    /// If part of the output was lost, as described below. If the calling thread is already
+    /// panicking, the function instead returns a single line that reports the loss.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -435,13 +454,14 @@ impl Peer {
     /// ```
     ///
     /// # How much is kept
-    /// Up to 2 GiB of a peer's output are kept, over all its restarts. The newest 1 to 2 MiB are in memory. The rest is
-    /// in a file without a name, beside the directories of the tests, and lasts as long as the `Peer` and its test. The
-    /// report of a failed test has only the newest output. If the file cannot be written, that output has a gap of
-    /// about 2 MiB.
+    /// Up to 2 GiB of a peer's output are kept, over all its restarts. The newest 1 to 2 MiB are in
+    /// memory. The rest is in a file without a name, beside the directories of the tests, and lasts
+    /// as long as the `Peer` and its test. The report of a failed test has only the newest output.
+    /// If the file cannot be written, that output has a gap of about 2 MiB.
     ///
-    /// Output is lost beyond that limit, and if the file cannot be written: less than 64 MiB of the disk are free, or
-    /// `ulimit -f` forbids it. The beginning and the newest 1 MiB are then kept. A loss is never silent:
+    /// Output is lost beyond that limit, and if the file cannot be written: less than 64 MiB of the
+    /// disk are free, or `ulimit -f` forbids it. The beginning and the newest 1 MiB are then kept.
+    /// A loss is never silent:
     ///
     /// | method | if it needs a part that is lost |
     /// |---|---|
@@ -456,8 +476,9 @@ impl Peer {
         self.whole(current.console.lines())
     }
 
-    /// Returns everything that the peer has printed so far: the [`output`](Self::output) from before each
-    /// [`restart`](Self::restart), followed by the output of the current process. A line never spans two processes.
+    /// Returns everything that the peer has printed so far: the [`output`](Self::output) from
+    /// before each [`restart`](Self::restart), followed by the output of the current process. A
+    /// line never spans two processes.
     ///
     /// # Panics
     /// The same as `output`.
@@ -480,9 +501,9 @@ impl Peer {
         self.whole(current.console.lines_of_all_processes())
     }
 
-    /// Waits for the next line that the peer prints, and consumes it. Each line is returned only once, even across
-    /// clones of this handle. Waits 5 s, unless [`LineWait::timeout`] sets another limit. See [`output`](Self::output)
-    /// for how much output is kept.
+    /// Waits for the next line that the peer prints, and consumes it. Each line is returned only
+    /// once, even across clones of this handle. Waits 5 s, unless [`LineWait::timeout`] sets
+    /// another limit. See [`output`](Self::output) for how much output is kept.
     ///
     /// To wait for a certain line, use [`wait_for_line`](Self::wait_for_line).
     ///
@@ -505,18 +526,20 @@ impl Peer {
         LineWait::new(current, reader, None)
     }
 
-    /// Waits for a line that contains the given string, or for which the given closure returns `true`, and returns that
-    /// line. The search begins at the first line of the current process, unless [`LineWait::from_now`] skips the output
-    /// so far. Waits 5 s, unless [`LineWait::timeout`] sets another limit. The search does not consume lines, so
-    /// [`next_line`](Self::next_line) still returns them. A second wait finds the same line again, so use `next_line`
-    /// to count lines.
+    /// Waits for a line that contains the given string, or for which the given closure returns
+    /// `true`, and returns that line. The search begins at the first line of the current process,
+    /// unless [`LineWait::from_now`] skips the output so far. Waits 5 s, unless
+    /// [`LineWait::timeout`] sets another limit. The search does not consume lines, so
+    /// [`next_line`](Self::next_line) still returns them. A second wait finds the same line again,
+    /// so use `next_line` to count lines.
     ///
-    /// A line longer than 4 MiB is delivered in pieces. A string pattern is found even if it spans two pieces.
+    /// A line longer than 4 MiB is delivered in pieces. A string pattern is found even if it spans
+    /// two pieces.
     ///
     /// # Errors
-    /// `is_timeout` if the line does not appear in time; `is_noproc`, immediately, if the peer is down or goes down
-    /// without printing the line. Both errors include the peer's last lines. The wait also fails if the search reaches
-    /// a part of the output that was lost.
+    /// `is_timeout` if the line does not appear in time; `is_noproc`, immediately, if the peer is
+    /// down or goes down without printing the line. Both errors include the peer's last lines. The
+    /// wait also fails if the search reaches a part of the output that was lost.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -534,13 +557,14 @@ impl Peer {
         LineWait::new(current, reader, Some(pattern.into()))
     }
 
-    /// Returns the exit status of the process, even after [`stop`](Self::stop) or [`signal`](Self::signal). Returns
-    /// `None` until the peer is down. If the peer was started through a wrapper command that keeps running, such as
-    /// `ssh`, this is the exit status of the wrapper.
+    /// Returns the exit status of the process, even after [`stop`](Self::stop) or
+    /// [`signal`](Self::signal). Returns `None` until the peer is down. If the peer was started
+    /// through a wrapper command that keeps running, such as `ssh`, this is the exit status of the
+    /// wrapper.
     ///
-    /// To expect a crash, await [`gone`](Self::gone). Use this method to expect a failed stop, or for the exact status.
-    /// Reading the exit status tells this library that the test expects the exit. A crash or a failed stop of this peer
-    /// then no longer fails the test.
+    /// To expect a crash, await [`gone`](Self::gone). Use this method to expect a failed stop, or
+    /// for the exact status. Reading the exit status tells this library that the test expects the
+    /// exit. A crash or a failed stop of this peer then no longer fails the test.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -561,15 +585,16 @@ impl Peer {
 }
 
 impl Peer {
-    /// Returns the lines, or panics if any output was lost. With incomplete output, an assertion that a line is absent
-    /// could pass by mistake.
+    /// Returns the lines, or panics if any output was lost. With incomplete output, an assertion
+    /// that a line is absent could pass by mistake.
     #[track_caller]
     fn whole(&self, lines: Result<Vec<Line>, Loss>) -> Vec<Line> {
         let problem = match lines {
             Ok(lines) => return lines,
             Err(loss) => format!("cannot return the output of node `{}`: {loss}", self.node()),
         };
-        // Panic only if this thread is not already panicking, because a second panic would abort the process.
+        // Panic only if this thread is not already panicking, because a second panic would abort
+        // the process.
         assert!(std::thread::panicking(), "{problem}");
         vec![Line::new(
             format!("[peer] {problem}\n").into(),
@@ -578,8 +603,8 @@ impl Peer {
         )]
     }
 
-    /// Returns the peer's label, such as `nodes[0]`, and its unique name within its scope. That name includes the host
-    /// if another peer has the same name.
+    /// Returns the peer's label, such as `nodes[0]`, and its unique name within its scope. That
+    /// name includes the host if another peer has the same name.
     pub(crate) fn id(&self) -> &NodeId {
         &self.handle.launch_spec().id
     }

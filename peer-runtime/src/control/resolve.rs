@@ -1,5 +1,5 @@
-//! Validates the user's options, and derives the launch specification of a peer from them. This module never affects a
-//! running peer.
+//! Validates the user's options, and derives the launch specification of a peer from them. This
+//! module never affects a running peer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,8 +21,8 @@ use crate::state::handle::{Adopter, LaunchSpec, Membership};
 use crate::state::{nickname, own_files};
 use crate::verdicts::owner::PeerEvent;
 
-/// Builds the launch specification for the first start of a peer. `given` holds the options as the user wrote them.
-/// `options` holds the same options plus the peer's endpoint in the test network.
+/// Builds the launch specification for the first start of a peer. `given` holds the options as the
+/// user wrote them. `options` holds the same options plus the peer's endpoint in the test network.
 pub(crate) async fn first(
     given: StartOptions,
     mut options: StartOptions,
@@ -80,8 +80,8 @@ pub(crate) async fn first(
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
         request: Arc::new(request),
-        // Remember the origin's working directory for restarts. If it cannot be read, a restart uses whichever
-        // directory is current then.
+        // Remember the origin's working directory for restarts. If it cannot be read, a restart
+        // uses whichever directory is current then.
         directory: std::env::current_dir().ok().map(Into::into),
         owner,
         linked,
@@ -92,7 +92,8 @@ pub(crate) async fn first(
     })
 }
 
-/// Builds the launch specification for a restart with changed options. `old` is the peer's previous specification.
+/// Builds the launch specification for a restart with changed options. `old` is the peer's previous
+/// specification.
 pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
     let given = restart::inherit(given, &old.options)?;
     same_prefix(&given, &old.options.given)?;
@@ -165,8 +166,8 @@ fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
     )
 }
 
-/// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other parts of the prefix,
-/// such as the container image, may change.
+/// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other
+/// parts of the prefix, such as the container image, may change.
 fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     let host = |options: &StartOptions| {
         options

@@ -18,20 +18,21 @@ use crate::verdicts::observation::Observation;
 const RESTART: &str = "restart";
 
 impl Peer {
-    /// Restarts the peer with the same name, options and directory. If the peer is still running, it is first stopped
-    /// as specified by its option `shutdown`. Then a new process starts, and every clone of this handle refers to the
-    /// new process. OTP has no such function.
+    /// Restarts the peer with the same name, options and directory. If the peer is still running,
+    /// it is first stopped as specified by its option `shutdown`. Then a new process starts, and
+    /// every clone of this handle refers to the new process. OTP has no such function.
     ///
-    /// `wait_boot` applies again, so a [`WaitBoot::Notify`](crate::WaitBoot::Notify) also reports this boot. Calls in
-    /// flight and waits for [`gone`](Self::gone) finish when the old process exits, and the old process's mailbox
-    /// addresses become invalid. Messages that address a mailbox by name reach the new process. If the future is
-    /// dropped, the restart continues. The function `each` of `#[peer_test]` runs again, too.
+    /// `wait_boot` applies again, so a [`WaitBoot::Notify`](crate::WaitBoot::Notify) also reports
+    /// this boot. Calls in flight and waits for [`gone`](Self::gone) finish when the old process
+    /// exits, and the old process's mailbox addresses become invalid. Messages that address a
+    /// mailbox by name reach the new process. If the future is dropped, the restart continues. The
+    /// function `each` of `#[peer_test]` runs again, too.
     ///
     /// # Errors
-    /// The same errors as [`start`](crate::start), after which the peer is down and can be restarted again. In
-    /// addition: `is_noproc` if another restart of the peer is in progress; `is_noscope` if the peer was linked to a
-    /// scope that has ended, in which case the peer is left unchanged; `is_returned` if the test's `each` function
-    /// failed.
+    /// The same errors as [`start`](crate::start), after which the peer is down and can be
+    /// restarted again. In addition: `is_noproc` if another restart of the peer is in progress;
+    /// `is_noscope` if the peer was linked to a scope that has ended, in which case the peer is
+    /// left unchanged; `is_returned` if the test's `each` function failed.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -50,31 +51,34 @@ impl Peer {
         restart(self.clone(), None)
     }
 
-    /// Like [`restart`](Self::restart), but with different options: for example another program for a rolling upgrade,
-    /// or different arguments, environment variables or `ready`. OTP has no such function.
+    /// Like [`restart`](Self::restart), but with different options: for example another program for
+    /// a rolling upgrade, or different arguments, environment variables or `ready`. OTP has no such
+    /// function.
     ///
     /// `options` replace the old options, both for later restarts, also those of a nemesis, and in
-    /// [`options`](Self::options). To change only some options, pass a modified clone of the old ones;
-    /// [`edit_args`](StartOptions::edit_args) can remove an argument. The old process is stopped according to the old
-    /// `shutdown` option.
+    /// [`options`](Self::options). To change only some options, pass a modified clone of the old
+    /// ones; [`edit_args`](StartOptions::edit_args) can remove an argument. The old process is
+    /// stopped according to the old `shutdown` option.
     ///
-    /// The peer keeps its name, address, ports, directories, user, disk and clock. The following options therefore keep
-    /// their values if omitted, and cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`,
-    /// `own_dir`, `own_tmp`, `user`, `clock`, `clock_at`, `disk`, `fillable`, `incremental_syncs`, the variable
-    /// `PEER_IP`, and the host that a wrapper command such as `ssh` connects to. `ports` can add new port names, but
-    /// cannot change a number. `ready` and the executable (`exec`, `program` or `erlang`, with its `release`) also keep
-    /// their values if omitted, but they can be changed. Any other option that is omitted has its default.
+    /// The peer keeps its name, address, ports, directories, user, disk and clock. The following
+    /// options therefore keep their values if omitted, and cannot be changed: `name`, `host`,
+    /// `longnames`, `on`, `network`, `current_dir`, `own_dir`, `own_tmp`, `user`, `clock`,
+    /// `clock_at`, `disk`, `fillable`, `incremental_syncs`, the variable `PEER_IP`, and the host
+    /// that a wrapper command such as `ssh` connects to. `ports` can add new port names, but cannot
+    /// change a number. `ready` and the executable (`exec`, `program` or `erlang`, with its
+    /// `release`) also keep their values if omitted, but they can be changed. Any other option that
+    /// is omitted has its default.
     ///
-    /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files, and does not restore
-    /// files that the peer has deleted.
+    /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files,
+    /// and does not restore files that the peer has deleted.
     ///
     /// # Errors
-    /// `is_bad_option` if an option is invalid or cannot be changed; the peer then keeps running with its old options.
-    /// Other errors are the same as for `restart`.
+    /// `is_bad_option` if an option is invalid or cannot be changed; the peer then keeps running
+    /// with its old options. Other errors are the same as for `restart`.
     ///
-    /// If the new process fails to start, the peer is down and has the new options; pass the old ones to go back. One
-    /// such failure is also reported as `is_bad_option`: another server already satisfies the `ready` condition, which
-    /// is tried after the old process has stopped.
+    /// If the new process fails to start, the peer is down and has the new options; pass the old
+    /// ones to go back. One such failure is also reported as `is_bad_option`: another server
+    /// already satisfies the `ready` condition, which is tried after the old process has stopped.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -128,8 +132,9 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
         .await
         .ok_or_else(|| io_thread_ended(RESTART))?
         .inspect_err(|_| {
-            // Mark the failure as seen by the test, but only if a new process exists. The error says nothing about the old
-            // process, so a crash of the old process must still be reported.
+            // Mark the failure as seen by the test, but only if a new process exists. The error
+            // says nothing about the old process, so a crash of the old process must still be
+            // reported.
             let current = handle.current();
             if !Arc::ptr_eq(&current, &old) {
                 current.observe(Observation::Error);
@@ -151,11 +156,11 @@ pub async fn run_each(Peer { handle }: &Peer) -> Result<(), Error> {
 
 async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(), Error> {
     let handle = &peer.handle;
-    // Register this restart with the scope. If the scope ends meanwhile, it waits for the restart and then stops the
-    // new process.
+    // Register this restart with the scope. If the scope ends meanwhile, it waits for the restart
+    // and then stops the new process.
     let starting = handle.launch_spec().owner.starting();
-    // Check that the scope is still alive before stopping anything. The check is repeated after each wait, because the
-    // scope may end at any time.
+    // Check that the scope is still alive before stopping anything. The check is repeated after
+    // each wait, because the scope may end at any time.
     handle.adopt()?;
     let old = peer.current();
     old.observe(Observation::Attempt);

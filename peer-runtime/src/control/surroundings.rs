@@ -13,7 +13,8 @@ use crate::process::client::{self, SpawnRequest};
 use crate::resources::Resources;
 use crate::state::handle::LaunchSpec;
 
-/// Creates the directory of the peer `name` if it is missing, and moves it to where another user can reach it.
+/// Creates the directory of the peer `name` if it is missing, and moves it to where another user
+/// can reach it.
 pub async fn move_to_annex(name: &str, resources: Arc<Resources>) -> Result<(), Error> {
     let annex = &resources.priv_dir.annex;
     client::remove_at_exit(annex.plan().to_owned()).await;
@@ -30,7 +31,8 @@ pub(super) async fn make_tmp(resources: Arc<Resources>) -> Result<PathBuf, Error
         .map_err(|error| failed("own_tmp", annex.plan(), &error))
 }
 
-/// Gives the directories to the peer's user. Call it before each spawn, while the peer's name is reserved.
+/// Gives the directories to the peer's user. Call it before each spawn, while the peer's name is
+/// reserved.
 pub(super) async fn hand_over(
     LaunchSpec {
         options, owner, id, ..

@@ -1,5 +1,5 @@
-//! The control task of one process. It runs the [`StateMachine`] from the spawn until the process and its descendants
-//! are gone.
+//! The control task of one process. It runs the [`StateMachine`] from the spawn until the process
+//! and its descendants are gone.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -46,7 +46,8 @@ pub(crate) mod leaks;
 mod post_mortem;
 mod stopping;
 
-/// How long to wait, after the control connection is lost, for the exit status that explains the loss.
+/// How long to wait, after the control connection is lost, for the exit status that explains the
+/// loss.
 const EXIT_AFTER_LINK: Duration = Duration::from_millis(500);
 
 /// Whether `PEER_BOOT_DEBUG` is set, which logs every step of a boot.
@@ -68,8 +69,8 @@ pub(crate) struct Control {
     pub(crate) launch_spec: LaunchSpec,
     pub(crate) orders: mpsc::UnboundedReceiver<Order>,
     pub(crate) waiter: Option<BootWaiter>,
-    /// The readiness check of a peer that is not a node, or of a node with the option `ready`. `None` once the peer is
-    /// ready.
+    /// The readiness check of a peer that is not a node, or of a node with the option `ready`.
+    /// `None` once the peer is ready.
     pub(crate) readiness: Option<Arc<Readiness>>,
     pub(super) reservation: Reservation,
     pub(crate) begun: Instant,
@@ -79,7 +80,8 @@ pub(crate) struct Control {
 /// A future that produces an event for the state machine.
 type Job = Pin<Box<dyn Future<Output = Event> + Send>>;
 
-/// The jobs that the control task is waiting for, and the callers that are waiting for the control task.
+/// The jobs that the control task is waiting for, and the callers that are waiting for the control
+/// task.
 #[derive(Default)]
 struct Waits {
     examination: Option<Job>,
@@ -137,8 +139,8 @@ impl Control {
             .flatten()
             .min()
             .unwrap_or_else(Instant::now);
-        // Determine the exit time `at` before releasing the waiting callers. One of them may be a scope that is ending,
-        // and the scope's end time must be later than `at`.
+        // Determine the exit time `at` before releasing the waiting callers. One of them may be a
+        // scope that is ending, and the scope's end time must be later than `at`.
         peer.life.refuse_orders(&mut self.orders);
         let stop = waits.stop.take();
         drop(waits);
@@ -169,9 +171,9 @@ impl Control {
         let reason = ending.reason().clone();
         self.debug(&format!("down: {reason}"));
         drop(self.reservation);
-        // Decide whether the failed boot already reports this exit to the test. The error of a failed restart does not
-        // count: the caller of `restart` already has a handle to the peer, so it may ignore the error or drop the
-        // future.
+        // Decide whether the failed boot already reports this exit to the test. The error of a
+        // failed restart does not count: the caller of `restart` already has a handle to the peer,
+        // so it may ignore the error or drop the future.
         let is_starting = match self.waiter {
             Some(BootWaiter::Start { .. }) => !self.is_restart,
             Some(BootWaiter::Notify(_)) => true,
@@ -190,7 +192,8 @@ impl Control {
         }
     }
 
-    /// Reports the start of a process that met its `ready` condition just before it exited by itself.
+    /// Reports the start of a process that met its `ready` condition just before it exited by
+    /// itself.
     fn complete_boot(
         &mut self,
         machine: &mut StateMachine,
@@ -242,8 +245,8 @@ impl Control {
             boot_reports: u8::from(identity.kind.dialect().is_some())
                 + u8::from(self.readiness.is_some()),
             grace: identity.grace(),
-            // With a command prefix such as `ssh`, the origin sees only the exit status of the prefix. That status does
-            // not show whether the node stopped gracefully.
+            // With a command prefix such as `ssh`, the origin sees only the exit status of the
+            // prefix. That status does not show whether the node stopped gracefully.
             is_graceful: matches!(options.given.shutdown, Shutdown::Graceful(_))
                 && options.exec.as_ref().and_then(Exec::launcher).is_none(),
             has_shutdown: options.given.has_shutdown,
@@ -301,8 +304,8 @@ impl Control {
         }
     }
 
-    /// Runs the state machine until the process has exited. Events from the process take priority over requests from
-    /// the test.
+    /// Runs the state machine until the process has exited. Events from the process take priority
+    /// over requests from the test.
     async fn live(
         &mut self,
         machine: &mut StateMachine,
@@ -360,7 +363,8 @@ impl Control {
                 None
             }
             ConnectionEvent::Started => Some(Event::Booted),
-            // Both standard output and standard error may report readiness, so only the first report counts.
+            // Both standard output and standard error may report readiness, so only the first
+            // report counts.
             ConnectionEvent::Ready => self
                 .readiness
                 .take_if(|it| !it.is_concluded())
@@ -375,7 +379,8 @@ impl Control {
         }
     }
 
-    /// Performs one action. For the final action, returns how the process ended and whether the exit was orderly.
+    /// Performs one action. For the final action, returns how the process ended and whether the
+    /// exit was orderly.
     fn perform(&mut self, action: Action, waits: &mut Waits) -> Option<(Ending, bool)> {
         let peer = Arc::clone(&self.peer);
         match action {
@@ -472,7 +477,8 @@ impl Control {
     }
 }
 
-/// Spawns the task that sends queued frames, times out calls, and sends heartbeats while the peer is alive.
+/// Spawns the task that sends queued frames, times out calls, and sends heartbeats while the peer
+/// is alive.
 fn begin_upkeep(context: ConnectionContext, spec: &BootSpec) -> JoinHandle<()> {
     let ConnectionContext {
         peer,

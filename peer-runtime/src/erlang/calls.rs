@@ -1,4 +1,5 @@
-//! The origin's internal calls to an Erlang node, and the handling of exceptions that any call raises.
+//! The origin's internal calls to an Erlang node, and the handling of exceptions that any call
+//! raises.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +18,8 @@ use crate::state::incarnation::Incarnation;
 /// Time limit for the Erlang node to format an exception as text.
 const EXCEPTION_TEXT: Duration = Duration::from_secs(2);
 
-/// Starts the applications of a node that has booted. The node counts as started only after this step. Returns `false`
-/// if an application fails to start.
+/// Starts the applications of a node that has booted. The node counts as started only after this
+/// step. Returns `false` if an application fails to start.
 pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool {
     // This cannot fail, because a node starts only once.
     let _ = peer.erlang.node.set(node);
@@ -31,7 +32,8 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
             return false;
         }
         None => {
-            // The node is exiting. Wait for the exit, because the exit status and the crash dump give the reason.
+            // The node is exiting. Wait for the exit, because the exit status and the crash dump
+            // give the reason.
             peer.life.wait_gone().await;
             return false;
         }
@@ -44,8 +46,8 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
         .as_ref()
         .and_then(|erlang| erlang.cluster.as_ref())
     {
-        // Connect the cluster to the node, so that node monitors will report the node's exit. Connecting fails if the
-        // node has already exited.
+        // Connect the cluster to the node, so that node monitors will report the node's exit.
+        // Connecting fails if the node has already exited.
         member.connect(&node).await;
     }
     // Every non-distributed node is named `nonode@nohost`, so reports use the peer's name instead.
@@ -58,8 +60,8 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
     true
 }
 
-/// Checks that the release's applications are running, then starts the applications listed in the options. Returns
-/// `None` if the node is exiting.
+/// Checks that the release's applications are running, then starts the applications listed in the
+/// options. Returns `None` if the node is exiting.
 async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
     #[derive(serde::Deserialize)]
     struct Applications {
@@ -68,8 +70,9 @@ async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
     let erlang = peer.identity.options.erlang.as_ref()?;
     // No deadline is needed here, because `wait_boot` limits the whole start.
     let deadline = Deadline::at(None);
-    // OTP reports a successful start even if a permanent application has failed. Calling `application:info/0` detects
-    // that case, because the application controller then no longer answers.
+    // OTP reports a successful start even if a permanent application has failed. Calling
+    // `application:info/0` detects that case, because the application controller then no longer
+    // answers.
     let info = match call_encoded(peer, "application", "info", &encoded::list(&[]), deadline).await
     {
         CallAnswer::Reply(info) => term::decode(&info).ok(),
@@ -89,8 +92,8 @@ async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
         )));
     }
     for app in &erlang.apps {
-        // Start the application as permanent, so that the node exits if the application stops, as it would in a
-        // release.
+        // Start the application as permanent, so that the node exits if the application stops, as
+        // it would in a release.
         let args = (Atom::new(app.clone()), Atom::constant("permanent"));
         let problem = match call(peer, "application", "ensure_all_started", &args, deadline).await?
         {
@@ -158,7 +161,8 @@ pub(super) async fn call_encoded(
         .calls
         .add(seq, CallName::of(QUESTION), Caller::Library, deadline);
     peer.link.outbox.send(&frame);
-    // The fallback should never be needed, because every pending call is answered before its sender is dropped.
+    // The fallback should never be needed, because every pending call is answered before its sender
+    // is dropped.
     answer
         .await
         .map_or(CallAnswer::TimedOut, |arrival| arrival.answer)
@@ -174,9 +178,11 @@ fn invalid(problem: &str) -> Exception {
     }
 }
 
-/// Completes a call whose function raised an exception. The node itself is asked to format the exception as text.
+/// Completes a call whose function raised an exception. The node itself is asked to format the
+/// exception as text.
 pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[u8]) {
-    // The class `crash` means that the Erlang process running the call was killed. Such a reason has no stack trace.
+    // The class `crash` means that the Erlang process running the call was killed. Such a reason
+    // has no stack trace.
     let was_killed = class == "crash";
     let class = Class::of(class);
     let (reason, stack) = match Term::decode(payload) {
@@ -203,8 +209,8 @@ pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[
         text: None,
     });
     if peer.link.calls.is_question(seq) {
-        // Do not format exceptions of internal calls. Otherwise a failed formatting call would trigger another
-        // formatting call, without end.
+        // Do not format exceptions of internal calls. Otherwise a failed formatting call would
+        // trigger another formatting call, without end.
         return connection::answered(peer, seq, CallAnswer::Raised(exception));
     }
     let peer = Arc::clone(peer);

@@ -1,5 +1,5 @@
-//! Builds the command line of an Erlang node. [`request`] runs once and builds the part that depends only on the
-//! options. [`StartFlags`] adds the values that differ for each start.
+//! Builds the command line of an Erlang node. [`request`] runs once and builds the part that
+//! depends only on the options. [`StartFlags`] adds the values that differ for each start.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -23,9 +23,9 @@ use start::quoted;
 pub(crate) use start::{Cluster, Name, Origin, StartFlags, interface_config};
 pub(crate) use variables::variable;
 
-/// The default flags of `erl`. They start few schedulers, because many nodes share the test machine. They turn off busy
-/// waiting in dirty schedulers, because busy waiting doubles the boot time on a loaded machine. The last flag stops the
-/// node from loading `~/.erlang`.
+/// The default flags of `erl`. They start few schedulers, because many nodes share the test
+/// machine. They turn off busy waiting in dirty schedulers, because busy waiting doubles the boot
+/// time on a loaded machine. The last flag stops the node from loading `~/.erlang`.
 const DEFAULTS: [[&str; 2]; 7] = [
     ["+S", "1:1"],
     ["+SDcpu", "1:1"],
@@ -62,7 +62,8 @@ pub(crate) fn request(erlang: &Erlang, options: &Resolved) -> Result<SpawnReques
                 .iter_mut()
                 .for_each(|arg| *arg = quoted(arg));
         }
-        // Do not let other `ssh` sessions share this connection, because it closes when this peer exits.
+        // Do not let other `ssh` sessions share this connection, because it closes when this peer
+        // exits.
         args.insert(0, "-oControlMaster=no".into());
         env.extend(proxy_shell::variables());
     }
@@ -80,7 +81,8 @@ pub(crate) fn request(erlang: &Erlang, options: &Resolved) -> Result<SpawnReques
     })
 }
 
-/// Returns the program, such as `ssh`, that starts the node on another machine, or `None` for a local node.
+/// Returns the program, such as `ssh`, that starts the node on another machine, or `None` for a
+/// local node.
 pub(crate) fn launcher(options: &Resolved) -> Option<&'static str> {
     options.exec.as_ref()?.launcher()
 }
@@ -128,8 +130,8 @@ fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), SetupError> {
         .map_or(Ok(()), |(_, problem)| Err(SetupError::Conflict(problem)))
 }
 
-/// Builds the `erl` command with all its flags, but without the arguments from the option `args`. If an emulator flag
-/// appears twice, the later value wins.
+/// Builds the `erl` command with all its flags, but without the arguments from the option `args`.
+/// If an emulator flag appears twice, the later value wins.
 fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
     let release = release(erlang, options)?;
     let mut args: Vec<OsString> = ["-noshell"]
@@ -138,8 +140,8 @@ fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
         .map(Into::into)
         .collect();
     if options.connection != Connection::StandardIo {
-        // Without this flag, newer OTP releases use the node's own standard I/O instead of sending I/O through the
-        // control connection.
+        // Without this flag, newer OTP releases use the node's own standard I/O instead of sending
+        // I/O through the control connection.
         args.push("-peer_detached".into());
     }
     args.extend(release.iter().flat_map(Release::boot_flags));
@@ -160,15 +162,16 @@ fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
     }
     args.extend(erlang.flags.iter().cloned());
     if let Some(exec) = &options.exec {
-        // Add no default flags with `exec`, because a script or a container image may set its own flags.
+        // Add no default flags with `exec`, because a script or a container image may set its own
+        // flags.
         return Ok(Exec {
             program: exec.program.clone(),
             args: [exec.args.clone(), args].concat(),
         });
     }
     let given = given_flags(&args, &options.given.env);
-    // Normalize the flag names before comparing them. `+S4` means `+S 4`, so drop the digits. `+SP` sets the same value
-    // as `+S`, but as a percentage, so drop the `P`.
+    // Normalize the flag names before comparing them. `+S4` means `+S 4`, so drop the digits. `+SP`
+    // sets the same value as `+S`, but as a percentage, so drop the `P`.
     let is_given = |name| {
         given
             .iter()
@@ -208,8 +211,8 @@ pub(crate) fn release(erlang: &Erlang, options: &Resolved) -> Result<Option<Rele
     Ok(Some(release))
 }
 
-/// Returns the flags that `erl` will read from its arguments and environment variables. Invalid flags are left for
-/// `erl` to report.
+/// Returns the flags that `erl` will read from its arguments and environment variables. Invalid
+/// flags are left for `erl` to report.
 pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Vec<Flag> {
     let mut given = flags::group(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
     for name in flags::VARIABLES {

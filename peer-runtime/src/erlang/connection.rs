@@ -110,8 +110,8 @@ async fn connect(context: ConnectionContext, listener: Listener, stream: Stream)
     }
 }
 
-/// Handles the messages that only Erlang nodes send, or that mean something else when an Erlang node sends them.
-/// Returns `false` for all other messages.
+/// Handles the messages that only Erlang nodes send, or that mean something else when an Erlang
+/// node sends them. Returns `false` for all other messages.
 fn intercept(context: &ConnectionContext, message: &ToOrigin<'_>, payload: &[u8]) -> bool {
     match *message {
         ToOrigin::Started { node } => drop(io_thread::spawn(finish_boot(

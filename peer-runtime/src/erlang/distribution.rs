@@ -1,6 +1,6 @@
-//! Uses Erlang distribution, the protocol between Erlang nodes, as the control connection of an Erlang node. The origin
-//! acts as an Erlang node itself. One of its Erlang processes plays the role of the control process in OTP's `peer`
-//! module.
+//! Uses Erlang distribution, the protocol between Erlang nodes, as the control connection of an
+//! Erlang node. The origin acts as an Erlang node itself. One of its Erlang processes plays the
+//! role of the control process in OTP's `peer` module.
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -19,8 +19,9 @@ use tokio::sync::Mutex;
 
 use crate::calls::connection::{ConnectionContext, ConnectionEvent};
 
-/// Returns the Erlang node that the origin itself runs for peers whose options name no cluster. There is one such node
-/// for each combination of cookie and name type (short or long). The default cookie is random.
+/// Returns the Erlang node that the origin itself runs for peers whose options name no cluster.
+/// There is one such node for each combination of cookie and name type (short or long). The default
+/// cookie is random.
 pub(super) async fn own_node(
     cookie: Option<&str>,
     is_long: bool,
@@ -42,16 +43,17 @@ pub(super) async fn own_node(
     let options = cookie.map_or_else(distribution::node, |cookie| {
         distribution::node().cookie(cookie)
     });
-    // Disable the timeout for ticks, which are Erlang's heartbeats. These peers run on this machine, so the kernel
-    // reports when one exits. A peer that stops sending ticks is merely paused.
+    // Disable the timeout for ticks, which are Erlang's heartbeats. These peers run on this
+    // machine, so the kernel reports when one exits. A peer that stops sending ticks is merely
+    // paused.
     let node = options.name(name).ticktime(UNLIMITED).start().await?;
     let member = node.member();
     nodes.push((cookie.map(str::to_owned), is_long, node));
     Ok(member)
 }
 
-/// Forwards control messages between `socket` and an Erlang node, until the socket is closed. The node sends its
-/// messages to `process`, whose pid it was given at startup.
+/// Forwards control messages between `socket` and an Erlang node, until the socket is closed. The
+/// node sends its messages to `process`, whose pid it was given at startup.
 pub(super) fn carry(
     member: distribution::Member,
     mut process: Process,
@@ -106,8 +108,9 @@ struct Carrier {
 }
 
 impl Carrier {
-    /// Reports to the control process that the node has missed its ticks (Erlang's heartbeats). The origin then kills
-    /// the node. Without this report, the node would exit with status 0, as if it had finished normally.
+    /// Reports to the control process that the node has missed its ticks (Erlang's heartbeats). The
+    /// origin then kills the node. Without this report, the node would exit with status 0, as if it
+    /// had finished normally.
     fn report_silence(&self, change: NodeChange, context: &ConnectionContext) {
         if let NodeChange {
             event: NodeEvent::Down { node, reason },
@@ -123,7 +126,8 @@ impl Carrier {
         }
     }
 
-    /// Handles a message from the Erlang node. Returns the message to forward to the control process, if any.
+    /// Handles a message from the Erlang node. Returns the message to forward to the control
+    /// process, if any.
     async fn receive(&mut self, process: &Process, message: Vec<u8>) -> Option<Vec<u8>> {
         if let Request::Call { from, tag, request } = Request::read(&message) {
             let mut answer = Vec::new();
@@ -172,7 +176,8 @@ impl Carrier {
                         .call(leader, &node, [&module, &function], &arguments, UNLIMITED)
                         .await;
                     if outcome.as_ref().is_err_and(Error::is_noconnection) {
-                        // Never reply here: when the node goes down, all its calls are answered with the reason.
+                        // Never reply here: when the node goes down, all its calls are answered
+                        // with the reason.
                         return std::future::pending().await;
                     }
                     reply(&seq, outcome)
@@ -207,8 +212,8 @@ impl Carrier {
         Some(())
     }
 
-    /// Sends a message. A message to a third node is sent in a separate task, so that a slow connection attempt does
-    /// not delay this peer.
+    /// Sends a message. A message to a third node is sent in a separate task, so that a slow
+    /// connection attempt does not delay this peer.
     async fn deliver(&mut self, to: Term, message: Vec<u8>) {
         let node = match &to {
             Term::Pid(to) => Some(&to.node),

@@ -26,8 +26,8 @@ const EVAL: &str = "eval";
 ///
 /// Needs the feature `erlang`.
 ///
-/// [`Peer::eval`](crate::Peer::eval) returns this type. It waits 5 s for the result, unless [`timeout`](Self::timeout)
-/// sets another limit.
+/// [`Peer::eval`](crate::Peer::eval) returns this type. It waits 5 s for the result, unless
+/// [`timeout`](Self::timeout) sets another limit.
 ///
 /// ```no_run
 /// use peer::erlang::{Atom, Erlang};
@@ -108,8 +108,9 @@ impl<R> Eval<R> {
             .as_ref()
             .is_some_and(|erlang| erlang.is_elixir)
         {
-            // `eval_string` returns the value together with all variable bindings. Run the user's code in a nested
-            // `eval_string` and keep only its value, so that its variables are not sent back.
+            // `eval_string` returns the value together with all variable bindings. Run the user's
+            // code in a nested `eval_string` and keep only its value, so that its variables are not
+            // sent back.
             let args = (
                 "elem(Code.eval_string(code), 0)",
                 [(Atom::new("code"), &self.code)],
@@ -128,8 +129,8 @@ impl<R> Eval<R> {
             tokens.push(Term::Tuple(vec![dot, line]));
         }
         let body = self.valid(self.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
-        // `exprs` returns `{value, Value, Variables}`. Wrap the code in `(fun() -> Body end)()`, so that its variables
-        // are not sent back.
+        // `exprs` returns `{value, Value, Variables}`. Wrap the code in `(fun() -> Body end)()`, so
+        // that its variables are not sent back.
         let none = &Term::List(Vec::new());
         let function = (
             Atom::new("fun"),
@@ -149,7 +150,8 @@ impl<R> Eval<R> {
             .swap_remove(1))
     }
 
-    /// Returns the second element of a tuple that begins with `ok`, and an error for any other tuple.
+    /// Returns the second element of a tuple that begins with `ok`, and an error for any other
+    /// tuple.
     fn valid(&self, mut items: Vec<Term>) -> Result<Term, Error> {
         match &items[..] {
             [Term::Atom(ok), _, ..] if ok == "ok" => Ok(items.swap_remove(1)),

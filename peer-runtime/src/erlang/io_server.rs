@@ -1,5 +1,5 @@
-//! The console of an Erlang node. The node sends requests to its origin to print output and to read input. See "The
-//! Erlang I/O Protocol" in the OTP documentation.
+//! The console of an Erlang node. The node sends requests to its origin to print output and to read
+//! input. See "The Erlang I/O Protocol" in the OTP documentation.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ fn error(reason: &'static str) -> Term {
     Term::Tuple(vec![atom("error"), atom(reason)])
 }
 
-/// Serves an I/O request. `payload` contains two terms that identify the request, followed by the request itself.
+/// Serves an I/O request. `payload` contains two terms that identify the request, followed by the
+/// request itself.
 pub(super) fn request(peer: &Arc<Incarnation>, payload: &[u8]) {
     let mut reader = Reader::new(payload);
     let (Ok(from), Ok(reference)) = (reader.skip(), reader.skip()) else {
@@ -89,7 +90,8 @@ async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
             match call_encoded(peer, &module, &function, arguments, Deadline::after(CALL)).await {
                 CallAnswer::Reply(chars) => term::characters(&chars),
                 CallAnswer::Raised(_) => None,
-                // The node has exited and cannot format the text, so print the function name and its arguments instead.
+                // The node has exited and cannot format the text, so print the function name and
+                // its arguments instead.
                 _ => Term::decode(arguments)
                     .ok()
                     .map(|arguments| format!("{module}:{function}{arguments}\n")),
@@ -188,7 +190,8 @@ fn line(text: &mut VecDeque<char>) -> Option<String> {
     Some(text.drain(..=end).collect())
 }
 
-/// Prints the prompt of an input request. Returns `false` if the test does not feed input to the node.
+/// Prints the prompt of an input request. Returns `false` if the test does not feed input to the
+/// node.
 fn prompted(peer: &Incarnation, prompt: Option<&Term>) -> bool {
     if let Some(prompt) = prompt
         .and_then(Term::characters)

@@ -50,7 +50,8 @@ pub(crate) fn verify(name: &str, options: &Resolved) -> Result<(), Error> {
     Ok(())
 }
 
-/// Determines which cluster the node joins. For an Erlang node, also completes the command line in `request`.
+/// Determines which cluster the node joins. For an Erlang node, also completes the command line in
+/// `request`.
 pub(crate) async fn prepare(
     launch_spec: &LaunchSpec,
     listener: Option<&Listener>,

@@ -1,4 +1,5 @@
-//! Gathers what an Erlang node needs before each start: its code, the configuration of its release, its name and its cookie.
+//! Gathers what an Erlang node needs before each start: its code, the configuration of its release,
+//! its name and its cookie.
 
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -53,8 +54,8 @@ pub(super) struct Setup<'a> {
 }
 
 impl Setup<'_> {
-    /// Adds the code of Elixir or of the release to the node. Returns the applications that the release starts during
-    /// boot.
+    /// Adds the code of Elixir or of the release to the node. Returns the applications that the
+    /// release starts during boot.
     pub(super) async fn add_code(&mut self, erlang: &Erlang) -> Result<Vec<Atom>, SetupError> {
         if self.base.program == Path::new("erl") {
             self.start.erl = tools::erl_behind_shim(self.options).await?;
@@ -81,8 +82,8 @@ impl Setup<'_> {
         let given = launch::given_flags(&self.base.args, &self.options.given.env);
         let vm_args = release.vm_args(script_flags, &given, &env)?;
         self.start.release.vm_args = Some(self.write("peer_vm.args", vm_args.as_bytes())?);
-        // Give the node a copy of `sys.config`, because Elixir may write the result of `config/runtime.exs` into that
-        // file.
+        // Give the node a copy of `sys.config`, because Elixir may write the result of
+        // `config/runtime.exs` into that file.
         self.start.release.config = release
             .config(&env)?
             .map(|text| self.write("sys.config", &text))
@@ -103,8 +104,8 @@ impl Setup<'_> {
         Ok(())
     }
 
-    /// Runs the `env.sh` of a release, and records the variables that the script exports. Returns the `erl` flags that
-    /// the script sets.
+    /// Runs the `env.sh` of a release, and records the variables that the script exports. Returns
+    /// the `erl` flags that the script sets.
     async fn source(&mut self, script: &Path) -> Result<Vec<Flag>, SetupError> {
         let mut script_flags = Vec::new();
         for (name, value) in tools::exported(script, &self.start.request(self.base)).await? {
@@ -117,7 +118,8 @@ impl Setup<'_> {
                 self.start.release.exported.push((name, value));
             }
         }
-        // Only the `elixir` script reads this variable. `erl` does not, so convert its value to flags.
+        // Only the `elixir` script reads this variable. `erl` does not, so convert its value to
+        // flags.
         const ELIXIR: &str = "ELIXIR_ERL_OPTIONS";
         if let Some(value) = variable(&self.start.request(self.base).env, ELIXIR) {
             script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR)?);
@@ -146,7 +148,8 @@ impl Setup<'_> {
             )?),
             _ => None,
         };
-        // Pass the cookie in a file, because other processes can read a command line or an environment.
+        // Pass the cookie in a file, because other processes can read a command line or an
+        // environment.
         self.write(".erlang.cookie", member.cookie().as_bytes())?;
         let home = variable(&self.options.given.env, "HOME").filter(|_| self.has_variable("HOME"));
         let (epmd_port, cookie_home) = (member.epmd_port(), self.directory.to_owned());
@@ -188,8 +191,8 @@ impl Setup<'_> {
         Ok(())
     }
 
-    /// Returns the address on which the node listens. Returns `None` if the cluster listens on all interfaces and the
-    /// node has no `host` option.
+    /// Returns the address on which the node listens. Returns `None` if the cluster listens on all
+    /// interfaces and the node has no `host` option.
     async fn address(&self, host: &str, member: &Member) -> Result<Option<IpAddr>, SetupError> {
         let address = distribution::address(host).await;
         if self.options.given.host.is_none() {

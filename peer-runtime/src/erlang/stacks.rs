@@ -1,5 +1,5 @@
-//! Finds where the calls of an Erlang node are blocked, from the stack of each call's process and the stacks of the
-//! processes that it waits for.
+//! Finds where the calls of an Erlang node are blocked, from the stack of each call's process and
+//! the stacks of the processes that it waits for.
 
 use std::collections::VecDeque;
 
@@ -12,10 +12,11 @@ use serde::{Deserialize, Serialize};
 use super::calls::call;
 use crate::state::incarnation::Incarnation;
 
-/// Erlang code that lists the processes that run the other calls in flight, oldest first. This code itself runs as a
-/// call, so it looks for processes that resemble its own process: they have the same initial call, and the same process
-/// monitors them. If the control connection is Erlang distribution, the code compares the group leader and the node of
-/// the monitoring process instead of that process's pid.
+/// Erlang code that lists the processes that run the other calls in flight, oldest first. This code
+/// itself runs as a call, so it looks for processes that resemble its own process: they have the
+/// same initial call, and the same process monitors them. If the control connection is Erlang
+/// distribution, the code compares the group leader and the node of the monitoring process instead
+/// of that process's pid.
 const CALLS: &str = "
     Kind = fun(P) ->
         case process_info(P, [initial_call, group_leader, monitored_by]) of
@@ -85,7 +86,8 @@ impl Frame {
 }
 
 impl Info {
-    /// Whether the process is waiting for a reply from another process, which it monitors during the wait.
+    /// Whether the process is waiting for a reply from another process, which it monitors during
+    /// the wait.
     fn is_calling(&self) -> bool {
         self.current_stacktrace
             .first()
@@ -109,8 +111,8 @@ impl Info {
     }
 }
 
-/// Returns the name of each call in flight, and where the call is waiting. The result is empty if the node does not
-/// answer.
+/// Returns the name of each call in flight, and where the call is waiting. The result is empty if
+/// the node does not answer.
 pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
     if peer.pause.is_paused() || peer.process.is_stopped() {
         return Vec::new();
@@ -202,8 +204,8 @@ impl Inspector<'_> {
         }
     }
 
-    /// Returns at most `count` of the processes that `waiter` monitors. Processes that are themselves waiting for a
-    /// reply come first.
+    /// Returns at most `count` of the processes that `waiter` monitors. Processes that are
+    /// themselves waiting for a reply come first.
     async fn most_suspect(&self, waiter: &Info, count: usize) -> Vec<(Pid, Option<Info>)> {
         let mut others = Vec::new();
         for (_, item) in waiter.monitors.iter().take(INSPECTED) {
@@ -217,7 +219,8 @@ impl Inspector<'_> {
         others
     }
 
-    /// Describes the process that runs a call, and then the processes that it monitors, transitively.
+    /// Describes the process that runs a call, and then the processes that it monitors,
+    /// transitively.
     async fn chain(&self, first: Pid) -> Option<String> {
         let info = self.info(&first).await?;
         let mut text = info.stack();

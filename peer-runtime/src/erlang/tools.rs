@@ -1,4 +1,5 @@
-//! Finds the installations of Erlang and Elixir, also behind the shims of a version manager, and runs `env.sh`.
+//! Finds the installations of Erlang and Elixir, also behind the shims of a version manager, and
+//! runs `env.sh`.
 
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
@@ -18,8 +19,8 @@ use crate::options::resolved::Resolved;
 use crate::process::client::{self, Output, SpawnRequest, Spawned};
 use crate::process::launch;
 
-/// Time limit for a helper command that runs before an Erlang node starts: a shim that is asked for its installation,
-/// or the `env.sh` of a release.
+/// Time limit for a helper command that runs before an Erlang node starts: a shim that is asked for
+/// its installation, or the `env.sh` of a release.
 const ERLANG_TOOL: Duration = Duration::from_secs(30);
 
 /// Maximum number of bytes to keep from each output stream of a helper command.
@@ -51,8 +52,9 @@ pub(super) fn root(program: &Path, options: &Resolved) -> Option<PathBuf> {
     )
 }
 
-/// If the `erl` in `PATH` is a version manager's shim, returns the real `erl` behind it. The node cannot run the shim
-/// itself, because a shim needs the user's home directory and working directory.
+/// If the `erl` in `PATH` is a version manager's shim, returns the real `erl` behind it. The node
+/// cannot run the shim itself, because a shim needs the user's home directory and working
+/// directory.
 pub(super) async fn erl_behind_shim(options: &Resolved) -> Result<Option<PathBuf>, SetupError> {
     let Some(shim) = find("erl".as_ref(), options).filter(|erl| erl.ends_with("shims/erl")) else {
         return Ok(None);
@@ -66,7 +68,8 @@ pub(super) async fn erl_behind_shim(options: &Resolved) -> Result<Option<PathBuf
     Ok(Some(root.join("bin/erl")))
 }
 
-/// Returns the module directories of the `elixir` in `PATH`. The list is empty if `PATH` has no `elixir`.
+/// Returns the module directories of the `elixir` in `PATH`. The list is empty if `PATH` has no
+/// `elixir`.
 pub(super) async fn elixir_libraries(options: &Resolved) -> Result<Vec<PathBuf>, SetupError> {
     let Some(elixir) = find("elixir".as_ref(), options) else {
         return Ok(Vec::new());
@@ -96,8 +99,8 @@ pub(super) async fn elixir_libraries(options: &Resolved) -> Result<Vec<PathBuf>,
 /// Runs a command, and returns the last line of its output as a path.
 async fn ask_path(command: Exec, options: &Resolved) -> Result<PathBuf, SetupError> {
     let mut request = launch::beside(&command, options);
-    // Do not run in the peer's own directory, because a version manager finds the user's project from the working
-    // directory.
+    // Do not run in the peer's own directory, because a version manager finds the user's project
+    // from the working directory.
     request.current_dir.take_if(|_| options.own_dir);
     let printed = run(request, &command.program).await?;
     Ok(OsStr::from_bytes(
@@ -109,7 +112,8 @@ async fn ask_path(command: Exec, options: &Resolved) -> Result<PathBuf, SetupErr
     .into())
 }
 
-/// Runs a shell script in the environment of `node`, and returns the variables that the script changes.
+/// Runs a shell script in the environment of `node`, and returns the variables that the script
+/// changes.
 pub(super) async fn exported(
     script: &Path,
     node: &SpawnRequest,

@@ -17,8 +17,8 @@ use tokio::task::JoinHandle;
 
 use crate::calls::connection::{ConnectionContext, FrameReader};
 
-/// Spawns a task that forwards a node's frames through Erlang distribution. The node's first message is its pid. The
-/// task finishes when all frames are handled.
+/// Spawns a task that forwards a node's frames through Erlang distribution. The node's first
+/// message is its pid. The task finishes when all frames are handled.
 pub(crate) fn attach(
     mut context: ConnectionContext,
     tasks: &mut Vec<JoinHandle<()>>,
@@ -33,7 +33,8 @@ pub(crate) fn attach(
         rustix::io::ioctl_fionbio(fd, true)?;
     }
     context.peer.link.outbox.open(output)?;
-    // The last frames may still be in transit when the node exits, so the reader stops only when the tunnel closes.
+    // The last frames may still be in transit when the node exits, so the reader stops only when
+    // the tunnel closes.
     let (open, closed) = watch::channel(false);
     let mut ending = std::mem::replace(&mut context.ending, closed);
     let stream = Stream::text(context.peer.link.frame_limit);

@@ -33,13 +33,15 @@ pub trait Device: Any + Send + Sync {
 
     fn change(&self, change: Change) -> Answer<'_, io::Result<()>>;
 
-    /// Waits until a sync is held back, and returns its path. Also completes that sync if `completes` is set.
+    /// Waits until a sync is held back, and returns its path. Also completes that sync if
+    /// `completes` is set.
     fn held(&self, completes: bool) -> Answer<'_, Option<PathBuf>>;
 
     /// From now on, no sync completes.
     fn cut_power(&self);
 
-    /// Undoes the unsynced changes. All processes of the peer must have ended. `tear` overrides the disk's own seed.
+    /// Undoes the unsynced changes. All processes of the peer must have ended. `tear` overrides the
+    /// disk's own seed.
     fn lose_power(&self, tear: Option<u64>) -> Answer<'_, io::Result<PowerLoss>>;
 }
 

@@ -12,7 +12,8 @@ use crate::options::{Connection, Endpoint, Exec, Launcher, StartOptions};
 
 const OUTSIDE: &str = "add the option `network: None` to start this peer outside the network";
 
-/// A scope's network session, if any. Holds an error if the scope requires a network that could not be started.
+/// A scope's network session, if any. Holds an error if the scope requires a network that could not
+/// be started.
 #[derive(Default)]
 pub struct ScopeNetwork(Mutex<Option<Result<Arc<dyn Session>, Error>>>);
 
@@ -25,14 +26,15 @@ impl ScopeNetwork {
         ))
     }
 
-    /// Starts a separate network for this scope. If the start fails, every later use of the network in this scope
-    /// returns that error. `seed` overrides `PEER_SEED`.
+    /// Starts a separate network for this scope. If the start fails, every later use of the network
+    /// in this scope returns that error. `seed` overrides `PEER_SEED`.
     pub async fn require(&self, on_lost: OnLost, seed: Option<u64>) {
         let started = start_network(on_lost, seed).await;
         *self.0.lock() = Some(started);
     }
 
-    /// Starts a network for a scope that is already running. On failure, the scope is left unchanged.
+    /// Starts a network for a scope that is already running. On failure, the scope is left
+    /// unchanged.
     pub async fn create(&self, on_lost: OnLost) -> Result<(), Error> {
         let session = start_network(on_lost, None).await?;
         let mut own = self.0.lock();
@@ -54,8 +56,8 @@ impl ScopeNetwork {
         self.0.lock().clone().transpose()
     }
 
-    /// Makes test networks reachable from this thread, and from the threads and processes that this thread starts. Does
-    /// nothing if the scope has no network.
+    /// Makes test networks reachable from this thread, and from the threads and processes that this
+    /// thread starts. Does nothing if the scope has no network.
     pub fn redirect_thread(&self) -> Result<(), Error> {
         self.session()?
             .map_or(Ok(()), |session| session.redirect_thread())
@@ -87,7 +89,8 @@ impl ScopeNetwork {
         Ok(())
     }
 
-    /// Builds the network's part of the test report. Blocks until the switch answers, and fails if the switch is lost.
+    /// Builds the network's part of the test report. Blocks until the switch answers, and fails if
+    /// the switch is lost.
     pub fn report(&self, has_failed: bool) -> Result<NetworkReport, Error> {
         let Ok(Some(session)) = self.session() else {
             return Ok(NetworkReport::default());

@@ -17,7 +17,8 @@ pub trait Session: Any + Send + Sync {
     /// Creates the session of a nested scope, which shares this network.
     fn inner(&self) -> Arc<dyn Session>;
 
-    /// Makes test networks reachable from this thread, and from the threads and processes that this thread starts.
+    /// Makes test networks reachable from this thread, and from the threads and processes that this
+    /// thread starts.
     fn redirect_thread(&self) -> Result<(), Error>;
 
     /// Reserves an address until the session ends.
@@ -29,13 +30,15 @@ pub trait Session: Any + Send + Sync {
     /// The seed of the network's random packet losses.
     fn seed(&self) -> u64;
 
-    /// Builds the network's part of the test report. Blocks until the switch answers, and fails if the switch is lost.
+    /// Builds the network's part of the test report. Blocks until the switch answers, and fails if
+    /// the switch is lost.
     fn report(&self, has_failed: bool) -> io::Result<NetworkReport>;
 
     /// Heals the scope's faults and refuses new ones, so that its peers can shut down cleanly.
     fn close(self: Arc<Self>) -> Answer<'static, ()>;
 
-    /// Releases the scope's addresses and forwarded ports, and ends the network if this session owns it.
+    /// Releases the scope's addresses and forwarded ports, and ends the network if this session
+    /// owns it.
     fn end(&self);
 }
 

@@ -1,4 +1,5 @@
-//! The link-time table in which `peer-faults` registers, and what happens in builds without that crate.
+//! The link-time table in which `peer-faults` registers, and what happens in builds without that
+//! crate.
 
 use std::ffi::OsString;
 use std::io;
@@ -160,7 +161,8 @@ pub(super) async fn start_network(
         .await
 }
 
-/// If the peer has a network endpoint, modifies `request` so that the process starts in that endpoint's namespaces.
+/// If the peer has a network endpoint, modifies `request` so that the process starts in that
+/// endpoint's namespaces.
 pub(crate) async fn enter(options: &Resolved, request: &mut SpawnRequest) -> Result<(), Error> {
     match options.endpoint().zip(linked()) {
         Some((endpoint, faults)) => {
@@ -172,7 +174,8 @@ pub(crate) async fn enter(options: &Resolved, request: &mut SpawnRequest) -> Res
     }
 }
 
-/// Connects to `to` from the given endpoint, or from this machine if there is none. Call it on the I/O thread.
+/// Connects to `to` from the given endpoint, or from this machine if there is none. Call it on the
+/// I/O thread.
 pub(crate) async fn connect_from(
     endpoint: Option<Endpoint>,
     to: SocketAddr,

@@ -2,7 +2,8 @@
 
 use crate::util::cargo::test_target::{features, of_metadata};
 
-/// Checks that what is read begins with a flag, so that cargo cannot take it for the name of a test.
+/// Checks that what is read begins with a flag, so that cargo cannot take it for the name of a
+/// test.
 pub fn cargo(input: &[u8]) -> bool {
     let read = [
         of_metadata(input, "kv", "kv", Some(&"src/lib.rs".into())),

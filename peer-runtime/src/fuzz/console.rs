@@ -1,4 +1,5 @@
-//! Fuzzes the splitting of a node's output into console lines. No line may be lost, and memory use must be bounded.
+//! Fuzzes the splitting of a node's output into console lines. No line may be lost, and memory use
+//! must be bounded.
 
 use std::sync::Arc;
 
@@ -15,9 +16,9 @@ use crate::output::transcript::Transcript;
 /// The maximum frame length, chosen to fit the frames that a test would send.
 const LIMIT: usize = 100_000;
 
-/// Fuzzes the console. The first four input bytes are parameters: the seed for read sizes, the maximum line length, the
-/// size of the `Tail` buffer that keeps the last output, and the number of lines to show from that buffer. The rest is
-/// the node's standard output.
+/// Fuzzes the console. The first four input bytes are parameters: the seed for read sizes, the
+/// maximum line length, the size of the `Tail` buffer that keeps the last output, and the number of
+/// lines to show from that buffer. The rest is the node's standard output.
 pub fn console(input: &[u8]) -> bool {
     let Some((&[cuts, longest, keeps, last], bytes)) = input.split_first_chunk() else {
         return false;
@@ -32,8 +33,8 @@ pub fn console(input: &[u8]) -> bool {
     !text.is_empty() && found.frames().next().is_some()
 }
 
-/// Makes two nodes print the same text concurrently. The console splits long lines into pieces, so this checks that the
-/// pieces add up to the original line.
+/// Makes two nodes print the same text concurrently. The console splits long lines into pieces, so
+/// this checks that the pieces add up to the original line.
 fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
     let console = Transcript::limited(Some(Arc::new(|_, _| {})), longest, usize::MAX);
     let print = |node, bytes| console.printed(node, bytes, Excerpt::apart(Source::Console, bytes));
@@ -76,7 +77,8 @@ fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
     }
 }
 
-/// Checks that a `Tail` buffer keeps the end of the text, and shows no more than the requested number of lines.
+/// Checks that a `Tail` buffer keeps the end of the text, and shows no more than the requested
+/// number of lines.
 fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
     let (mut tail, mut rest) = (Tail::of(keeps), text);
     while !rest.is_empty() {

@@ -1,4 +1,5 @@
-//! Fuzzes the hello message of an incoming connection. The origin must accept it only with the correct token.
+//! Fuzzes the hello message of an incoming connection. The origin must accept it only with the
+//! correct token.
 
 use peer_node::protocol::wire::MAGIC;
 use peer_node::protocol::wire::frame::ROOM;
@@ -9,8 +10,8 @@ use crate::link::handshake::{Handshake, HandshakeStep, read_hello};
 /// The expected token. It is invalid UTF-8, so that no name in a message can contain it.
 pub(super) const TOKEN: [u8; 32] = *b"\xfftoken of the fuzzed hello 0123\xfe";
 
-/// Fuzzes the handshake. The first input byte seeds the read sizes, the second selects a bit of the token to flip, and
-/// the rest is the data that the connecting side sends.
+/// Fuzzes the handshake. The first input byte seeds the read sizes, the second selects a bit of the
+/// token to flip, and the rest is the data that the connecting side sends.
 pub fn hello(input: &[u8]) -> bool {
     let Some((&[cuts, bit], bytes)) = input.split_first_chunk() else {
         return false;
@@ -19,8 +20,8 @@ pub fn hello(input: &[u8]) -> bool {
     for cuts in [Cuts::WHOLE, Cuts::SINGLE] {
         assert_eq!(checked, offered(bytes, &TOKEN, cuts));
     }
-    // Strip `MAGIC` and the length prefix. `read_hello` does not get them either when the `Hello` message arrives over
-    // standard output.
+    // Strip `MAGIC` and the length prefix. `read_hello` does not get them either when the `Hello`
+    // message arrives over standard output.
     let frame = bytes
         .strip_prefix(MAGIC)
         .and_then(|bytes| bytes.get(4..))

@@ -3,8 +3,8 @@
 use crate::options::Url;
 use crate::readiness::response::{LIMIT, NoStatus, status};
 
-/// Checks two properties. Once a response has yielded a status or an error, further bytes never change that result. A
-/// URL is either rejected or yields one well-formed request.
+/// Checks two properties. Once a response has yielded a status or an error, further bytes never
+/// change that result. A URL is either rejected or yields one well-formed request.
 pub fn http(input: &[u8]) -> bool {
     if let Ok(request) = Url::new(&String::from_utf8_lossy(input)).request {
         let mut headers = [httparse::EMPTY_HEADER; 5];

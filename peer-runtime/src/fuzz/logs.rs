@@ -8,8 +8,9 @@ use peer_report::foreign::{backtraces, log_groups, timestamps, titles};
 
 use crate::output::last_words::LastWords;
 
-/// Checks that the message of an error or a warning is never empty, and that appending a number does not change its
-/// pattern. Also checks that grouping loses no line, and that cutting a backtrace adds none.
+/// Checks that the message of an error or a warning is never empty, and that appending a number
+/// does not change its pattern. Also checks that grouping loses no line, and that cutting a
+/// backtrace adds none.
 pub fn logs(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<&str> = text.lines().collect();

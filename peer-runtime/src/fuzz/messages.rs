@@ -1,5 +1,5 @@
-//! Fuzzes the messages in both directions. Any input must decode to a message or an error, and a decoded message must
-//! survive a round trip through the encoder.
+//! Fuzzes the messages in both directions. Any input must decode to a message or an error, and a
+//! decoded message must survive a round trip through the encoder.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
 
 use crate::link::first_edition;
 
-/// Checks the decoder of one message type. This is a macro because messages borrow from buffers with different
-/// lifetimes.
+/// Checks the decoder of one message type. This is a macro because messages borrow from buffers
+/// with different lifetimes.
 macro_rules! check {
     ($message:ty, $bytes:expr) => {{
         let bytes: &[u8] = $bytes;
@@ -21,7 +21,8 @@ macro_rules! check {
             Ok((message, payload)) => {
                 let header = bytes.len() - payload.len();
                 assert_eq!(payload, &bytes[header..], "the payload is not what follows the header");
-                // The header decodes without the payload, and fails to decode without its last byte.
+                // The header decodes without the payload, and fails to decode without its last
+                // byte.
                 let alone = message::decode::<$message>(&bytes[..header]).expect("the header alone");
                 assert_eq!(alone, (message.clone(), &[][..]));
                 assert!(header == 0 || message::decode::<$message>(&bytes[..header - 1]).is_err());
@@ -62,8 +63,8 @@ pub(super) type Payload = (
     Result<(bool, u128), char>,
 );
 
-/// A decoded value must survive another round trip, in either encoding. Compares bytes, since NaN does not equal
-/// itself.
+/// A decoded value must survive another round trip, in either encoding. Compares bytes, since NaN
+/// does not equal itself.
 fn check_payload(bytes: &[u8]) {
     for encoding in [Encoding::Postcard, Encoding::MessagePack] {
         let Ok(value) = encoding.decode::<Payload>(bytes) else {

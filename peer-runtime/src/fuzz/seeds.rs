@@ -1,4 +1,5 @@
-//! The seed inputs of the fuzzers: data from well-behaved peers and origins, and data from unrelated programs.
+//! The seed inputs of the fuzzers: data from well-behaved peers and origins, and data from
+//! unrelated programs.
 
 use std::net::SocketAddr;
 
@@ -234,7 +235,8 @@ fn frames() -> Vec<Vec<u8>> {
     let all = both().concat();
     vec![
         [&[6, 3], &all[..]].concat(),
-        // Edge cases: text instead of a frame, a length prefix without its data, an empty frame, and a truncated frame.
+        // Edge cases: text instead of a frame, a length prefix without its data, an empty frame,
+        // and a truncated frame.
         b"\x06\x02Segmentation fault".to_vec(),
         b"\x06\x02\x03\xff\xff\xffabc".to_vec(),
         b"\x07\x02\0\0\0\0\0\0\0\x01x\0\0\0\x09half".to_vec(),
@@ -304,7 +306,8 @@ fn console() -> Vec<Vec<u8>> {
     all
 }
 
-/// Returns Erlang terms as this crate encodes them, and as older OTP releases and the `compressed` option encode them.
+/// Returns Erlang terms as this crate encodes them, and as older OTP releases and the `compressed`
+/// option encode them.
 #[cfg(feature = "erlang")]
 fn terms() -> Vec<Vec<u8>> {
     use super::terms::{Any, Kind, Value};

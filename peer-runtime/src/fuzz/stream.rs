@@ -1,5 +1,5 @@
-//! Fuzzes streams of frames and text. The receiver must get exactly the data that was sent, no matter how it is split
-//! into reads.
+//! Fuzzes streams of frames and text. The receiver must get exactly the data that was sent, no
+//! matter how it is split into reads.
 
 use peer_node::protocol::wire::frame::{Item, ROOM, Stream};
 use peer_node::protocol::wire::message::{self, ToOrigin};
@@ -16,8 +16,8 @@ const LIMITS: [usize; 8] = [
     u32::MAX as usize,
 ];
 
-/// Fuzzes a stream that carries frames from the start. The first input byte selects the frame limit, the second seeds
-/// the read sizes, and the rest is the stream's data.
+/// Fuzzes a stream that carries frames from the start. The first input byte selects the frame
+/// limit, the second seeds the read sizes, and the rest is the stream's data.
 pub fn frames(input: &[u8]) -> bool {
     let Some((&[limit, cuts], bytes)) = input.split_first_chunk() else {
         return false;
@@ -27,7 +27,8 @@ pub fn frames(input: &[u8]) -> bool {
     found.frames().next().is_some_and(|frame| !frame.is_empty())
 }
 
-/// Reads `bytes` three ways: in pieces sized by `cuts`, all at once, and byte by byte. All results must agree.
+/// Reads `bytes` three ways: in pieces sized by `cuts`, all at once, and byte by byte. All results
+/// must agree.
 pub(super) fn checked(framed: bool, limit: usize, bytes: &[u8], cuts: Cuts) -> Read {
     let stream = || {
         if framed {
@@ -75,7 +76,8 @@ impl Cuts {
         if self.longest == usize::MAX {
             return self.longest;
         }
-        // This is the linear congruential generator from "Numerical Recipes". Any deterministic sequence would do.
+        // This is the linear congruential generator from "Numerical Recipes". Any deterministic
+        // sequence would do.
         self.state = self
             .state
             .wrapping_mul(1_664_525)
@@ -126,8 +128,8 @@ impl Read {
     }
 }
 
-/// Feeds `bytes` through `stream` in the same way as the origin reads a connection. `limit` is the stream's frame
-/// limit.
+/// Feeds `bytes` through `stream` in the same way as the origin reads a connection. `limit` is the
+/// stream's frame limit.
 fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> Read {
     let (mut found, mut arrived) = (Read::default(), 0);
     while !bytes.is_empty() {
@@ -142,8 +144,8 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
         bytes = &bytes[piece..];
         stream.filled(piece);
         arrived += piece;
-        // The buffer must grow with the bytes that have arrived, not with the announced length of a frame, and must
-        // respect the limit.
+        // The buffer must grow with the bytes that have arrived, not with the announced length of a
+        // frame, and must respect the limit.
         let most = arrived
             .saturating_mul(8)
             .min(limit.saturating_add(4).saturating_mul(2))

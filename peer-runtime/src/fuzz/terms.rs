@@ -1,5 +1,5 @@
-//! Fuzzes the decoding of Erlang terms, both into trees and into Rust values. Anything decoded must survive a round
-//! trip.
+//! Fuzzes the decoding of Erlang terms, both into trees and into Rust values. Anything decoded must
+//! survive a round trip.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +68,8 @@ pub fn terms(input: &[u8]) -> bool {
     true
 }
 
-/// Decodes the input as the control connection of an Erlang node, and checks that decoding terminates.
+/// Decodes the input as the control connection of an Erlang node, and checks that decoding
+/// terminates.
 fn check_stream(input: &[u8]) {
     for framing in [Framing::Length, Framing::Characters] {
         let mut decoder = Decoder::new(framing, read_to_origin).substituting(too_large);
@@ -91,8 +92,8 @@ fn check_flags(input: &[u8]) {
     );
 }
 
-/// Checks that a `T` decoded from the term survives a round trip. Compares the encoded bytes, since NaN does not equal
-/// itself.
+/// Checks that a `T` decoded from the term survives a round trip. Compares the encoded bytes, since
+/// NaN does not equal itself.
 fn check<T: Serialize + DeserializeOwned + std::fmt::Debug>(term: &Term) {
     let Ok(value) = term.get::<T>() else { return };
     let once = Term::new(&value).expect("what was read can be written");

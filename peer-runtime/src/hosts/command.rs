@@ -1,7 +1,7 @@
 //! The command lines that start a relay on another host.
 //!
-//! The origin runs the installed command line clients, such as `ssh` and `docker`, and does not use their APIs. So the
-//! user's configuration, ssh agents and contexts apply as usual.
+//! The origin runs the installed command line clients, such as `ssh` and `docker`, and does not use
+//! their APIs. So the user's configuration, ssh agents and contexts apply as usual.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -26,7 +26,8 @@ mod slurm;
 /// The `ConnectTimeout` of `ssh`, unless the user has set a time-out.
 const SSH_CONNECT: Duration = Duration::from_secs(5);
 
-/// The start of the line that a host prints to request a file. The host then reads the file from standard input.
+/// The start of the line that a host prints to request a file. The host then reads the file from
+/// standard input.
 pub(crate) const NEEDS: &str = "peer needs a file for ";
 /// The start of the line that a guard prints when it fails to remove its host.
 pub(crate) const NOT_REMOVED: &str = "peer: cannot remove ";
@@ -39,8 +40,8 @@ pub(crate) struct Executable<'a> {
     pub(crate) build: u128,
 }
 
-/// Fails if the user's arguments for the launcher, such as `docker` or `srun`, contain a flag that this library cannot
-/// support.
+/// Fails if the user's arguments for the launcher, such as `docker` or `srun`, contain a flag that
+/// this library cannot support.
 pub(super) fn check(host: &Host) -> Result<(), Error> {
     match host.launcher {
         Launcher::Container(..) => container::check(host),
@@ -49,7 +50,8 @@ pub(super) fn check(host: &Host) -> Result<(), Error> {
     }
 }
 
-/// Whether the working directory on the host is chosen by the launcher or by the user's arguments for it.
+/// Whether the working directory on the host is chosen by the launcher or by the user's arguments
+/// for it.
 pub(crate) fn sets_directory(host: &Host) -> bool {
     match host.launcher {
         Launcher::Container(..) => flags::has(host, &["--workdir", "-w"]),
@@ -74,8 +76,9 @@ pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
     set.into_iter().any(is_it) || flags::values(host, &["--env-file"]).into_iter().any(is_in)
 }
 
-/// Builds the spawn request for the local launcher process that starts the relay on `host`. If the launcher creates a
-/// host, such as a container, that host belongs to a single peer. The parameter `peer` is that peer's name.
+/// Builds the spawn request for the local launcher process that starts the relay on `host`. If the
+/// launcher creates a host, such as a container, that host belongs to a single peer. The parameter
+/// `peer` is that peer's name.
 pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
     // A unique name for a newly created host. It also serves as the host name on the network.
     let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
@@ -92,7 +95,8 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         ])
     };
     let (script, given) = (script(executable), host.args.clone());
-    // Remove the variable with this machine's IP address, because a launcher may pass its environment on to the host.
+    // Remove the variable with this machine's IP address, because a launcher may pass its
+    // environment on to the host.
     let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
     let parts = match &host.launcher {
         Launcher::Here | Launcher::Placed => {
@@ -106,7 +110,8 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
                 SSH_CONNECT.as_secs()
             };
             let shell = words(&["sh", "-c", include_str!("command/ssh.sh"), "sh"]);
-            // The remote login shell parses the command, so the script is quoted and passed to `sh`.
+            // The remote login shell parses the command, so the script is quoted and passed to
+            // `sh`.
             vec![
                 shell,
                 vec![destination.clone()],

@@ -11,8 +11,8 @@ use crate::util::cargo;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct HostFailure {
-    /// The host as error messages show it, such as `ssh:db1` in backquotes. If `PEER_PLACEMENT` chose the host, the
-    /// text also says so.
+    /// The host as error messages show it, such as `ssh:db1` in backquotes. If `PEER_PLACEMENT`
+    /// chose the host, the text also says so.
     pub(crate) host: String,
     /// The program that connects to the host, such as `ssh`.
     pub(crate) launcher: String,
@@ -43,10 +43,12 @@ pub(crate) enum HostProblem {
     Other(String),
 }
 
-/// A known launcher error: the messages that identify it, a hint for the user, and whether a retry may succeed.
+/// A known launcher error: the messages that identify it, a hint for the user, and whether a retry
+/// may succeed.
 type Known = (&'static [&'static str], &'static str, bool);
 
-/// The messages that `ssh` prints if a server drops a new connection, as it does when `MaxStartups` is exceeded.
+/// The messages that `ssh` prints if a server drops a new connection, as it does when `MaxStartups`
+/// is exceeded.
 const DROPPED: &[&str] = &[
     "Connection reset",
     "Connection closed",
@@ -54,14 +56,16 @@ const DROPPED: &[&str] = &[
 ];
 const REFUSED: &[&str] = &["Connection refused"];
 
-/// `ssh` reports a dropped connection also if a shell cannot find its proxy command. It calls every proxy "UNKNOWN".
+/// `ssh` reports a dropped connection also if a shell cannot find its proxy command. It calls every
+/// proxy "UNKNOWN".
 const NO_PROXY: Known = (
     &["UNKNOWN port 65535"],
     "install the program that `ProxyCommand` names",
     false,
 );
 
-/// The known launcher errors. The first entry whose message appears in the launcher's output is used.
+/// The known launcher errors. The first entry whose message appears in the launcher's output is
+/// used.
 const SAID: &[Known] = &[
     // Errors from the host's loader and shell.
     (
@@ -219,8 +223,8 @@ const SAID: &[Known] = &[
     ),
 ];
 
-/// Whether `ssh` says that it has written to a dropped connection. It prints this and no message of [`DROPPED`] if the
-/// other side closes the connection before `ssh` writes.
+/// Whether `ssh` says that it has written to a dropped connection. It prints this and no message of
+/// [`DROPPED`] if the other side closes the connection before `ssh` writes.
 fn is_failed_write_of_ssh(line: &str) -> bool {
     line.contains("Connection to ") && line.trim_end().ends_with(": Broken pipe")
 }
@@ -237,14 +241,15 @@ fn is_missing_program(line: &str) -> bool {
 
 impl HostFailure {
     fn known(&self) -> Option<&'static Known> {
-        // Ignore everything that Docker printed before a successful pull, because it does not explain the failure.
+        // Ignore everything that Docker printed before a successful pull, because it does not
+        // explain the failure.
         let said = self
             .said
             .rsplit("Status: Downloaded newer image")
             .next()
             .unwrap_or_default();
-        // After a time-out, the launcher was still running, so no error in its output was fatal. In that case, match
-        // only the known errors that are transient.
+        // After a time-out, the launcher was still running, so no error in its output was fatal. In
+        // that case, match only the known errors that are transient.
         let fits =
             |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
         let matches = |(texts, _, is_passing): &Known| {

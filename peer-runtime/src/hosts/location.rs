@@ -1,5 +1,5 @@
-//! Determines from the start options on which host a peer will run. This is the `host` in the full name `name@host`. It
-//! is not always known before the peer starts.
+//! Determines from the start options on which host a peer will run. This is the `host` in the full
+//! name `name@host`. It is not always known before the peer starts.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -19,7 +19,8 @@ const SSH_VALUES: &str = "BbcDEeFIiJLlmOoPpQRSWw";
 pub(crate) enum HostLocation {
     /// The host with this name.
     Named(String),
-    /// The host that a launcher, such as `ssh`, connects to. The host's name is unknown until the node reports it.
+    /// The host that a launcher, such as `ssh`, connects to. The host's name is unknown until the
+    /// node reports it.
     Behind {
         /// The name to display: the destination for `ssh`, and otherwise the name of the launcher.
         shown: String,
@@ -31,8 +32,8 @@ pub(crate) enum HostLocation {
 impl HostLocation {
     /// Returns the location that the options specify, or `None` for this machine.
     ///
-    /// A host chosen by `PEER_PLACEMENT` also gives `None`. Otherwise that variable would change which peer names a
-    /// test can use.
+    /// A host chosen by `PEER_PLACEMENT` also gives `None`. Otherwise that variable would change
+    /// which peer names a test can use.
     pub(crate) fn of(options: &Resolved) -> Option<Self> {
         options
             .given
@@ -112,8 +113,8 @@ fn without_user(destination: &str) -> String {
         .to_owned()
 }
 
-/// Returns the host name that the arguments of `docker run` set. Only the first such flag counts, because a later `-h`
-/// may be an argument of the program in the container.
+/// Returns the host name that the arguments of `docker run` set. Only the first such flag counts,
+/// because a later `-h` may be an argument of the program in the container.
 fn host_name(words: &[Cow<'_, str>]) -> Option<HostLocation> {
     let value = |at: usize| match &*words[at] {
         "-h" | "--hostname" => words.get(at + 1).map(|value| &**value),
@@ -130,7 +131,8 @@ fn host_name(words: &[Cow<'_, str>]) -> Option<HostLocation> {
 fn destination(words: &[Cow<'_, str>]) -> Option<usize> {
     let mut at = 0;
     while let Some(flags) = words.get(at)?.strip_prefix('-') {
-        // Skip the flag and its value. The value is either in the same argument as the flag, or in the next argument.
+        // Skip the flag and its value. The value is either in the same argument as the flag, or in
+        // the next argument.
         at += 1 + usize::from(
             flags
                 .find(|flag| SSH_VALUES.contains(flag))

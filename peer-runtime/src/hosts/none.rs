@@ -1,4 +1,5 @@
-//! The stand-in for builds without support for other hosts. Any attempt to use another host fails with an explanation.
+//! The stand-in for builds without support for other hosts. Any attempt to use another host fails
+//! with an explanation.
 
 use std::ffi::OsString;
 use std::io;
@@ -49,8 +50,8 @@ impl HostConnection {
     }
 }
 
-/// The stand-in for the record that a peer uses another host. The enum has no variants, because this build supports no
-/// other hosts.
+/// The stand-in for the record that a peer uses another host. The enum has no variants, because
+/// this build supports no other hosts.
 #[derive(Debug)]
 pub enum HostLease {}
 

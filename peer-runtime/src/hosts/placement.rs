@@ -1,5 +1,5 @@
-//! Chooses the host for peers whose options do not specify one. `PEER_PLACEMENT` distributes such peers round-robin
-//! over other hosts.
+//! Chooses the host for peers whose options do not specify one. `PEER_PLACEMENT` distributes such
+//! peers round-robin over other hosts.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,7 +16,8 @@ use crate::options::{Host, Launcher, StartOptions, hosts, peer_ip};
 /// The environment variable that lists the hosts, such as `ssh:db1,db2`.
 pub const PLACEMENT: &str = "PEER_PLACEMENT";
 
-/// The environment variable with extra launcher arguments for the `PEER_PLACEMENT` hosts, quoted as in a shell.
+/// The environment variable with extra launcher arguments for the `PEER_PLACEMENT` hosts, quoted as
+/// in a shell.
 const ARGS: &str = "PEER_PLACEMENT_ARGS";
 
 static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
@@ -36,8 +37,8 @@ static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
         .collect())
 });
 
-/// Expands `srun` into one host per machine of the Slurm allocation. Otherwise Slurm would run most job steps on the
-/// first machine.
+/// Expands `srun` into one host per machine of the Slurm allocation. Otherwise Slurm would run most
+/// job steps on the first machine.
 fn spread(hosts: Vec<Host>) -> Vec<Host> {
     let machines = std::env::var("SLURM_JOB_NUM_NODES")
         .ok()
@@ -61,11 +62,11 @@ pub fn problem() -> Option<&'static str> {
     HOSTS.as_ref().err().map(|problem| &**problem)
 }
 
-/// Returns how many machines the nodes are spread over. Each distinct `ssh` host counts as one machine, and all other
-/// hosts together count as one.
+/// Returns how many machines the nodes are spread over. Each distinct `ssh` host counts as one
+/// machine, and all other hosts together count as one.
 ///
-/// A test takes its slots before it is known where its nodes will run. So all hosts share one pool of slots, which each
-/// of these machines enlarges.
+/// A test takes its slots before it is known where its nodes will run. So all hosts share one pool
+/// of slots, which each of these machines enlarges.
 pub fn machines() -> u32 {
     let (mut behind_ssh, mut others) = (0, 0);
     let hosts = HOSTS.as_deref().unwrap_or_default();
@@ -84,16 +85,16 @@ pub(crate) fn is_placed(host: &Host) -> bool {
     HOSTS.as_ref().is_ok_and(|hosts| hosts.contains(host))
 }
 
-/// Whether this host may have come from `PEER_PLACEMENT`. The comparison ignores the launcher arguments, because the
-/// test may have added some.
+/// Whether this host may have come from `PEER_PLACEMENT`. The comparison ignores the launcher
+/// arguments, because the test may have added some.
 pub(crate) fn may_be_placed(host: &Host) -> bool {
     HOSTS
         .as_ref()
         .is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
 }
 
-/// Chooses the host of a peer. By default, a peer stays on this machine if it is not a node, or if its options depend
-/// on this machine, as `disk` and `exec` do.
+/// Chooses the host of a peer. By default, a peer stays on this machine if it is not a node, or if
+/// its options depend on this machine, as `disk` and `exec` do.
 pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     static TURN: AtomicUsize = AtomicUsize::new(0);
     let hosts = HOSTS
@@ -108,8 +109,8 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     let moves = is(Launcher::Placed) || (options.on.is_none() && !options.needs_this_machine());
     if moves && !hosts.is_empty() {
         variables::mark_used(PLACEMENT);
-        // Start at a random host. Under nextest each test is a separate process, and they would otherwise all begin
-        // with the same host.
+        // Start at a random host. Under nextest each test is a separate process, and they would
+        // otherwise all begin with the same host.
         static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
         let host = &hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()];
         options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));

@@ -1,5 +1,5 @@
-//! The messages between an origin and its relay on another host. A single stream carries the requests, events and pipe
-//! data of all processes on that host.
+//! The messages between an origin and its relay on another host. A single stream carries the
+//! requests, events and pipe data of all processes on that host.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -12,20 +12,22 @@ use crate::util::files::{FetchedFile, Placed};
 
 /// The argument that makes a process a relay.
 pub(crate) const RELAY: &str = "--peer-relay=1";
-/// The argument for the first process of a container. That process adds its libraries to the library path, and then
-/// becomes the relay.
+/// The argument for the first process of a container. That process adds its libraries to the
+/// library path, and then becomes the relay.
 pub(crate) const PORTABLE_RELAY: &str = "--peer-relay=portable";
-/// The path of a tmpfs that is mounted in each container as a fallback. The relay uses it if it cannot write or execute
-/// files in `/tmp`.
+/// The path of a tmpfs that is mounted in each container as a fallback. The relay uses it if it
+/// cannot write or execute files in `/tmp`.
 pub(crate) const SPARE_DIRECTORY: &str = "/peer-tmp";
-/// The argument that makes a process exit with status 0, which proves that the host can load the executable.
+/// The argument that makes a process exit with status 0, which proves that the host can load the
+/// executable.
 pub(crate) const PROBE: &str = "--peer-relay=probe";
-/// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one process.
+/// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one
+/// process.
 pub(crate) const LIMIT: usize = 64 << 20;
 /// The maximum number of bytes of pipe data in one message.
 pub(crate) const CHUNK: usize = 32 << 10;
-/// The flow-control window: the maximum number of unacknowledged bytes per pipe. It keeps an unread console from
-/// blocking the other pipes.
+/// The flow-control window: the maximum number of unacknowledged bytes per pipe. It keeps an unread
+/// console from blocking the other pipes.
 pub(crate) const WINDOW: usize = 1 << 20;
 
 /// A message in either direction. `M` is the type of the sending side's control messages.
@@ -57,17 +59,20 @@ pub(crate) enum Pipe {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ToRelay {
-    /// The first message. It carries the origin's working directory. If that path also exists on the host, processes
-    /// run there.
+    /// The first message. It carries the origin's working directory. If that path also exists on
+    /// the host, processes run there.
     Enter(OsString),
-    /// A test has ended. The relay removes the test's directory on the host, or keeps it permanently if `keeps` is set.
+    /// A test has ended. The relay removes the test's directory on the host, or keeps it
+    /// permanently if `keeps` is set.
     Clear { directory: OsString, keeps: bool },
-    /// Creates a file on the host, without overwriting an existing file. The content is sent like the standard input of
-    /// a process, with `number` in place of the process id. Answered with `Written`.
+    /// Creates a file on the host, without overwriting an existing file. The content is sent like
+    /// the standard input of a process, with `number` in place of the process id. Answered with
+    /// `Written`.
     File {
         number: u64,
         path: OsString,
-        /// The permissions of the new file, or `None` to only compare the content with the existing file.
+        /// The permissions of the new file, or `None` to only compare the content with the existing
+        /// file.
         mode: Option<u32>,
         /// Whether the file is a symbolic link, whose target is the content.
         is_link: bool,
@@ -76,7 +81,8 @@ pub(crate) enum ToRelay {
     Fetch { number: u64, directory: OsString },
     /// The last message. It tells the relay that the connection is being closed on purpose.
     End,
-    /// Spawns a process, which the origin identifies by the number `process`. Answered with `Spawned`.
+    /// Spawns a process, which the origin identifies by the number `process`. Answered with
+    /// `Spawned`.
     Spawn { process: u64, spawn: FarSpawn },
     Process {
         process: u64,
@@ -92,7 +98,8 @@ pub(crate) struct FarSpawn {
     pub(crate) program: OsString,
     pub(crate) arg0: Option<OsString>,
     pub(crate) args: Vec<OsString>,
-    /// Changes to the environment that the process inherits from the relay. `None` removes a variable.
+    /// Changes to the environment that the process inherits from the relay. `None` removes a
+    /// variable.
     pub(crate) env: Vec<(OsString, Option<OsString>)>,
     /// The working directory. If `None`, the process runs in the relay's working directory.
     pub(crate) current_dir: Option<OsString>,
@@ -117,7 +124,8 @@ pub(crate) enum FromRelay {
         process: u64,
         event: ProcessEvent,
     },
-    /// The answer to `File`. The outcome is an error message if the file was not written completely.
+    /// The answer to `File`. The outcome is an error message if the file was not written
+    /// completely.
     Written {
         number: u64,
         outcome: Result<Placed, String>,
@@ -142,8 +150,8 @@ pub(crate) struct RelayHello {
     pub(crate) protocol: u32,
     /// The parent directory of the node directories on the host.
     pub(crate) directory: OsString,
-    /// The directory of the portable copy, if the relay runs from such a copy. A portable copy is one directory with
-    /// the origin's executable, its dynamic loader and all its libraries.
+    /// The directory of the portable copy, if the relay runs from such a copy. A portable copy is
+    /// one directory with the origin's executable, its dynamic loader and all its libraries.
     pub(crate) portable: Option<String>,
     /// The directory for copied programs.
     pub(crate) programs: OsString,
@@ -156,7 +164,8 @@ pub(crate) struct RelayHello {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Network {
     pub(crate) host: String,
-    /// Identifies the network namespace. It is equal for all processes that share a loopback interface.
+    /// Identifies the network namespace. It is equal for all processes that share a loopback
+    /// interface.
     pub(crate) namespace: String,
     /// The address that the user has set with `PEER_IP` on the host.
     pub(crate) chosen: Option<IpAddr>,
@@ -166,7 +175,8 @@ pub(crate) struct Network {
     pub(crate) outward: IpAddr,
 }
 
-/// Why a spawn failed, in `execve` or in an earlier step: an error number if there is one, and a message otherwise.
+/// Why a spawn failed, in `execve` or in an earlier step: an error number if there is one, and a
+/// message otherwise.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum FarSpawnFailure {
     Os(i32),

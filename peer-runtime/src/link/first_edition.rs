@@ -1,11 +1,11 @@
-//! Compatibility with servers that were built with commit 3ac98b1 of this library. They speak an older variant of
-//! protocol version 1.
+//! Compatibility with servers that were built with commit 3ac98b1 of this library. They speak an
+//! older variant of protocol version 1.
 //!
-//! The variant differs in three ways. The boot specification has one field fewer, panic messages include the backtrace,
-//! and no message after `ToPeer::Barrier` exists.
+//! The variant differs in three ways. The boot specification has one field fewer, panic messages
+//! include the backtrace, and no message after `ToPeer::Barrier` exists.
 //!
-//! The variant cannot be negotiated, because the origin sends the first message. The origin therefore recognises such a
-//! server by inspecting its executable.
+//! The variant cannot be negotiated, because the origin sends the first message. The origin
+//! therefore recognises such a server by inspecting its executable.
 
 use std::path::Path;
 
@@ -15,7 +15,8 @@ use peer_node::protocol::wire::message::{self, BootSpec};
 
 use crate::options::Exec;
 
-/// The link-time tables that identify an executable of release 3ac98b1. Later releases lack `linkme_SUITES`.
+/// The link-time tables that identify an executable of release 3ac98b1. Later releases lack
+/// `linkme_SUITES`.
 const TABLES: [&str; 2] = ["linkme_SUITES", "linkme_HOOKS"];
 /// The link-time table that is present in every executable that contains this crate.
 const FUNCTIONS: &str = "linkme_REMOTE_FUNCTIONS";
@@ -24,7 +25,8 @@ const FUNCTIONS: &str = "linkme_REMOTE_FUNCTIONS";
 const BOOT: u8 = 0;
 const PANIC: u8 = 3;
 
-/// Whether `exec` runs a server of release 3ac98b1, either as its program or as an argument of a wrapper command.
+/// Whether `exec` runs a server of release 3ac98b1, either as its program or as an argument of a
+/// wrapper command.
 pub(crate) fn is_spoken_by(exec: &Exec) -> bool {
     let words = std::iter::once(&*exec.program).chain(exec.args.iter().map(Path::new));
     let server = words.filter_map(Elf::open).find(|elf| elf.has(FUNCTIONS));
@@ -52,7 +54,8 @@ pub(crate) fn boot_frame(spec: &BootSpec) -> Vec<u8> {
     message::small(&(BOOT, identity, rest))
 }
 
-/// Decodes a panic frame into the call's sequence number and the panic. Returns `None` for any other frame.
+/// Decodes a panic frame into the call's sequence number and the panic. Returns `None` for any
+/// other frame.
 pub(crate) fn panic(frame: &[u8]) -> Option<(u64, RemotePanic)> {
     let ((seq, message, location, backtrace), _) =
         message::decode(frame.strip_prefix(&[PANIC])?).ok()?;

@@ -29,7 +29,8 @@ pub(super) struct Authenticated {
     pub(super) hello: Hello,
 }
 
-/// Collects the bytes that one TCP client has sent so far. They must begin with the magic bytes and a hello message.
+/// Collects the bytes that one TCP client has sent so far. They must begin with the magic bytes and
+/// a hello message.
 #[derive(Debug)]
 pub(crate) struct Handshake {
     magic: [u8; MAGIC.len()],
@@ -71,7 +72,8 @@ impl Handshake {
         }
     }
 
-    /// Checks the bytes received so far. Accepts or refuses the client as soon as enough bytes have arrived.
+    /// Checks the bytes received so far. Accepts or refuses the client as soon as enough bytes have
+    /// arrived.
     pub(crate) fn check(&mut self, token: &[u8; 32]) -> HandshakeStep {
         if self.magic[..self.got] != MAGIC[..self.got] {
             return HandshakeStep::Refused;
@@ -99,7 +101,8 @@ impl Handshake {
     }
 }
 
-/// Decodes and verifies the hello, the first frame that a peer sends. The error describes what is wrong with the frame.
+/// Decodes and verifies the hello, the first frame that a peer sends. The error describes what is
+/// wrong with the frame.
 pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String> {
     match message::decode::<ToOrigin<'_>>(frame) {
         Ok((ToOrigin::Hello { protocol, .. }, _)) if protocol != PROTOCOL => Err(format!(

@@ -1,6 +1,6 @@
-//! The sending half of a control connection in the origin. If nothing is queued, the sending thread writes its frame
-//! directly, which avoids waking another thread. Bytes that the kernel does not accept at once are queued, and the I/O
-//! thread writes them.
+//! The sending half of a control connection in the origin. If nothing is queued, the sending thread
+//! writes its frame directly, which avoids waking another thread. Bytes that the kernel does not
+//! accept at once are queued, and the I/O thread writes them.
 
 use std::io;
 use std::net::Shutdown;
@@ -17,12 +17,12 @@ use tokio::sync::Notify;
 
 use crate::os;
 
-/// How many frames in a row may be written directly without any data arriving from the peer. Further frames are queued,
-/// and the I/O thread writes them in batches.
+/// How many frames in a row may be written directly without any data arriving from the peer.
+/// Further frames are queued, and the I/O thread writes them in batches.
 const ALONE: usize = 2;
 
-/// While the queue still holds unwritten bytes, the written bytes at its front are removed only if there are more than
-/// this many of them.
+/// While the queue still holds unwritten bytes, the written bytes at its front are removed only if
+/// there are more than this many of them.
 const KEPT: usize = 1 << 20;
 
 #[derive(Debug, Default)]
@@ -30,7 +30,8 @@ pub(crate) struct Outbox {
     state: Mutex<OutboxState>,
     /// Notified when [`Outbox::drive`] has something to do.
     left: Notify,
-    /// The encoder that translates outgoing frames. Set only for an Erlang node, which uses a different wire format.
+    /// The encoder that translates outgoing frames. Set only for an Erlang node, which uses a
+    /// different wire format.
     dialect: OnceLock<Box<dyn Encode>>,
 }
 
@@ -41,9 +42,11 @@ struct OutboxState {
     /// How many bytes of the queue are written already.
     sent: usize,
     sink: Sink,
-    /// The number of frames that senders have written directly since data last arrived from the peer.
+    /// The number of frames that senders have written directly since data last arrived from the
+    /// peer.
     unheard: usize,
-    /// Whether further frames are refused. If set, the connection closes as soon as the queue is empty.
+    /// Whether further frames are refused. If set, the connection closes as soon as the queue is
+    /// empty.
     finishing: bool,
 }
 
@@ -73,8 +76,9 @@ impl Outbox {
     pub(crate) fn close(&self) {
         let mut state = self.state.lock();
         if let Sink::Open(sink) = std::mem::replace(&mut state.sink, Sink::Closed) {
-            // Shut the socket down, because other descriptors would keep it open after this one is closed. The call
-            // fails for a pipe, which has no other descriptors and needs no shutdown.
+            // Shut the socket down, because other descriptors would keep it open after this one is
+            // closed. The call fails for a pipe, which has no other descriptors and needs no
+            // shutdown.
             let _ = SockRef::from(sink.get_ref()).shutdown(Shutdown::Both);
         }
         state.queue = Vec::new();
@@ -154,9 +158,10 @@ impl Outbox {
                 let written = write(sink.get_ref(), &state.queue[state.sent..]);
                 state.sent += written;
                 if state.sent > KEPT.max(state.queue.len() / 2) {
-                    // Remove the written bytes now, because the queue may never become empty. Each removal copies the
-                    // remaining bytes to the front. Waiting until half of the queue is written keeps the total cost of
-                    // these copies linear in the number of bytes sent.
+                    // Remove the written bytes now, because the queue may never become empty. Each
+                    // removal copies the remaining bytes to the front. Waiting until half of the
+                    // queue is written keeps the total cost of these copies linear in the number of
+                    // bytes sent.
                     let sent = std::mem::take(&mut state.sent);
                     state.queue.drain(..sent);
                 }
@@ -165,8 +170,9 @@ impl Outbox {
                     ready.clear_ready();
                     continue;
                 }
-                // Allow direct writes again now that the queue is empty. Otherwise only data from the peer would reset
-                // this counter. Casts get no replies, so a sender that only casts could never write directly again.
+                // Allow direct writes again now that the queue is empty. Otherwise only data from
+                // the peer would reset this counter. Casts get no replies, so a sender that only
+                // casts could never write directly again.
                 state.unheard = 0;
                 state.sent = 0;
                 buffers::clear(&mut state.queue);
@@ -176,8 +182,8 @@ impl Outbox {
     }
 }
 
-/// Writes `bytes`, and returns how many of them the kernel accepted. If the connection is lost, counts all bytes as
-/// written, because the reading side of the connection reports the loss.
+/// Writes `bytes`, and returns how many of them the kernel accepted. If the connection is lost,
+/// counts all bytes as written, because the reading side of the connection reports the loss.
 fn write(fd: &OwnedFd, bytes: &[u8]) -> usize {
     let mut written = 0;
     while written < bytes.len() {

@@ -16,11 +16,12 @@ use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::Refusal;
 use tokio::sync::{Notify, oneshot};
 
-/// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts at least this long
-/// after the previous recorded call.
+/// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts
+/// at least this long after the previous recorded call.
 const BETWEEN_CALLS: Duration = Duration::from_micros(20);
 
-/// The placeholder function name of the origin's internal queries to a node. Reports do not show these queries.
+/// The placeholder function name of the origin's internal queries to a node. Reports do not show
+/// these queries.
 pub(crate) const QUESTION: &str = "";
 
 pub(crate) enum CallAnswer {
@@ -37,7 +38,8 @@ pub(crate) enum CallAnswer {
 }
 
 impl CallAnswer {
-    /// Describes the failure that the node has reported, including an `Err` that the function has returned as its value.
+    /// Describes the failure that the node has reported, including an `Err` that the function has
+    /// returned as its value.
     pub(crate) fn failure(&self) -> Option<String> {
         match self {
             Self::Reply(payload) if value::is_err(payload) => {
@@ -70,19 +72,21 @@ impl Arrival {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Test,
-    /// An attempt of `eventually`, to which an error means "not yet". The time limit may cancel the attempt.
+    /// An attempt of `eventually`, to which an error means "not yet". The time limit may cancel the
+    /// attempt.
     Attempt,
     /// A history, the nemesis, a cleanup or an internal query.
     Library,
 }
 
-/// The calls in flight. A call is in flight from the first poll of its future until the node replies or exits, even if
-/// the caller has stopped waiting.
+/// The calls in flight. A call is in flight from the first poll of its future until the node
+/// replies or exits, even if the caller has stopped waiting.
 #[derive(Default)]
 pub(crate) struct PendingCalls {
     next: AtomicU64,
     table: Mutex<CallTable>,
-    /// Notified when a new call has an earlier deadline than the deadline that `expire` is currently waiting for.
+    /// Notified when a new call has an earlier deadline than the deadline that `expire` is
+    /// currently waiting for.
     earlier: Notify,
     /// The last function whose result was an `Err`, and when the caller received that result.
     last_err: Mutex<Option<(Arc<str>, Instant)>>,
@@ -101,8 +105,8 @@ pub(crate) struct PendingCall {
     pub(crate) name: CallName,
     pub(crate) since: Instant,
     made_by: Caller,
-    /// The deadline, and the channel to the caller. `None` if the call has timed out or was dropped, although it still
-    /// runs in the node.
+    /// The deadline, and the channel to the caller. `None` if the call has timed out or was
+    /// dropped, although it still runs in the node.
     caller: Option<(Deadline, oneshot::Sender<Arrival>)>,
 }
 
@@ -113,8 +117,8 @@ impl PendingCall {
             .and_then(|(deadline, _)| deadline.instant())
     }
 
-    /// Extends the deadline to `later`. An internal query keeps its deadline, because the report of a failed test waits
-    /// for it.
+    /// Extends the deadline to `later`. An internal query keeps its deadline, because the report of
+    /// a failed test waits for it.
     fn postpone(&mut self, later: Deadline) {
         if let Some((deadline, _)) = &mut self.caller
             && &*self.name.function != QUESTION
@@ -126,7 +130,8 @@ impl PendingCall {
         }
     }
 
-    /// Sends `answer` to the caller. Returns it instead if the caller is the test, and has stopped waiting.
+    /// Sends `answer` to the caller. Returns it instead if the caller is the test, and has stopped
+    /// waiting.
     pub(crate) fn answer(&mut self, answer: CallAnswer) -> Option<Arrival> {
         let arrival = Arrival::now(answer);
         let unheard = match self.caller.take() {
@@ -153,8 +158,8 @@ impl PendingCalls {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Returns the calls in flight. Calls whose caller is still waiting come first, and each group is sorted by longest
-    /// running time.
+    /// Returns the calls in flight. Calls whose caller is still waiting come first, and each group
+    /// is sorted by longest running time.
     pub(crate) fn in_flight(&self) -> Vec<CallInFlight> {
         let now = Instant::now();
         let in_flight = |PendingCall {
@@ -238,8 +243,9 @@ impl PendingCalls {
 
     /// Removes the call `seq`, whose answer has arrived.
     ///
-    /// Also returns whether the peer's history should have the call. It should not if the previous recorded call began
-    /// just before this call, because recording every short call would slow the calls down.
+    /// Also returns whether the peer's history should have the call. It should not if the previous
+    /// recorded call began just before this call, because recording every short call would slow the
+    /// calls down.
     pub(crate) fn remove(&self, seq: u64) -> Option<(PendingCall, bool)> {
         let mut table = self.table.lock();
         let pending = table.pending.remove(&seq)?;
@@ -252,8 +258,8 @@ impl PendingCalls {
         Some((pending, is_kept))
     }
 
-    /// Fails all pending calls, and every later call, with `reason`. Returns the function name and the start time of
-    /// each pending call.
+    /// Fails all pending calls, and every later call, with `reason`. Returns the function name and
+    /// the start time of each pending call.
     pub(crate) fn close(&self, reason: &Reason) -> Vec<(Arc<str>, Instant)> {
         let mut table = self.table.lock();
         table.closed.get_or_insert_with(|| reason.clone());
@@ -277,8 +283,9 @@ impl PendingCalls {
         self.last_err.lock().clone()
     }
 
-    /// Times out each call at its deadline. If `is_exiting` says that the node's process is exiting by then, the user's
-    /// calls wait for [`close`](Self::close) instead, because the exit is the reason why they get no reply.
+    /// Times out each call at its deadline. If `is_exiting` says that the node's process is exiting
+    /// by then, the user's calls wait for [`close`](Self::close) instead, because the exit is the
+    /// reason why they get no reply.
     pub(crate) async fn expire(&self, is_exiting: impl Fn() -> bool) {
         let mut exit_reported_by = None;
         loop {
@@ -316,7 +323,8 @@ impl PendingCalls {
 
 #[derive(Clone, Debug)]
 pub struct CallName {
-    /// The path of the function that runs in the node. Reports look for this path in the node's stacks.
+    /// The path of the function that runs in the node. Reports look for this path in the node's
+    /// stacks.
     pub function: Arc<str>,
     /// The rank that the call runs, if `function` is the body of an `everywhere` test.
     pub rank: Option<usize>,

@@ -1,14 +1,16 @@
 //! Decides when the origin pings a node to find out whether its TCP connection is still open.
 //!
-//! A node whose console has closed may be closing all of its descriptors. The origin would not notice that without a
-//! ping, because the node's blocked `read` keeps the socket open until a message arrives. A reply proves nothing about
-//! a later moment: the node closes one descriptor after another, and can reply before it gets to the socket.
+//! A node whose console has closed may be closing all of its descriptors. The origin would not
+//! notice that without a ping, because the node's blocked `read` keeps the socket open until a
+//! message arrives. A reply proves nothing about a later moment: the node closes one descriptor
+//! after another, and can reply before it gets to the socket.
 
 #[derive(Debug, Default)]
 pub(crate) struct LinkProbe {
     has_lost_console: bool,
     has_ended: bool,
-    /// Pings have no numbers, but the node answers them in order. So both counts include heartbeats.
+    /// Pings have no numbers, but the node answers them in order. So both counts include
+    /// heartbeats.
     pings: u64,
     replies: u64,
     /// The value of `pings` after the last probe.
@@ -20,7 +22,8 @@ impl LinkProbe {
         self.has_lost_console = true;
     }
 
-    /// Records that no reply can come any more, because the connection has ended or the node has said goodbye.
+    /// Records that no reply can come any more, because the connection has ended or the node has
+    /// said goodbye.
     pub(crate) fn ended(&mut self) {
         self.has_ended = true;
     }

@@ -1,5 +1,5 @@
-//! The state of a peer's control connection. A peer that is not a node has no control connection, and uses this state
-//! only for its standard input.
+//! The state of a peer's control connection. A peer that is not a node has no control connection,
+//! and uses this state only for its standard input.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{OnceLock, Weak};
@@ -26,14 +26,14 @@ pub struct Link {
     /// Whether the node has announced that it is about to call `exit`.
     pub(crate) has_halted: AtomicBool,
     pub(crate) probe: Mutex<LinkProbe>,
-    /// The node's process id, if the node was started through a command prefix and is a local descendant of the prefix
-    /// process. Cleared when the connection ends.
+    /// The node's process id, if the node was started through a command prefix and is a local
+    /// descendant of the prefix process. Cleared when the connection ends.
     pub(crate) behind_prefix: Mutex<Option<u32>>,
 }
 
 impl Link {
-    /// Returns the number that identifies the node's process in mailbox addresses. `None` until the node has sent its
-    /// hello.
+    /// Returns the number that identifies the node's process in mailbox addresses. `None` until the
+    /// node has sent its hello.
     pub fn home(&self) -> Option<u128> {
         self.hello.get().map(|hello| hello.home)
     }

@@ -18,10 +18,12 @@ use super::unconfirmed::PendingHandshakes;
 use crate::options::Connection;
 use crate::os;
 
-/// How long `accept` may keep failing while a connection is pending, before the origin gives up on the peer.
+/// How long `accept` may keep failing while a connection is pending, before the origin gives up on
+/// the peer.
 const ACCEPT: Duration = Duration::from_secs(2);
 
-/// The listen backlog. It is large because a client that finds the backlog full retries only after a second.
+/// The listen backlog. It is large because a client that finds the backlog full retries only after
+/// a second.
 const QUEUE: i32 = 4096;
 
 /// A TCP port on which the origin waits for one peer.
@@ -29,7 +31,8 @@ const QUEUE: i32 = 4096;
 pub(crate) struct Listener {
     socket: AsyncFd<OwnedFd>,
     pub(crate) addresses: Vec<SocketAddr>,
-    /// Whether a connection to this port can be half-open, and needs heartbeats. A loopback connection cannot.
+    /// Whether a connection to this port can be half-open, and needs heartbeats. A loopback
+    /// connection cannot.
     pub(crate) heartbeat: bool,
 }
 
@@ -43,8 +46,8 @@ pub(crate) struct Client {
 }
 
 impl Listener {
-    /// Listens on the port that `connection` specifies. Returns `None` if `connection` is not TCP. Must be called on
-    /// the I/O thread.
+    /// Listens on the port that `connection` specifies. Returns `None` if `connection` is not TCP.
+    /// Must be called on the I/O thread.
     pub(crate) fn bind(connection: Connection) -> io::Result<Option<Self>> {
         let address = match connection {
             Connection::Tcp(port) => SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port),
@@ -66,11 +69,13 @@ impl Listener {
         }))
     }
 
-    /// Waits for a client that proves with `token` that it is the peer. Several handshakes run concurrently.
+    /// Waits for a client that proves with `token` that it is the peer. Several handshakes run
+    /// concurrently.
     pub(crate) async fn accept(self, token: [u8; 32], limit: usize) -> Result<Client, AcceptError> {
         let mut pending = PendingHandshakes::default();
         let mut pause = None;
-        // The deadline for giving up. It is set while connections are pending but `accept` keeps failing.
+        // The deadline for giving up. It is set while connections are pending but `accept` keeps
+        // failing.
         let mut failing: Option<Deadline> = None;
         loop {
             let next = async {
@@ -87,11 +92,12 @@ impl Listener {
                 arrived = next, if !pending.is_full() => match arrived.and_then(|socket| pending.begin(socket, token)) {
                     Ok(()) => (failing, pause) = (None, None),
                     Err(error) => {
-                        // This process is most likely out of file descriptors. Pause before the next `accept`, so that
-                        // other code in the process has time to close some descriptors.
+                        // This process is most likely out of file descriptors. Pause before the
+                        // next `accept`, so that other code in the process has time to close some
+                        // descriptors.
                         pause = Some(ACCEPT_AGAIN);
-                        // Count the failure only if a connection is pending. Without a free file descriptor, `accept`
-                        // fails even if no client is waiting.
+                        // Count the failure only if a connection is pending. Without a free file
+                        // descriptor, `accept` fails even if no client is waiting.
                         failing = self.has_caller().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT)));
                         if failing.is_some_and(|until| until.left().is_zero()) {
                             return Err(AcceptError { error, _socket: None });
@@ -102,14 +108,15 @@ impl Listener {
         }
     }
 
-    /// Waits for the first connection from the process `pid` or one of its descendants, and returns the read and write
-    /// halves. Connections from other processes are refused.
+    /// Waits for the first connection from the process `pid` or one of its descendants, and returns
+    /// the read and write halves. Connections from other processes are refused.
     #[cfg(feature = "erlang")]
     pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(Reader, OwnedFd)> {
         loop {
             let socket = self.arrival().await?;
             if os::is_connected_to(&socket, pid)? {
-                // Disable Nagle's algorithm, or a second reply would wait 40 ms for the acknowledgement of the first.
+                // Disable Nagle's algorithm, or a second reply would wait 40 ms for the
+                // acknowledgement of the first.
                 SockRef::from(&socket).set_tcp_nodelay(true)?;
                 let write = socket.try_clone()?;
                 return Ok((Reader::new(socket)?, write));
@@ -135,8 +142,8 @@ impl Listener {
     }
 }
 
-/// Returns the addresses at which a peer can reach a listener on `ip`. For a wildcard `ip`, the loopback addresses come
-/// last, because the peer may run on another machine.
+/// Returns the addresses at which a peer can reach a listener on `ip`. For a wildcard `ip`, the
+/// loopback addresses come last, because the peer may run on another machine.
 fn reachable(ip: IpAddr) -> Vec<IpAddr> {
     if !ip.is_unspecified() {
         return vec![ip];
@@ -151,21 +158,22 @@ fn reachable(ip: IpAddr) -> Vec<IpAddr> {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        // Shut the socket down instead of only closing it: a child process between fork and exec holds a copy that
-        // would keep the port open.
+        // Shut the socket down instead of only closing it: a child process between fork and exec
+        // holds a copy that would keep the port open.
         let _ = SockRef::from(&self.socket).shutdown(Shutdown::Both);
     }
 }
 
-/// The error for a peer's connection that the origin cannot accept. This value keeps the socket open, because a closed
-/// connection would make it look as if the peer had exited.
+/// The error for a peer's connection that the origin cannot accept. This value keeps the socket
+/// open, because a closed connection would make it look as if the peer had exited.
 #[derive(Debug)]
 pub(crate) struct AcceptError {
     pub(crate) error: io::Error,
     _socket: Option<OwnedFd>,
 }
 
-/// Makes the reading and the writing end of the peer's connection, for frames of at most `limit` bytes.
+/// Makes the reading and the writing end of the peer's connection, for frames of at most `limit`
+/// bytes.
 fn admit(peer: Authenticated, limit: usize) -> Result<Client, AcceptError> {
     let Authenticated {
         socket,

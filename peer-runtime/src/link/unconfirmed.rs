@@ -13,9 +13,9 @@ use super::handshake::{Authenticated, Handshake, HandshakeStep};
 /// How long a TCP client has, after it connects, to prove that it is the peer.
 const PROOF: Duration = Duration::from_secs(5);
 
-/// The maximum number of concurrent handshakes. Further clients wait in the kernel's backlog. The real peer sends its
-/// hello as soon as it connects. Only an unrelated client that stays silent takes long, and it is dropped after
-/// [`PROOF`].
+/// The maximum number of concurrent handshakes. Further clients wait in the kernel's backlog. The
+/// real peer sends its hello as soon as it connects. Only an unrelated client that stays silent
+/// takes long, and it is dropped after [`PROOF`].
 const MOST: usize = 16;
 
 /// The set of unfinished handshakes. Dropping the set closes their connections.
@@ -38,8 +38,8 @@ impl PendingHandshakes {
         Ok(())
     }
 
-    /// Waits until a handshake ends. Returns `Some(Some(peer))` if it succeeded, `Some(None)` if it failed, and `None`
-    /// if no handshake is pending.
+    /// Waits until a handshake ends. Returns `Some(Some(peer))` if it succeeded, `Some(None)` if it
+    /// failed, and `None` if no handshake is pending.
     pub(super) async fn next(&mut self) -> Option<Option<Authenticated>> {
         io_thread::next(&mut self.0).await
     }
@@ -65,8 +65,8 @@ async fn authenticate(socket: TcpStream, token: [u8; 32]) -> Option<Authenticate
     }
 }
 
-/// Waits for data, and reads as much as fits in `buffer`. Returns `None` at the end of the connection or after an
-/// error.
+/// Waits for data, and reads as much as fits in `buffer`. Returns `None` at the end of the
+/// connection or after an error.
 async fn read(socket: &TcpStream, buffer: &mut [u8]) -> Option<usize> {
     loop {
         socket.readable().await.ok()?;

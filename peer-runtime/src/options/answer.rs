@@ -1,7 +1,8 @@
-//! The rule that `eventually` and `Ready::Check` share: a negative answer inside `Ok` or `Some` means "not yet".
+//! The rule that `eventually` and `Ready::Check` share: a negative answer inside `Ok` or `Some`
+//! means "not yet".
 //!
-//! The type of that answer is generic and not `'static`, and a further bound on it would break existing programs. So
-//! this module finds the type at run time.
+//! The type of that answer is generic and not `'static`, and a further bound on it would break
+//! existing programs. So this module finds the type at run time.
 
 use std::any::type_name;
 use std::cell::Cell;
@@ -44,8 +45,8 @@ struct NegativeList {
 impl NegativeList {
     /// Whether an attempt that returns the type `name` may have passed on the list without a look.
     ///
-    /// An attempt that checks the list, for example for a single leader, needs its own way to say "not yet". So it
-    /// cannot return the result of `call_all` itself.
+    /// An attempt that checks the list, for example for a single leader, needs its own way to say
+    /// "not yet". So it cannot return the result of `call_all` itself.
     fn may_be_unchecked(self, name: &str) -> bool {
         is_or_wraps(name, self.result)
             || self.is_all_negative && self.lists.iter().any(|list| is_or_wraps(name, list))
@@ -56,8 +57,8 @@ pub(crate) fn is_in_attempt() -> bool {
     NEGATIVE_LIST.try_with(|_| ()).is_ok()
 }
 
-/// Tells the current attempt, if there is one, how many of the nodes' answers of type `R` are negative. A list from
-/// anywhere else is only data.
+/// Tells the current attempt, if there is one, how many of the nodes' answers of type `R` are
+/// negative. A list from anywhere else is only data.
 pub(crate) fn record_list<R>(negative: usize, all: usize) {
     let list = NegativeList {
         result: type_name::<Result<Vec<R>, Error>>(),
@@ -122,7 +123,8 @@ fn answer<L: Look>(look: L) -> Result<Success<L::Found>, String> {
     Ok(Success { found, unclear })
 }
 
-/// Finds the `bool` in `value`. Within a `Result`, it can be found only if the type of the error is known.
+/// Finds the `bool` in `value`. Within a `Result`, it can be found only if the type of the error is
+/// known.
 fn inner_bool<T>(value: &T) -> Option<bool> {
     downcast::bool(value)
         .or_else(|| downcast::ok_bool::<T, Error>(value))
@@ -133,7 +135,8 @@ fn inner_bool<T>(value: &T) -> Option<bool> {
         .or_else(|| downcast::ok_bool::<T, Box<dyn std::error::Error + Send + Sync>>(value))
 }
 
-/// Whether the type with this name can hold `false`, `None` or an error inside its own `Ok` or `Some`.
+/// Whether the type with this name can hold `false`, `None` or an error inside its own `Ok` or
+/// `Some`.
 fn hides_answer(name: &str) -> bool {
     let inner = name
         .strip_prefix(RESULT)

@@ -3,9 +3,10 @@
 use std::ffi::OsString;
 use std::fmt::Display;
 
-/// Wraps one command line argument that the user passes to a macro. The generated code calls `os_string` on the
-/// wrapper. For a string or a path, that call resolves to the inherent method, which keeps the value unchanged. For
-/// other values, it resolves to the method of [`Displayed`], which formats them.
+/// Wraps one command line argument that the user passes to a macro. The generated code calls
+/// `os_string` on the wrapper. For a string or a path, that call resolves to the inherent method,
+/// which keeps the value unchanged. For other values, it resolves to the method of [`Displayed`],
+/// which formats them.
 #[derive(Debug)]
 pub struct Argument<T>(pub T);
 

@@ -6,7 +6,8 @@ use std::process::Command;
 
 use super::user::User;
 
-/// If a program name, an argument or a directory contains a NUL byte, `Command` stores this placeholder instead.
+/// If a program name, an argument or a directory contains a NUL byte, `Command` stores this
+/// placeholder instead.
 const HAD_NUL: &str = "<string-with-nul>";
 
 /// The settings of a `Command` that are visible only in its `Debug` output.
@@ -26,8 +27,8 @@ pub(crate) struct Unsupported {
 
 impl Hidden {
     pub(super) fn of(command: &Command) -> Self {
-        // The pretty `Debug` output has one line per field. Strings are quoted and escaped, so no string can be
-        // mistaken for a field.
+        // The pretty `Debug` output has one line per field. Strings are quoted and escaped, so no
+        // string can be mistaken for a field.
         let text = format!("{command:#?}");
         let lines: Vec<_> = text.lines().map(str::trim).collect();
         let after = |field: &str| {
@@ -84,8 +85,8 @@ impl Hidden {
     }
 }
 
-/// The program's path as seen from the origin's directory. A `Command` resolves a relative path against its own
-/// `current_dir`, so that directory is prepended.
+/// The program's path as seen from the origin's directory. A `Command` resolves a relative path
+/// against its own `current_dir`, so that directory is prepended.
 pub(super) fn program(command: &Command) -> PathBuf {
     let program = Path::new(command.get_program());
     let is_path = program.as_os_str().as_encoded_bytes().contains(&b'/');

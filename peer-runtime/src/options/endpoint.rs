@@ -3,8 +3,8 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-/// A simulated machine in a `Net`, with its own IP address, host name and ports. Several peers can share
-/// an endpoint.
+/// A simulated machine in a `Net`, with its own IP address, host name and ports. Several peers can
+/// share an endpoint.
 ///
 /// Needs the feature `faults`.
 ///
@@ -39,8 +39,8 @@ impl Endpoint {
         (self.ip, port).into()
     }
 
-    /// Returns the host name of this endpoint: `n1`, `n2` and so on. Peers in the network can resolve the name, but the
-    /// test cannot.
+    /// Returns the host name of this endpoint: `n1`, `n2` and so on. Peers in the network can
+    /// resolve the name, but the test cannot.
     pub fn host_name(&self) -> String {
         peer_base::util::network_host::host_name(self.host())
     }

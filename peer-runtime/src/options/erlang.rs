@@ -9,13 +9,14 @@ use peer_base::util::sanitize;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_node::distribution::{Member, Node};
 
-/// The options of a peer that is an Erlang or Elixir node. Needs the feature `erlang`, and an installation of OTP 25 or
-/// later.
+/// The options of a peer that is an Erlang or Elixir node. Needs the feature `erlang`, and an
+/// installation of OTP 25 or later.
 ///
-/// [`Peer::apply`](crate::Peer::apply) calls the node's functions, and [`Peer::eval`](crate::Peer::eval) evaluates
-/// source code. The node's log is part of its output. `call`, `barrier` and `everywhere` work only between Rust nodes.
-/// Other operations, and start options such as `name`, `env` and `own_dir`, work as they do for Rust nodes. The option
-/// `args` is what `init:get_plain_arguments()` returns. In OTP, every peer is such a node.
+/// [`Peer::apply`](crate::Peer::apply) calls the node's functions, and
+/// [`Peer::eval`](crate::Peer::eval) evaluates source code. The node's log is part of its output.
+/// `call`, `barrier` and `everywhere` work only between Rust nodes. Other operations, and start
+/// options such as `name`, `env` and `own_dir`, work as they do for Rust nodes. The option `args`
+/// is what `init:get_plain_arguments()` returns. In OTP, every peer is such a node.
 ///
 /// ```no_run
 /// use peer::erlang::Erlang;
@@ -33,8 +34,8 @@ use peer_node::distribution::{Member, Node};
 ///
 /// # Settings that `peer` adds
 ///
-/// Relative paths in these options start at the working directory of the test. A node on this machine gets these
-/// settings:
+/// Relative paths in these options start at the working directory of the test. A node on this
+/// machine gets these settings:
 ///
 /// | setting | when | to change it |
 /// |---|---|---|
@@ -44,39 +45,48 @@ use peer_node::distribution::{Member, Node};
 /// | `ERL_EPMD_PORT` and `-start_epmd false`, so that it neither uses nor starts the machine's EPMD | distributed | [`cluster`](Self::cluster) with `erlang::node().epmd_port(..)` |
 /// | `HOME`, a directory with the cookie | distributed | the option `env`; `init:get_argument(home)` still returns that directory |
 ///
-/// The start of a distributed node fails if an `ERL_EPMD_PORT` in `env`, or a `-setcookie`, conflicts with its cluster.
+/// The start of a distributed node fails if an `ERL_EPMD_PORT` in `env`, or a `-setcookie`,
+/// conflicts with its cluster.
 ///
 /// # Failures
 ///
-/// - An exception of a function is an error of the call, with an [`exception`](crate::Error::exception). A report shows
-///   it as the node does. For `error:undef` and `error:badarg`, `is_undef` and `is_badarg` are true.
-/// - If the node crashes, the report has the first line of its crash dump, and says where the dump is.
-/// - If a test fails by a time-out, its report shows the Erlang stack of each unanswered call, and of the processes
-///   that the call waits for. It follows 8 calls, and 8 processes for each. It says "monitors" where the monitors of a
-///   process leave open which one it waits for. This needs the default feature `stacks`.
-/// - A reply beyond the option `frame_limit` fails with `is_too_large`. A larger message or print is dropped, with a
-///   note in the output.
+/// - An exception of a function is an error of the call, with an
+///   [`exception`](crate::Error::exception). A report shows it as the node does. For `error:undef`
+///   and `error:badarg`, `is_undef` and `is_badarg` are true.
+/// - If the node crashes, the report has the first line of its crash dump, and says where the dump
+///   is.
+/// - If a test fails by a time-out, its report shows the Erlang stack of each unanswered call, and
+///   of the processes that the call waits for. It follows 8 calls, and 8 processes for each. It
+///   says "monitors" where the monitors of a process leave open which one it waits for. This needs
+///   the default feature `stacks`.
+/// - A reply beyond the option `frame_limit` fails with `is_too_large`. A larger message or print
+///   is dropped, with a note in the output.
 ///
 /// # Behind ssh or docker
 ///
-/// The option `exec` replaces `erl`, as in the manual of OTP's `peer`. Erlang must be installed at the other end.
+/// The option `exec` replaces `erl`, as in the manual of OTP's `peer`. Erlang must be installed at
+/// the other end.
 ///
 /// | where | options |
 /// |---|---|
 /// | another host | `erlang: Erlang::new(), exec: ("ssh", ["another_host", "erl"])` |
 /// | a container whose entry point is `erl` | `erlang: Erlang::new().distributed(), exec: ("docker", ["run", "--rm", "-i", "-h", "one", "lambda"])` |
 ///
-/// Such a node uses standard I/O as its connection, and ends when that closes. [`release`](Self::release),
-/// [`cookie`](Self::cookie) and [`cluster`](Self::cluster) are refused. For [`elixir`](Self::elixir), add the Elixir
-/// directories of that host with [`pa`](Self::pa).
+/// Such a node uses standard I/O as its connection, and ends when that closes.
+/// [`release`](Self::release), [`cookie`](Self::cookie) and [`cluster`](Self::cluster) are refused.
+/// For [`elixir`](Self::elixir), add the Elixir directories of that host with [`pa`](Self::pa).
 ///
-/// - [`distributed`](Self::distributed) passes `-sname` or `-name`. The node listens on all interfaces by default, and
-///   only on loopback with `host: "localhost"`. Two containers with the same cookie can connect.
-/// - If no EPMD runs there, `erl` starts one. That daemon listens on all interfaces, and outlives the test on an ssh
-///   host.
-/// - Prefer the file `~/.erlang.cookie` there. Reports hide the value of `-setcookie`, but `ps` shows it.
-/// - `ssh` gets `ControlMaster=no`, also for its jump hosts, because a shared connection would end with the peer.
-/// - For `ssh`, `flags` and `args` are quoted for the remote shell, unless you set `post_process_args`.
+/// - [`distributed`](Self::distributed) passes `-sname` or `-name`. The node listens on all
+///   interfaces by default, and only on loopback with `host: "localhost"`. Two containers with the
+///   same cookie can connect.
+/// - If no EPMD runs there, `erl` starts one. That daemon listens on all interfaces, and outlives
+///   the test on an ssh host.
+/// - Prefer the file `~/.erlang.cookie` there. Reports hide the value of `-setcookie`, but `ps`
+///   shows it.
+/// - `ssh` gets `ControlMaster=no`, also for its jump hosts, because a shared connection would end
+///   with the peer.
+/// - For `ssh`, `flags` and `args` are quoted for the remote shell, unless you set
+///   `post_process_args`.
 #[doc(alias = "erl", alias = "beam")]
 #[derive(Clone, Default, PartialEq, Eq)]
 #[must_use = "options do nothing until a peer starts with them"]
@@ -96,14 +106,16 @@ pub struct Erlang {
 impl Erlang {
     /// Creates the options for a node that runs the `erl` found in `PATH`.
     ///
-    /// If that `erl` is a shim of asdf or mise, the shims select Erlang and Elixir as they do in a shell.
+    /// If that `erl` is a shim of asdf or mise, the shims select Erlang and Elixir as they do in a
+    /// shell.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Starts Elixir in the node: that of the [`release`](Self::release), or else the `elixir` found in `PATH`.
-    /// [`Peer::eval`](crate::Peer::eval) then evaluates Elixir code, and exceptions are formatted as in Elixir.
-    /// [`Peer::apply`](crate::Peer::apply) accepts module names without the `Elixir.` prefix, such as `"Enum"`.
+    /// Starts Elixir in the node: that of the [`release`](Self::release), or else the `elixir`
+    /// found in `PATH`. [`Peer::eval`](crate::Peer::eval) then evaluates Elixir code, and
+    /// exceptions are formatted as in Elixir. [`Peer::apply`](crate::Peer::apply) accepts module
+    /// names without the `Elixir.` prefix, such as `"Enum"`.
     pub fn elixir(mut self) -> Self {
         self.is_elixir = true;
         self.app("elixir").app("logger")
@@ -115,19 +127,21 @@ impl Erlang {
         self
     }
 
-    /// Starts an application and its dependencies before the node counts as started. If the application ends, so does
-    /// the node.
+    /// Starts an application and its dependencies before the node counts as started. If the
+    /// application ends, so does the node.
     ///
-    /// The application's `.app` file, which `mix compile` writes, must be in the code path: see [`pa`](Self::pa). Do
-    /// not start a supervisor with `apply` or `eval` instead, because it would end with the call.
+    /// The application's `.app` file, which `mix compile` writes, must be in the code path: see
+    /// [`pa`](Self::pa). Do not start a supervisor with `apply` or `eval` instead, because it would
+    /// end with the call.
     #[doc(alias = "ensure_all_started")]
     pub fn app(mut self, name: impl Into<String>) -> Self {
         self.apps.push(name.into());
         self
     }
 
-    /// Adds flags of `erl`, such as `["+S", "4:4", "-mnesia", "dir", "\"/tmp/db\""]`. They override the flags of a
-    /// release. For a name and a cookie, use [`distributed`](Self::distributed) or [`cluster`](Self::cluster).
+    /// Adds flags of `erl`, such as `["+S", "4:4", "-mnesia", "dir", "\"/tmp/db\""]`. They override
+    /// the flags of a release. For a name and a cookie, use [`distributed`](Self::distributed) or
+    /// [`cluster`](Self::cluster).
     pub fn flags<I: IntoIterator<Item: Into<OsString>>>(mut self, flags: I) -> Self {
         self.flags.extend(flags.into_iter().map(Into::into));
         self
@@ -135,18 +149,20 @@ impl Erlang {
 
     /// Uses the `erl` of the Erlang installation in `directory`, such as `/opt/otp-27`.
     ///
-    /// To select a version by its number instead, use [`StartOptions::release`](crate::StartOptions::release). It
-    /// searches `PATH`, and behind the directory `shims` of asdf or mise it finds all installed versions.
+    /// To select a version by its number instead, use
+    /// [`StartOptions::release`](crate::StartOptions::release). It searches `PATH`, and behind the
+    /// directory `shims` of asdf or mise it finds all installed versions.
     pub fn install(mut self, directory: impl Into<PathBuf>) -> Self {
         self.install = Some(directory.into());
         self
     }
 
-    /// Boots the release that `mix release` or `rebar3 release` has built in `directory`. The start returns when all
-    /// applications of the release run. If one of them fails, the start fails and says why. Modules load on demand.
+    /// Boots the release that `mix release` or `rebar3 release` has built in `directory`. The start
+    /// returns when all applications of the release run. If one of them fails, the start fails and
+    /// says why. Modules load on demand.
     ///
-    /// Do not confuse this method with [`StartOptions::release`](crate::StartOptions::release), which selects a version
-    /// of OTP.
+    /// Do not confuse this method with [`StartOptions::release`](crate::StartOptions::release),
+    /// which selects a version of OTP.
     ///
     /// A release with `reboot_system_after_config` needs standard I/O as its connection.
     ///
@@ -162,12 +178,14 @@ impl Erlang {
     /// | `sys.config.src`, `vm.args.src` | `${NAME}` and `${NAME:-default}` are replaced |
     /// | `RELEASE_NAME`, `RELEASE_VSN`, `RELEASE_ROOT`, `RELEASE_NODE`, `RELEASE_TMP` | are set |
     ///
-    /// The test names, connects and supervises the node, so these parts of `vm.args` and `env.sh` do not apply:
+    /// The test names, connects and supervises the node, so these parts of `vm.args` and `env.sh`
+    /// do not apply:
     ///
-    /// - the flags `-name`, `-sname`, `-setcookie`, `-proto_dist`, `-epmd_module`, `-erl_epmd_port`, `-start_epmd`,
-    ///   `-no_epmd`, `-dist_listen`, `-heart`, `-detached`, `-noinput`, `-noshell`, `-nouser` and `-user`
-    /// - the kernel parameters `inet_dist_listen_min`, `inet_dist_listen_max`, `inet_dist_use_interface` and
-    ///   `erl_epmd_node_listen_port`
+    /// - the flags `-name`, `-sname`, `-setcookie`, `-proto_dist`, `-epmd_module`,
+    ///   `-erl_epmd_port`, `-start_epmd`, `-no_epmd`, `-dist_listen`, `-heart`, `-detached`,
+    ///   `-noinput`, `-noshell`, `-nouser` and `-user`
+    /// - the kernel parameters `inet_dist_listen_min`, `inet_dist_listen_max`,
+    ///   `inet_dist_use_interface` and `erl_epmd_node_listen_port`
     /// - the variables `ERL_EPMD_PORT` and `ERL_CRASH_DUMP`
     pub fn release(mut self, directory: impl Into<PathBuf>) -> Self {
         self.release = Some(directory.into());
@@ -175,11 +193,12 @@ impl Erlang {
     }
 
     /// Makes the peer join the Erlang cluster to which `node` belongs. By default, only a peer with
-    /// [`Connection::Distribution`](crate::Connection::Distribution) is in a cluster. The peer's `HOME` is set to a
-    /// test directory that contains the cookie.
+    /// [`Connection::Distribution`](crate::Connection::Distribution) is in a cluster. The peer's
+    /// `HOME` is set to a test directory that contains the cookie.
     ///
-    /// The peer's node name consists of the peer's name and the host part of `node`, such as `store@localhost`. Use the
-    /// option `host` to set another host part. Starting the peer connects it to `node`.
+    /// The peer's node name consists of the peer's name and the host part of `node`, such as
+    /// `store@localhost`. Use the option `host` to set another host part. Starting the peer
+    /// connects it to `node`.
     ///
     /// ```no_run
     /// use peer::erlang::{self, Atom, Erlang};
@@ -200,15 +219,15 @@ impl Erlang {
         self
     }
 
-    /// Enables Erlang distribution in the node, with this cookie. The node can connect to the other peers of this
-    /// process that have the same cookie. The cookie never appears on a command line or in a report. Default: the
-    /// random cookie of the node's cluster.
+    /// Enables Erlang distribution in the node, with this cookie. The node can connect to the other
+    /// peers of this process that have the same cookie. The cookie never appears on a command line
+    /// or in a report. Default: the random cookie of the node's cluster.
     ///
     /// Any user of this machine who guesses the cookie can run commands in the node. Prefer
     /// [`distributed`](Self::distributed).
     ///
-    /// The start fails with `is_bad_option` if this option is combined with [`cluster`](Self::cluster), because a
-    /// cluster has its own cookie.
+    /// The start fails with `is_bad_option` if this option is combined with
+    /// [`cluster`](Self::cluster), because a cluster has its own cookie.
     ///
     /// ```
     /// let cookie = std::fs::read_to_string("/proc/sys/kernel/random/uuid")?;
@@ -222,12 +241,12 @@ impl Erlang {
         self
     }
 
-    /// Enables Erlang distribution in the node, as OTP does for every named peer. The options `name`, `host` and
-    /// `longnames` determine the node name.
+    /// Enables Erlang distribution in the node, as OTP does for every named peer. The options
+    /// `name`, `host` and `longnames` determine the node name.
     ///
-    /// On this machine, the node shares a random cookie with the other distributed peers of this process. If an `exec`
-    /// such as `ssh` or `docker` starts the node, it uses the cookie, the EPMD and the network interfaces that `erl`
-    /// uses on that host.
+    /// On this machine, the node shares a random cookie with the other distributed peers of this
+    /// process. If an `exec` such as `ssh` or `docker` starts the node, it uses the cookie, the
+    /// EPMD and the network interfaces that `erl` uses on that host.
     ///
     /// ```
     /// use peer::erlang::Erlang;
@@ -237,10 +256,11 @@ impl Erlang {
     ///
     /// # Names
     ///
-    /// Every peer has a name. So, unlike in OTP, `name` alone does not make a node distributed: its `node()` is
-    /// `nonode@nohost`, and `name`, `host` and `longnames` only label it in reports. With this method,
-    /// [`cookie`](Self::cookie), [`cluster`](Self::cluster) or `Connection::Distribution`, they make its node name,
-    /// which [`Peer::node`](crate::Peer::node) returns:
+    /// Every peer has a name. So, unlike in OTP, `name` alone does not make a node distributed: its
+    /// `node()` is `nonode@nohost`, and `name`, `host` and `longnames` only label it in reports.
+    /// With this method, [`cookie`](Self::cookie), [`cluster`](Self::cluster) or
+    /// `Connection::Distribution`, they make its node name, which [`Peer::node`](crate::Peer::node)
+    /// returns:
     ///
     /// | options | node name | listens on |
     /// |---|---|---|
@@ -248,8 +268,8 @@ impl Erlang {
     /// | `name: "db", longnames: true` | `db@127.0.0.1` | 127.0.0.1 |
     /// | `name: "db", host: "127.0.0.2"` | `db@127.0.0.2` | that address, which must belong to this machine |
     ///
-    /// The `name` may then contain only ASCII letters, digits, `_` and `-`. As in OTP, nodes with long names do not
-    /// connect to nodes with short names.
+    /// The `name` may then contain only ASCII letters, digits, `_` and `-`. As in OTP, nodes with
+    /// long names do not connect to nodes with short names.
     #[doc(alias = "sname")]
     pub fn distributed(mut self) -> Self {
         self.is_distributed = true;
@@ -293,8 +313,8 @@ impl Erlang {
     }
 }
 
-/// The root directories of all Erlang installations that are reachable through `PATH`, either by their `bin/erl` or
-/// through the shims of asdf or mise.
+/// The root directories of all Erlang installations that are reachable through `PATH`, either by
+/// their `bin/erl` or through the shims of asdf or mise.
 fn installations() -> Vec<PathBuf> {
     let mut roots = Vec::new();
     for directory in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {

@@ -15,16 +15,18 @@ use peer_base::util::setting;
 #[cfg(hosts)]
 const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 
-/// A host on which a peer runs instead of this machine: an `ssh` server, a container, or a batch job. Needs the feature
-/// `hosts`.
+/// A host on which a peer runs instead of this machine: an `ssh` server, a container, or a batch
+/// job. Needs the feature `hosts`.
 ///
-/// Nothing needs to be installed on the host, because the origin copies its own executable there. Calls, messages,
-/// barriers, output, exit statuses, signals, `args`, `env`, `own_dir`, `pause`, `kill`, `restart` and reports about
-/// leaked processes all work as they do locally. All descendant processes of the peer end when the test ends, when the
-/// origin dies, or when the connection to the host is lost.
+/// Nothing needs to be installed on the host, because the origin copies its own executable there.
+/// Calls, messages, barriers, output, exit statuses, signals, `args`, `env`, `own_dir`, `pause`,
+/// `kill`, `restart` and reports about leaked processes all work as they do locally. All descendant
+/// processes of the peer end when the test ends, when the origin dies, or when the connection to
+/// the host is lost.
 ///
-/// The origin reaches the host through a *launcher*: `ssh`, `docker`, `podman`, `srun` or `kubectl`. The launcher must
-/// be installed on this machine. Its usual configuration applies, such as an SSH agent or a Kubernetes context.
+/// The origin reaches the host through a *launcher*: `ssh`, `docker`, `podman`, `srun` or
+/// `kubectl`. The launcher must be installed on this machine. Its usual configuration applies, such
+/// as an SSH agent or a Kubernetes context.
 ///
 /// The closest options in OTP are `exec` and `post_process_args`.
 ///
@@ -54,8 +56,8 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 ///
 /// # Addresses
 ///
-/// [`Peer::ip`](crate::Peer::ip) and [`node::ip`](crate::node::ip) return this address, and `Ready::Tcp` connects to
-/// it:
+/// [`Peer::ip`](crate::Peer::ip) and [`node::ip`](crate::node::ip) return this address, and
+/// `Ready::Tcp` connects to it:
 ///
 /// | the peer runs | its address |
 /// |---|---|
@@ -63,18 +65,18 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 /// | behind `ssh` | the address at which the server accepted the connection, or the IPv4 address of that interface |
 /// | in a container, a pod or a job, or behind an ssh tunnel | the address of the interface with the default route |
 ///
-/// `PEER_IP` chooses another address: in the option `env` for one peer, or in the environment of a machine for all
-/// peers there. For example, `PEER_IP=172.17.0.1 PEER_PLACEMENT=here,docker:debian` lets the containers reach the peers
-/// on this machine through Docker's bridge. For those peers, `Ready::Tcp` still connects to `127.0.0.1`, so write
-/// `Ready::TcpAt(peer::node::ip(), port)`.
+/// `PEER_IP` chooses another address: in the option `env` for one peer, or in the environment of a
+/// machine for all peers there. For example, `PEER_IP=172.17.0.1 PEER_PLACEMENT=here,docker:debian`
+/// lets the containers reach the peers on this machine through Docker's bridge. For those peers,
+/// `Ready::Tcp` still connects to `127.0.0.1`, so write `Ready::TcpAt(peer::node::ip(), port)`.
 ///
-/// The report of a failed test has a line `network:` for each node that loopback does not reach. A call to such a node
-/// that times out has the same hint.
+/// The report of a failed test has a line `network:` for each node that loopback does not reach. A
+/// call to such a node that times out has the same hint.
 ///
 /// # The same name on two hosts
 ///
-/// The full name of a node is `name@host`, so nodes on different hosts can have the same `name`. Before the start,
-/// `peer` tells the hosts apart by their options:
+/// The full name of a node is `name@host`, so nodes on different hosts can have the same `name`.
+/// Before the start, `peer` tells the hosts apart by their options:
 ///
 /// | two starts with one `name` | the second start |
 /// |---|---|
@@ -85,23 +87,25 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 ///
 /// `host: "localhost"` and the name of this machine count as no `host`.
 ///
-/// Within a test, the first of these nodes has the plain name in the console, in reports and as its directory. The
-/// others have `name@host` there, such as `lambda@two`.
+/// Within a test, the first of these nodes has the plain name in the console, in reports and as its
+/// directory. The others have `name@host` there, such as `lambda@two`.
 ///
 /// # If the network fails
 ///
-/// A network can fail without an error. Both sides notice this within 20 s. The host ends the peer and its descendants.
-/// In the test, the peer is down with [`Reason::HostLost`](crate::Reason::HostLost), and calls to it fail. `stop` and
-/// `kill` fail, too, because the peer may still run.
+/// A network can fail without an error. Both sides notice this within 20 s. The host ends the peer
+/// and its descendants. In the test, the peer is down with
+/// [`Reason::HostLost`](crate::Reason::HostLost), and calls to it fail. `stop` and `kill` fail,
+/// too, because the peer may still run.
 ///
 /// # If a removal fails
 ///
-/// A container, pod or job that `peer` cannot remove counts as a leak of its test, so `leaks = "fail"` fails the test.
-/// The note about the leak has the error and the command to run. If the test has already ended or was killed, the note
-/// goes to the standard error of the test executable.
+/// A container, pod or job that `peer` cannot remove counts as a leak of its test, so
+/// `leaks = "fail"` fails the test. The note about the leak has the error and the command to run.
+/// If the test has already ended or was killed, the note goes to the standard error of the test
+/// executable.
 ///
-/// A pod or a paused container also stays if its cleanup script gets SIGKILL. So does a Slurm job with your own
-/// `--job-name`, if `srun` gets SIGKILL.
+/// A pod or a paused container also stays if its cleanup script gets SIGKILL. So does a Slurm job
+/// with your own `--job-name`, if `srun` gets SIGKILL.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[must_use = "a host has no effect until it is passed to the option `on` of a peer"]
 pub struct Host {
@@ -142,35 +146,40 @@ impl Host {
         Self::new(Launcher::Here)
     }
 
-    /// The next host listed in `PEER_PLACEMENT`, or this machine if that variable is unset, empty or `off`.
+    /// The next host listed in `PEER_PLACEMENT`, or this machine if that variable is unset, empty
+    /// or `off`.
     ///
-    /// This is the default for a node that runs the test executable. A peer with `exec`, `program`, `erlang`, a disk, a
-    /// network, `detached: false` or `Connection::Distribution` stays on this machine by default. Pass `Host::placed()`
-    /// to the option `on` to let your own server or program follow the variable, too.
+    /// This is the default for a node that runs the test executable. A peer with `exec`, `program`,
+    /// `erlang`, a disk, a network, `detached: false` or `Connection::Distribution` stays on this
+    /// machine by default. Pass `Host::placed()` to the option `on` to let your own server or
+    /// program follow the variable, too.
     ///
-    /// The variable is a list such as `ssh:db1,db2,here`. An entry without a kind has the kind of the previous entry,
-    /// and a kind such as `ssh` can have any letter case. Each process begins with a random host of the list, and then
-    /// takes the hosts in turn.
+    /// The variable is a list such as `ssh:db1,db2,here`. An entry without a kind has the kind of
+    /// the previous entry, and a kind such as `ssh` can have any letter case. Each process begins
+    /// with a random host of the list, and then takes the hosts in turn.
     ///
-    /// Each host behind `ssh` counts for as many slots as this machine has, and all other hosts together count as one
-    /// machine. So two `ssh` hosts run twice as many nodes at once. The slots are one pool, also for the nodes that
-    /// stay on this machine. `PEER_JOBS` sets another total.
+    /// Each host behind `ssh` counts for as many slots as this machine has, and all other hosts
+    /// together count as one machine. So two `ssh` hosts run twice as many nodes at once. The slots
+    /// are one pool, also for the nodes that stay on this machine. `PEER_JOBS` sets another total.
     pub fn placed() -> Self {
         Self::new(Launcher::Placed)
     }
 
-    /// A host that `ssh` reaches without a prompt: `"db1"`, `"admin@db1.test"`, or a `Host` of `~/.ssh/config`.
+    /// A host that `ssh` reaches without a prompt: `"db1"`, `"admin@db1.test"`, or a `Host` of
+    /// `~/.ssh/config`.
     ///
-    /// If `ssh -o BatchMode=yes HOST true` fails, load your key with `ssh-add`, and connect once by hand to accept the
-    /// key of the host.
+    /// If `ssh -o BatchMode=yes HOST true` fails, load your key with `ssh-add`, and connect once by
+    /// hand to accept the key of the host.
     ///
-    /// All peers of this process on the same host share one connection, so only the first start waits for `ssh`. If the
-    /// server drops a new connection, as it does beyond `MaxStartups`, `peer` connects up to 12 more times after random
-    /// pauses. After "Connection refused", it does so 3 times.
+    /// All peers of this process on the same host share one connection, so only the first start
+    /// waits for `ssh`. If the server drops a new connection, as it does beyond `MaxStartups`,
+    /// `peer` connects up to 12 more times after random pauses. After "Connection refused", it does
+    /// so 3 times.
     ///
     /// # Options of `ssh`
     ///
-    /// Your configuration applies, with these exceptions. [`args`](Self::args) overrides each of them.
+    /// Your configuration applies, with these exceptions. [`args`](Self::args) overrides each of
+    /// them.
     ///
     /// | `peer` sets | why |
     /// |---|---|
@@ -180,44 +189,51 @@ impl Host {
     /// | `ControlMaster=no` | A connection ends with its test executable, so others must not share it. `peer` does use a shared connection that you have opened. |
     /// | `ConnectTimeout=5` | An unreachable host fails early. It is not set if you use a proxy, your own `ConnectTimeout`, [`timeout`](Self::timeout) or `PEER_HOST_TIMEOUT`. |
     ///
-    /// Jump hosts get `ControlMaster=no`, too, with `ProxyJump` and with a `ProxyCommand` that begins with `ssh`. If
-    /// your `ProxyCommand` is a script that runs `ssh`, add `-o ControlMaster=no` there. Do the same in the
-    /// configuration if the origin is itself a node that runs with copied libraries, as in a container.
+    /// Jump hosts get `ControlMaster=no`, too, with `ProxyJump` and with a `ProxyCommand` that
+    /// begins with `ssh`. If your `ProxyCommand` is a script that runs `ssh`, add
+    /// `-o ControlMaster=no` there. Do the same in the configuration if the origin is itself a node
+    /// that runs with copied libraries, as in a container.
     ///
     /// # Files on the host
     ///
-    /// - The first run copies the test executable to the cache `~/.cache/peer`, or `$XDG_CACHE_HOME/peer`, where the
-    ///   next run finds it. A user without a home directory has the cache in `/tmp`. The cache must allow execution. If
-    ///   both machines have `zstd`, the copy is sent compressed.
-    /// - Each new copy removes the copies that were unused for a week, and the oldest ones beyond 2 GiB. A copy that
-    ///   any machine has used in the last ten minutes stays, so machines can share a home directory.
-    /// - The directories of tests are in `/tmp`, or in `TMPDIR`. If that file system is `noexec`, your own server runs
-    ///   from the cache.
-    /// - A directory is removed when its test ends, except for the `own_dir` of a failed test. If the connection was
-    ///   lost, or SIGKILL ended `peer` on the host, the directory stays until a run at least a day later removes it.
+    /// - The first run copies the test executable to the cache `~/.cache/peer`, or
+    ///   `$XDG_CACHE_HOME/peer`, where the next run finds it. A user without a home directory has
+    ///   the cache in `/tmp`. The cache must allow execution. If both machines have `zstd`, the
+    ///   copy is sent compressed.
+    /// - Each new copy removes the copies that were unused for a week, and the oldest ones beyond
+    ///   2 GiB. A copy that any machine has used in the last ten minutes stays, so machines can
+    ///   share a home directory.
+    /// - The directories of tests are in `/tmp`, or in `TMPDIR`. If that file system is `noexec`,
+    ///   your own server runs from the cache.
+    /// - A directory is removed when its test ends, except for the `own_dir` of a failed test. If
+    ///   the connection was lost, or SIGKILL ended `peer` on the host, the directory stays until a
+    ///   run at least a day later removes it.
     pub fn ssh(destination: impl Into<OsString>) -> Self {
         Self::new(Launcher::Ssh(destination.into()))
     }
 
-    /// Runs each peer in a new Docker container created from `image`. The container lives until the test ends, so the
-    /// peer keeps its files when it is killed and restarted.
+    /// Runs each peer in a new Docker container created from `image`. The container lives until the
+    /// test ends, so the peer keeps its files when it is killed and restarted.
     ///
-    /// The image needs only the programs and files that your test uses. It needs no C library, because `peer` mounts
-    /// the test executable with its libraries. `tar c --files-from /dev/null | docker import - empty` creates an empty
-    /// image.
+    /// The image needs only the programs and files that your test uses. It needs no C library,
+    /// because `peer` mounts the test executable with its libraries.
+    /// `tar c --files-from /dev/null | docker import - empty` creates an empty image.
     ///
-    /// The user, the variables and the volumes of the image apply. Its `ENTRYPOINT` and `CMD` do not run: name such a
-    /// script in the option `program`. If the container exceeds its `--memory`, the report says that memory ran out.
+    /// The user, the variables and the volumes of the image apply. Its `ENTRYPOINT` and `CMD` do
+    /// not run: name such a script in the option `program`. If the container exceeds its
+    /// `--memory`, the report says that memory ran out.
     ///
     /// # Networks
     ///
-    /// In the engine's default network, the test and other containers reach a peer at [its address](Host#addresses),
-    /// and host names do not resolve. To use names, run `docker network create lab`, and add `.args(["--network",
-    /// "lab"])`. Nodes then find each other by the part of [`Peer::node`](crate::Peer::node) after `@`.
+    /// In the engine's default network, the test and other containers reach a peer at [its
+    /// address](Host#addresses), and host names do not resolve. To use names, run
+    /// `docker network create lab`, and add `.args(["--network", "lab"])`. Nodes then find each
+    /// other by the part of [`Peer::node`](crate::Peer::node) after `@`.
     ///
     /// # Flags
     ///
-    /// [`args`](Self::args) are passed to `docker run`. A start refuses `--entrypoint` and `--detach`.
+    /// [`args`](Self::args) are passed to `docker run`. A start refuses `--entrypoint` and
+    /// `--detach`.
     ///
     /// | `peer` adds | notes |
     /// |---|---|
@@ -228,74 +244,79 @@ impl Host {
     ///
     /// # Cleanup
     ///
-    /// No container and no anonymous volume remains, even if the container is paused, or if the test executable is
-    /// killed while Docker creates the container. The cleanup waits up to 60 s for the engine, and then [reports the
-    /// failure](Host#if-a-removal-fails).
+    /// No container and no anonymous volume remains, even if the container is paused, or if the
+    /// test executable is killed while Docker creates the container. The cleanup waits up to 60 s
+    /// for the engine, and then [reports the failure](Host#if-a-removal-fails).
     pub fn docker(image: impl Into<OsString>) -> Self {
         Self::new(Launcher::Container("docker", image.into()))
     }
 
     /// A new Podman container of `image` for each peer, as with [`docker`](Self::docker).
     ///
-    /// Rootless containers need a common network to reach each other: `--network=bridge`. The removal of a container
-    /// does not see Podman's global flags in [`args`](Self::args), such as `--root`, so set those in Podman's
-    /// configuration.
+    /// Rootless containers need a common network to reach each other: `--network=bridge`. The
+    /// removal of a container does not see Podman's global flags in [`args`](Self::args), such as
+    /// `--root`, so set those in Podman's configuration.
     pub fn podman(image: impl Into<OsString>) -> Self {
         Self::new(Launcher::Container("podman", image.into()))
     }
 
-    /// Runs each peer in a new Slurm job step. `args` are passed to `srun`, for example `["--partition=test"]`.
+    /// Runs each peer in a new Slurm job step. `args` are passed to `srun`, for example
+    /// `["--partition=test"]`.
     ///
-    /// Outside of an allocation, each step is a job of its own. In an allocation of several machines,
-    /// `PEER_PLACEMENT=srun` takes the machines in turn. With this function, Slurm chooses the machine, unless you pass
-    /// `--nodelist`.
+    /// Outside of an allocation, each step is a job of its own. In an allocation of several
+    /// machines, `PEER_PLACEMENT=srun` takes the machines in turn. With this function, Slurm
+    /// chooses the machine, unless you pass `--nodelist`.
     ///
-    /// If a start times out in the queue, its job is cancelled. For a long queue, raise the [`timeout`](Self::timeout)
-    /// and the time limits of the tests: `PEER_HOST_TIMEOUT=30m PEER_TIMETRAP_FACTOR=40`.
+    /// If a start times out in the queue, its job is cancelled. For a long queue, raise the
+    /// [`timeout`](Self::timeout) and the time limits of the tests:
+    /// `PEER_HOST_TIMEOUT=30m PEER_TIMETRAP_FACTOR=40`.
     ///
     /// # Flags and variables
     ///
-    /// - `peer` adds `--unbuffered --nodes=1 --ntasks=1`, a `--job-name` unless your arguments have one, and
-    ///   `--overlap` unless you ask for `--exclusive`. These flags override variables such as `SLURM_NTASKS`, which
-    ///   describe the whole allocation.
-    /// - A start refuses more than one task or machine, and `--label`, `--input`, `--output` and `--pty`. It unsets
-    ///   `SLURM_LABELIO`, `SLURM_STDINMODE`, `SLURM_STDOUTMODE` and `SLURM_STDERRMODE`.
-    /// - `srun` exports the whole environment of the test, so its `TMPDIR` and `XDG_CACHE_HOME` must be valid on the
-    ///   compute nodes. `--export=ALL,TMPDIR=/scratch` changes a variable.
+    /// - `peer` adds `--unbuffered --nodes=1 --ntasks=1`, a `--job-name` unless your arguments have
+    ///   one, and `--overlap` unless you ask for `--exclusive`. These flags override variables such
+    ///   as `SLURM_NTASKS`, which describe the whole allocation.
+    /// - A start refuses more than one task or machine, and `--label`, `--input`, `--output` and
+    ///   `--pty`. It unsets `SLURM_LABELIO`, `SLURM_STDINMODE`, `SLURM_STDOUTMODE` and
+    ///   `SLURM_STDERRMODE`.
+    /// - `srun` exports the whole environment of the test, so its `TMPDIR` and `XDG_CACHE_HOME`
+    ///   must be valid on the compute nodes. `--export=ALL,TMPDIR=/scratch` changes a variable.
     pub fn srun<I: IntoIterator<Item: Into<OsString>>>(args: I) -> Self {
         Self::new(Launcher::Srun).args(args)
     }
 
-    /// A Kubernetes pod. `pod` is either the name of a running pod, which its peers share, or a *template*: the path of
-    /// a manifest that ends with `.yaml`, `.yml` or `.json`. With a template, each peer gets a new pod, which lives
-    /// until the test ends.
+    /// A Kubernetes pod. `pod` is either the name of a running pod, which its peers share, or a
+    /// *template*: the path of a manifest that ends with `.yaml`, `.yml` or `.json`. With a
+    /// template, each peer gets a new pod, which lives until the test ends.
     ///
-    /// Only the extension marks a template: `Host::kubectl("manifests/db")` names a pod, even if a file with that path
-    /// exists.
+    /// Only the extension marks a template: `Host::kubectl("manifests/db")` names a pod, even if a
+    /// file with that path exists.
     ///
     /// The image needs `sh` and the usual commands, such as `head`. BusyBox is enough.
     ///
-    /// [`args`](Self::args) are flags of `kubectl`, such as `--namespace=tests`. The default namespace is that of the
-    /// current context.
+    /// [`args`](Self::args) are flags of `kubectl`, such as `--namespace=tests`. The default
+    /// namespace is that of the current context.
     ///
     /// # A running pod
     ///
-    /// The peers and all their processes end with the test. The pod stays, and keeps the copy of the test executable in
-    /// the same cache as a host of [`ssh`](Self::ssh).
+    /// The peers and all their processes end with the test. The pod stays, and keeps the copy of
+    /// the test executable in the same cache as a host of [`ssh`](Self::ssh).
     ///
     /// # A template
     ///
-    /// - The manifest describes one pod, whose container needs a command that keeps it running. Its path is relative to
-    ///   the working directory of the test, which under cargo is the package.
-    /// - Each pod gets a random name in place of `metadata.name`, and the label `peer`. The peer runs in the first
-    ///   container, or in that of the annotation `kubectl.kubernetes.io/default-container`.
-    /// - `args` can have only flags that all commands of `kubectl` accept, such as `--context` and `--namespace`.
+    /// - The manifest describes one pod, whose container needs a command that keeps it running. Its
+    ///   path is relative to the working directory of the test, which under cargo is the package.
+    /// - Each pod gets a random name in place of `metadata.name`, and the label `peer`. The peer
+    ///   runs in the first container, or in that of the annotation
+    ///   `kubectl.kubernetes.io/default-container`.
+    /// - `args` can have only flags that all commands of `kubectl` accept, such as `--context` and
+    ///   `--namespace`.
     /// - Each pod receives its own copy of the test executable, so a start takes seconds.
-    /// - If the image is missing or the container ends, the start fails at once. If the registry is busy or limits
-    ///   pulls, the start waits while the kubelet tries again.
-    /// - `peer` deletes the pod even if the test executable is killed, and Kubernetes removes it a few seconds later.
-    ///   If the cluster cannot be reached then, the peer ends, but the pod stays and [is
-    ///   reported](Host#if-a-removal-fails).
+    /// - If the image is missing or the container ends, the start fails at once. If the registry is
+    ///   busy or limits pulls, the start waits while the kubelet tries again.
+    /// - `peer` deletes the pod even if the test executable is killed, and Kubernetes removes it a
+    ///   few seconds later. If the cluster cannot be reached then, the peer ends, but the pod stays
+    ///   and [is reported](Host#if-a-removal-fails).
     pub fn kubectl(pod: impl Into<OsString>) -> Self {
         let pod = pod.into();
         let is_template = matches!(
@@ -309,22 +330,24 @@ impl Host {
         })
     }
 
-    /// Reaches the host through a custom launcher, which can be any program that runs a command on another host. Pass
-    /// the program and its leading arguments, such as `("lxc", ["exec", "db1", "--"])`. The program must forward
-    /// standard input and output unchanged.
+    /// Reaches the host through a custom launcher, which can be any program that runs a command on
+    /// another host. Pass the program and its leading arguments, such as
+    /// `("lxc", ["exec", "db1", "--"])`. The program must forward standard input and output
+    /// unchanged.
     pub fn command(command: impl Into<Exec>) -> Self {
         Self::new(Launcher::Command(command.into()))
     }
 
-    /// Adds arguments for the launcher, such as `["-p", "2222"]` for `ssh`, or `["--network", "lab"]` for `docker`.
+    /// Adds arguments for the launcher, such as `["-p", "2222"]` for `ssh`, or
+    /// `["--network", "lab"]` for `docker`.
     pub fn args<I: IntoIterator<Item: Into<OsString>>>(mut self, args: I) -> Self {
         self.args.extend(args.into_iter().map(Into::into));
         self
     }
 
-    /// Sets how long a start waits for the host to become available. This includes logging in, pulling an image, and
-    /// waiting in a job queue. Default: the value of `PEER_HOST_TIMEOUT`, or 50 s. The test's time limit (`timetrap`)
-    /// must be longer.
+    /// Sets how long a start waits for the host to become available. This includes logging in,
+    /// pulling an image, and waiting in a job queue. Default: the value of `PEER_HOST_TIMEOUT`, or
+    /// 50 s. The test's time limit (`timetrap`) must be longer.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -335,8 +358,9 @@ impl Host {
         self
     }
 
-    /// Returns a copy of this host with the extra arguments and the time-out of `placed`. Used when this host, an entry
-    /// of `PEER_PLACEMENT`, replaces the placeholder `Host::placed()`. `placed` is that placeholder.
+    /// Returns a copy of this host with the extra arguments and the time-out of `placed`. Used when
+    /// this host, an entry of `PEER_PLACEMENT`, replaces the placeholder `Host::placed()`. `placed`
+    /// is that placeholder.
     pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
         Self {
             timeout: placed.timeout,
@@ -369,8 +393,8 @@ impl Host {
         setting::variable(TIMEOUT, setting::duration).map_err(|error| error.to_string())
     }
 
-    /// The time-out that the user has set, directly or with `PEER_HOST_TIMEOUT`. An invalid value of the variable is
-    /// ignored here, because the start has already rejected it.
+    /// The time-out that the user has set, directly or with `PEER_HOST_TIMEOUT`. An invalid value
+    /// of the variable is ignored here, because the start has already rejected it.
     pub(crate) fn chosen_timeout(&self) -> Option<Duration> {
         self.timeout.or_else(|| Self::timeout_of_variable().ok()?)
     }
@@ -384,7 +408,8 @@ impl Host {
     }
 }
 
-/// Parses a host list such as `ssh:db1,db2`. An entry without a kind prefix inherits the kind of the previous entry.
+/// Parses a host list such as `ssh:db1,db2`. An entry without a kind prefix inherits the kind of
+/// the previous entry.
 pub(crate) fn hosts(list: &str) -> Result<Vec<Host>, InvalidHost> {
     let mut kind = "";
     let mut hosts = Vec::new();
@@ -418,8 +443,8 @@ fn is_kind(word: &str) -> bool {
 )]
 pub struct InvalidHost(String);
 
-/// Parses a host as `Display` formats it, for example `ssh:admin@db1`, `docker:debian:stable-slim`, `srun` or `here`.
-/// This format cannot express launcher arguments.
+/// Parses a host as `Display` formats it, for example `ssh:admin@db1`, `docker:debian:stable-slim`,
+/// `srun` or `here`. This format cannot express launcher arguments.
 ///
 /// ```
 /// assert_eq!("ssh:db1".parse(), Ok(peer::Host::ssh("db1")));

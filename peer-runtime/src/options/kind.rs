@@ -13,8 +13,8 @@ pub(crate) enum PeerKind {
     Erlang,
     /// A peer that is not a node, and has the option `ready`.
     Program,
-    /// A peer that is not a node and lacks the option `ready`, such as a command-line tool. Its exit status is treated
-    /// as its result.
+    /// A peer that is not a node and lacks the option `ready`, such as a command-line tool. Its
+    /// exit status is treated as its result.
     Tool,
 }
 
@@ -37,8 +37,8 @@ impl PeerKind {
         }
     }
 
-    /// Returns the protocol that this kind of peer speaks on its control connection, or `None` if the peer is not a
-    /// node.
+    /// Returns the protocol that this kind of peer speaks on its control connection, or `None` if
+    /// the peer is not a node.
     pub(crate) fn dialect(self) -> Option<Dialect> {
         match self {
             Self::Node | Self::Server => Some(Dialect::Rust),
@@ -48,7 +48,8 @@ impl PeerKind {
     }
 }
 
-/// The protocol that a node speaks on its control connection. Other peers have no control connection.
+/// The protocol that a node speaks on its control connection. Other peers have no control
+/// connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
     Rust,

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-/// The result of one attempt of [`eventually`](crate::eventually): `bool`, `Option<T>`, or `Result<T, E>` whose error implements
-/// `Display`. These results mean "not yet": `false`, `None`, `Err(_)`, and also `false` or `Err(_)` inside `Ok` or
-/// `Some`.
+/// The result of one attempt of [`eventually`](crate::eventually): `bool`, `Option<T>`, or
+/// `Result<T, E>` whose error implements `Display`. These results mean "not yet": `false`, `None`,
+/// `Err(_)`, and also `false` or `Err(_)` inside `Ok` or `Some`.
 ///
 /// ```
 /// use peer::Look;

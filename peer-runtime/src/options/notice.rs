@@ -1,5 +1,5 @@
-//! The option `wait_boot`. Starting a peer either waits for the boot, or returns at once. In the second case, a notice
-//! can report the result of the boot later.
+//! The option `wait_boot`. Starting a peer either waits for the boot, or returns at once. In the
+//! second case, a notice can report the result of the boot later.
 
 use std::fmt;
 use std::time::Duration;
@@ -23,8 +23,8 @@ pub enum WaitBoot {
     /// The start waits until the peer has started, for at most this duration, which can be
     /// [`UNLIMITED`](crate::UNLIMITED). A peer that needs longer is killed.
     For(Duration),
-    /// The start returns at once. The receiver gets a notice when the peer has started, or when its boot has failed.
-    /// The boot times out after 15 s.
+    /// The start returns at once. The receiver gets a notice when the peer has started, or when its
+    /// boot has failed. The boot times out after 15 s.
     ///
     /// Unless the test must act during the boot, use [`For`](Self::For).
     Notify(BootNotify),
@@ -114,7 +114,8 @@ impl BootNotices {
         Self { sender, receiver }
     }
 
-    /// Returns a `wait_boot` value that makes the start send its boot notice to this receiver, marked with `tag`.
+    /// Returns a `wait_boot` value that makes the start send its boot notice to this receiver,
+    /// marked with `tag`.
     pub fn tagged(&self, tag: impl Into<String>) -> WaitBoot {
         WaitBoot::Notify(BootNotify {
             tag: tag.into(),
@@ -122,8 +123,8 @@ impl BootNotices {
         })
     }
 
-    /// Waits up to 20 s for the next notice. This is longer than the default boot time-out of 15 s. A
-    /// `PEER_TIMETRAP_FACTOR` above 1 multiplies both.
+    /// Waits up to 20 s for the next notice. This is longer than the default boot time-out of 15 s.
+    /// A `PEER_TIMETRAP_FACTOR` above 1 multiplies both.
     ///
     /// # Errors
     /// `is_timeout` if no notice arrives in time.
@@ -143,7 +144,8 @@ impl BootNotices {
                 timeout,
                 "peer started or failed",
             )),
-            // Cannot happen: `self` also holds a sender of the channel, so the channel never closes.
+            // Cannot happen: `self` also holds a sender of the channel, so the channel never
+            // closes.
             Some(None) => Err(Error::new(
                 ErrorKind::Io,
                 "waiting for a boot notice",
@@ -153,7 +155,8 @@ impl BootNotices {
     }
 }
 
-/// Specifies which receiver gets a boot notice, and with which tag. [`BootNotices::tagged`] creates it.
+/// Specifies which receiver gets a boot notice, and with which tag. [`BootNotices::tagged`] creates
+/// it.
 ///
 /// ```
 /// use peer::WaitBoot;

@@ -11,12 +11,13 @@ use super::{EnvValue, StartOptions};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HostAddress {
     pub(crate) ip: IpAddr,
-    /// Whether the host has its own loopback interface, so that 127.0.0.1 on the host does not reach the origin.
+    /// Whether the host has its own loopback interface, so that 127.0.0.1 on the host does not
+    /// reach the origin.
     pub(crate) has_own_loopback: bool,
 }
 
-/// Returns the peer's IP address if its options determine it. That is the case if the option `env` sets or removes
-/// `PEER_IP`, or if the peer is in a test network.
+/// Returns the peer's IP address if its options determine it. That is the case if the option `env`
+/// sets or removes `PEER_IP`, or if the peer is in a test network.
 pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, Error> {
     let value = options
         .env

@@ -17,27 +17,30 @@ pub(crate) use url::{HttpRequest, Server, Url};
 
 /// The condition under which a [`program`](crate::StartOptions::program) counts as started.
 ///
-/// The start waits for the condition for as long as [`wait_boot`](crate::StartOptions::wait_boot) allows. If the
-/// program exits first, the start fails at once, and the error has the exit status and the last output. Each restart
-/// waits for the condition again. `Tcp`, `Unix` and `Http` open a connection, so use [`Line`](Self::Line) for a server
-/// that accepts only one.
+/// The start waits for the condition for as long as [`wait_boot`](crate::StartOptions::wait_boot)
+/// allows. If the program exits first, the start fails at once, and the error has the exit status
+/// and the last output. Each restart waits for the condition again. `Tcp`, `Unix` and `Http` open a
+/// connection, so use [`Line`](Self::Line) for a server that accepts only one.
 ///
-/// A program that meets the condition just before it exits has started. Its last output always counts. After exit
-/// status 0, open attempts may finish, and `File`, `Probe` and `Check` are tried once more, within 5 s in all.
+/// A program that meets the condition just before it exits has started. Its last output always
+/// counts. After exit status 0, open attempts may finish, and `File`, `Probe` and `Check` are tried
+/// once more, within 5 s in all.
 ///
-/// A slow request or probe counts if it succeeds within that time. If one has no result after 5 s, another begins
-/// beside it, and further ones follow at growing intervals. The calls of a [`Check`](Self::Check) do not overlap.
+/// A slow request or probe counts if it succeeds within that time. If one has no result after 5 s,
+/// another begins beside it, and further ones follow at growing intervals. The calls of a
+/// [`Check`](Self::Check) do not overlap.
 ///
-/// This library checks the condition once before each start and restart, so that a server left over from an earlier run
-/// is not mistaken for the new one. If the condition already holds, the start fails with `is_bad_option` and spawns
-/// nothing. [`File`](Self::File) is an exception: if the file already exists, the start waits for it to change.
+/// This library checks the condition once before each start and restart, so that a server left over
+/// from an earlier run is not mistaken for the new one. If the condition already holds, the start
+/// fails with `is_bad_option` and spawns nothing. [`File`](Self::File) is an exception: if the file
+/// already exists, the start waits for it to change.
 ///
-/// That check misses an earlier server that fails the first attempt and passes a later one, or that opens the file
-/// again for each write. Ports from [`free_port`](crate::free_port) and paths in
+/// That check misses an earlier server that fails the first attempt and passes a later one, or that
+/// opens the file again for each write. Ports from [`free_port`](crate::free_port) and paths in
 /// [`own_dir`](crate::StartOptions::own_dir) rule that out.
 ///
-/// Prefer [`Line`](Self::Line) if the server prints a line once it serves; the other conditions are for servers that do
-/// not.
+/// Prefer [`Line`](Self::Line) if the server prints a line once it serves; the other conditions are
+/// for servers that do not.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -70,7 +73,8 @@ pub(crate) enum ReadyCondition {
     File(PathBuf),
     Probe(Exec),
     Unix(PathBuf),
-    /// The URL and the expected status. If no status is given, any status from 200 to 299 is accepted.
+    /// The URL and the expected status. If no status is given, any status from 200 to 299 is
+    /// accepted.
     Http(Url, Option<u16>),
     Check(Check),
 }
@@ -81,23 +85,26 @@ pub(crate) enum ReadyCondition {
     reason = "users write them like the variants of an enum"
 )]
 impl Ready {
-    /// Ready as soon as the process runs. Unlike a program without the option `ready`, the program then counts as a
-    /// server and not as a tool, so its exit with status 0 is a [warning](crate::Warning::Exit).
+    /// Ready as soon as the process runs. Unlike a program without the option `ready`, the program
+    /// then counts as a server and not as a tool, so its exit with status 0 is a
+    /// [warning](crate::Warning::Exit).
     pub const Spawned: Self = Self(ReadyCondition::Spawned);
 
-    /// Ready when a line on standard output or standard error contains this text. The line need not be complete,
-    /// and its colours do not matter.
+    /// Ready when a line on standard output or standard error contains this text. The line need not
+    /// be complete, and its colours do not matter.
     pub fn Line(text: impl Into<String>) -> Self {
         Self(ReadyCondition::Line(text.into()))
     }
 
-    /// Ready when this port on 127.0.0.1 accepts a connection, which is then closed. For a peer on another host, the
-    /// port is checked at [`Peer::ip`](crate::Peer::ip).
+    /// Ready when this port on 127.0.0.1 accepts a connection, which is then closed. For a peer on
+    /// another host, the port is checked at [`Peer::ip`](crate::Peer::ip).
     ///
-    /// Each test needs a port of its own: see [`free_port`](crate::free_port). Some servers listen before they have
-    /// read their whole configuration; use [`Line`](Self::Line) or [`Check`](Self::Check) for those.
+    /// Each test needs a port of its own: see [`free_port`](crate::free_port). Some servers listen
+    /// before they have read their whole configuration; use [`Line`](Self::Line) or
+    /// [`Check`](Self::Check) for those.
     ///
-    /// The start fails with `is_bad_option`, before it spawns anything, if another process already listens there.
+    /// The start fails with `is_bad_option`, before it spawns anything, if another process already
+    /// listens there.
     pub fn Tcp(port: u16) -> Self {
         Self::TcpAt(Ipv4Addr::LOCALHOST, port)
     }
@@ -107,12 +114,13 @@ impl Ready {
         Self(ReadyCondition::Tcp(SocketAddr::new(address.into(), port)))
     }
 
-    /// Ready when this file exists and was created or changed after the start began, so a file from an earlier run does
-    /// not count. A relative path is resolved against the program's working directory. The file may still be empty.
+    /// Ready when this file exists and was created or changed after the start began, so a file from
+    /// an earlier run does not count. A relative path is resolved against the program's working
+    /// directory. The file may still be empty.
     ///
-    /// On Linux with glibc, if a process opened the file for writing before the start, changes are ignored until that
-    /// process closes the file. If the file is a Unix socket, it must also accept a connection, as for
-    /// [`Unix`](Self::Unix).
+    /// On Linux with glibc, if a process opened the file for writing before the start, changes are
+    /// ignored until that process closes the file. If the file is a Unix socket, it must also
+    /// accept a connection, as for [`Unix`](Self::Unix).
     ///
     /// ```
     /// use peer::prelude::*;
@@ -128,22 +136,25 @@ impl Ready {
         Self(ReadyCondition::File(path.into()))
     }
 
-    /// Ready when the probe `command` exits with status 0. Pass an executable, or a pair of an executable and its
-    /// arguments. The probe runs repeatedly, with the peer's working directory and environment. Runs overlap only if
-    /// one takes more than 5 s. If the start times out, its error includes the probe's last result.
+    /// Ready when the probe `command` exits with status 0. Pass an executable, or a pair of an
+    /// executable and its arguments. The probe runs repeatedly, with the peer's working directory
+    /// and environment. Runs overlap only if one takes more than 5 s. If the start times out, its
+    /// error includes the probe's last result.
     ///
-    /// The probe also runs once before the peer is spawned, and must fail then; that run is killed after 5 s. So the
-    /// probe should check once and exit, instead of waiting for the peer.
+    /// The probe also runs once before the peer is spawned, and must fail then; that run is killed
+    /// after 5 s. So the probe should check once and exit, instead of waiting for the peer.
     pub fn Probe(command: impl Into<Exec>) -> Self {
         Self(ReadyCondition::Probe(command.into()))
     }
 
-    /// Ready when the Unix socket at this path accepts a connection, which is then closed. A relative path is resolved
-    /// against the program's working directory, and the path can have any length. A socket file from an earlier run
-    /// does not count. On Linux, `"@name"` is an abstract socket.
+    /// Ready when the Unix socket at this path accepts a connection, which is then closed. A
+    /// relative path is resolved against the program's working directory, and the path can have any
+    /// length. A socket file from an earlier run does not count. On Linux, `"@name"` is an abstract
+    /// socket.
     ///
-    /// The start fails with `is_bad_option` if another process already listens on the socket, if the peer runs on
-    /// another host, or if the socket is abstract and the peer is in a test network.
+    /// The start fails with `is_bad_option` if another process already listens on the socket, if
+    /// the peer runs on another host, or if the socket is abstract and the peer is in a test
+    /// network.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -156,21 +167,21 @@ impl Ready {
         Self(ReadyCondition::Unix(path.into()))
     }
 
-    /// Ready when a GET request for this URL gets a status from 200 to 299. The request uses HTTP/1.1 and no proxy,
-    /// and follows no redirect. If the start times out, its error includes the last status, and says if a request had
-    /// no answer or if the port expects TLS or HTTP/2.
+    /// Ready when a GET request for this URL gets a status from 200 to 299. The request uses
+    /// HTTP/1.1 and no proxy, and follows no redirect. If the start times out, its error includes
+    /// the last status, and says if a request had no answer or if the port expects TLS or HTTP/2.
     ///
-    /// The `http://` prefix is optional. The URL may contain `user:password@`, which is hidden in reports. `localhost`
-    /// means 127.0.0.1 or `::1`. For a peer on another host or in a test network, `localhost` and 127.0.0.1 stand for
-    /// [`Peer::ip`](crate::Peer::ip).
+    /// The `http://` prefix is optional. The URL may contain `user:password@`, which is hidden in
+    /// reports. `localhost` means 127.0.0.1 or `::1`. For a peer on another host or in a test
+    /// network, `localhost` and 127.0.0.1 stand for [`Peer::ip`](crate::Peer::ip).
     ///
-    /// The start fails with `is_bad_option` if another process already listens on the port, if the scheme is `https`,
-    /// or if the URL has a host name and the peer is in a test network. For TLS or HTTP/2, as on a gRPC port, use
-    /// [`Tcp`](Self::Tcp), or [`Check`](Self::Check) with a client. `Check` can also send the request through a proxy
-    /// that is already running.
+    /// The start fails with `is_bad_option` if another process already listens on the port, if the
+    /// scheme is `https`, or if the URL has a host name and the peer is in a test network. For TLS
+    /// or HTTP/2, as on a gRPC port, use [`Tcp`](Self::Tcp), or [`Check`](Self::Check) with a
+    /// client. `Check` can also send the request through a proxy that is already running.
     ///
-    /// If the last request before the time-out got status 400 or a closed connection, the origin tries TLS and HTTP/2
-    /// on that port, so the failed start takes up to 2 s longer.
+    /// If the last request before the time-out got status 400 or a closed connection, the origin
+    /// tries TLS and HTTP/2 on that port, so the failed start takes up to 2 s longer.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -194,20 +205,23 @@ impl Ready {
         Self(ReadyCondition::Http(Url::new(url.as_ref()), Some(status)))
     }
 
-    /// Ready when this async closure returns `true`, `Some` or `Ok`, by the rules of [`eventually`](crate::eventually):
-    /// `Ok(false)` and `Some(false)` mean "not yet". The closure is called repeatedly during each start and restart. If
-    /// the start times out, its error includes the closure's last error. If the closure panics, the start fails at
-    /// once.
+    /// Ready when this async closure returns `true`, `Some` or `Ok`, by the rules of
+    /// [`eventually`](crate::eventually): `Ok(false)` and `Some(false)` mean "not yet". The closure
+    /// is called repeatedly during each start and restart. If the start times out, its error
+    /// includes the closure's last error. If the closure panics, the start fails at once.
     ///
-    /// The closure is also called once before the program is spawned, and must report "not ready" then. So it should
-    /// check once and return, instead of waiting for the program. The calls may share a lock, so they do not overlap: a
-    /// call is cancelled after 5 s, and each cancellation doubles that limit.
+    /// The closure is also called once before the program is spawned, and must report "not ready"
+    /// then. So it should check once and return, instead of waiting for the program. The calls may
+    /// share a lock, so they do not overlap: a call is cancelled after 5 s, and each cancellation
+    /// doubles that limit.
     ///
-    /// Each call runs on its own thread of the test process, inside a tokio runtime that this library provides. So the
-    /// closure may block, and the test needs no runtime. If the closure uses a client that starts its own runtime, run
-    /// that client in `tokio::task::spawn_blocking`, and return the client's result, not that of the task:
-    /// `async move || spawn_blocking(move || connect(port).is_ok()).await.unwrap()`. The thread belongs to no scope, so
-    /// call [`priv_dir`](crate::priv_dir) and [`free_port`](crate::free_port) outside the closure.
+    /// Each call runs on its own thread of the test process, inside a tokio runtime that this
+    /// library provides. So the closure may block, and the test needs no runtime. If the closure
+    /// uses a client that starts its own runtime, run that client in `tokio::task::spawn_blocking`,
+    /// and return the client's result, not that of the task:
+    /// `async move || spawn_blocking(move || connect(port).is_ok()).await.unwrap()`. The thread
+    /// belongs to no scope, so call [`priv_dir`](crate::priv_dir) and
+    /// [`free_port`](crate::free_port) outside the closure.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -229,8 +243,9 @@ impl Ready {
         })))
     }
 
-    /// Like [`Check`](Self::Check), but the closure receives [`Peer::ip`](crate::Peer::ip). Use this for a peer in a
-    /// container or in a test network, whose address the test does not know before the start.
+    /// Like [`Check`](Self::Check), but the closure receives [`Peer::ip`](crate::Peer::ip). Use
+    /// this for a peer in a container or in a test network, whose address the test does not know
+    /// before the start.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -249,9 +264,11 @@ impl Ready {
 }
 
 impl ReadyCondition {
-    /// Whether this condition refers to the origin's machine, and so cannot be used for a peer on another host.
+    /// Whether this condition refers to the origin's machine, and so cannot be used for a peer on
+    /// another host.
     pub(super) fn is_local(&self) -> bool {
-        // 127.0.0.1 is an exception: for a peer on another host, the check uses the peer's address instead.
+        // 127.0.0.1 is an exception: for a peer on another host, the check uses the peer's address
+        // instead.
         let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
         match self {
             Self::Tcp(at) => is_local(at.ip()),

@@ -11,8 +11,8 @@ use super::{Connection, Endpoint, EnvValue, Erlang, Exec, Host, StartOptions};
 /// The options in effect. Read an option from `given` only if this type has no field for it.
 #[derive(Debug, Default)]
 pub struct Resolved {
-    /// The user's options, plus the name, host and endpoint that were assigned to the peer. A start with these options
-    /// creates the same peer again.
+    /// The user's options, plus the name, host and endpoint that were assigned to the peer. A start
+    /// with these options creates the same peer again.
     pub(crate) given: StartOptions,
     /// The option `on`, before a host was assigned.
     written_host: Option<Host>,
@@ -37,7 +37,8 @@ pub struct Resolved {
 }
 
 impl Resolved {
-    /// `completed` is `written` with the implied options, a name, a host and an endpoint, and must be valid.
+    /// `completed` is `written` with the implied options, a name, a host and an endpoint, and must
+    /// be valid.
     pub(crate) fn new(written: StartOptions, completed: StartOptions) -> Result<Self, Error> {
         let account = account(&completed)?;
         let StartOptions {
@@ -55,7 +56,8 @@ impl Resolved {
             erlang.select(release)?;
         }
         if on.is_some() {
-            // All traffic goes through the connection to the host, so the option `connection` does not apply.
+            // All traffic goes through the connection to the host, so the option `connection` does
+            // not apply.
             connection = Connection::StandardIo;
         } else if let Some(dir) = &mut current_dir {
             // The origin may change its own directory before a restart.

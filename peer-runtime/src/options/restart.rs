@@ -1,4 +1,5 @@
-//! The options that a restart cannot change. An omitted option keeps its old value, and a different value is rejected.
+//! The options that a restart cannot change. An omitted option keeps its old value, and a different
+//! value is rejected.
 //!
 //! The documentation of `Peer::restart_with` lists them.
 
@@ -10,8 +11,8 @@ use peer_node::diag::error::{Error, ErrorKind};
 use super::resolved::Resolved;
 use super::{Host, Launcher, StartOptions, peer_ip};
 
-/// Returns the options for a restart: `new`, plus the peer's original values of the options that persist across
-/// restarts.
+/// Returns the options for a restart: `new`, plus the peer's original values of the options that
+/// persist across restarts.
 pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOptions, Error> {
     let given = old.written();
     let now = &mut StartOptions {
@@ -45,7 +46,8 @@ pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOpti
             now.on.as_ref().map(Host::to_string),
         ));
     }
-    // A path on another host is not relative to the origin's working directory, so leave it unchanged.
+    // A path on another host is not relative to the origin's working directory, so leave it
+    // unchanged.
     let absolute = |path| {
         now.on
             .is_none()
@@ -100,10 +102,11 @@ pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOpti
     })
 }
 
-/// Keeps the old program and the old `ready` if `new` omits them. A restart may set both explicitly.
+/// Keeps the old program and the old `ready` if `new` omits them. A restart may set both
+/// explicitly.
 ///
-/// The defaults would be wrong here: the restart would run the test executable instead of the server, and would not
-/// wait until the server is ready.
+/// The defaults would be wrong here: the restart would run the test executable instead of the
+/// server, and would not wait until the server is ready.
 fn inherit_program(new: &mut StartOptions, given: &StartOptions) {
     if new.exec.is_none() && new.program.is_none() && new.erlang.is_none() {
         (new.exec, new.program, new.erlang) = (

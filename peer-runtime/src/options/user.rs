@@ -8,7 +8,8 @@ use rustix::process::{getegid, geteuid};
 
 use crate::os::{self, Credentials, accounts};
 
-/// The capabilities that root needs to start a process of another user, to kill it, and to manage its files.
+/// The capabilities that root needs to start a process of another user, to kill it, and to manage
+/// its files.
 const CAPABILITIES: [&str; 6] = [
     "SETUID",
     "SETGID",

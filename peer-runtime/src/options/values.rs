@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// The control connection between origin and peer. When it closes, the peer ends.
 ///
-/// Mirrors OTP's `connection()`. Unlike in OTP, the origin listens only on loopback if no address is given.
+/// Mirrors OTP's `connection()`. Unlike in OTP, the origin listens only on loopback if no address
+/// is given.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -24,7 +25,8 @@ use serde::{Deserialize, Serialize};
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Connection {
-    /// The node's standard input and output. The node can still print: the origin relays its output.
+    /// The node's standard input and output. The node can still print: the origin relays its
+    /// output.
     #[doc(alias = "standard_io")]
     #[default]
     StandardIo,
@@ -32,9 +34,9 @@ pub enum Connection {
     Tcp(u16),
     /// A TCP connection. The origin listens on this address and port. Port 0 selects a free port.
     TcpAt(IpAddr, u16),
-    /// Erlang distribution. This process runs a hidden Erlang node, and the peer joins that node's cluster. Erlang and
-    /// Rust nodes in the cluster can call each other. This works only for peers on this machine. The module
-    /// `peer::erlang` has an example and the rules.
+    /// Erlang distribution. This process runs a hidden Erlang node, and the peer joins that node's
+    /// cluster. Erlang and Rust nodes in the cluster can call each other. This works only for peers
+    /// on this machine. The module `peer::erlang` has an example and the rules.
     ///
     /// Needs the feature `erlang`.
     #[cfg(feature = "erlang")]
@@ -49,8 +51,8 @@ impl Connection {
 
 /// What happens when a peer goes down by itself, and so closes the control connection.
 ///
-/// Mirrors OTP's `peer_down`. The policy also applies after [`Peer::kill`](crate::Peer::kill), but then `Crash` does
-/// not fail the test.
+/// Mirrors OTP's `peer_down`. The policy also applies after [`Peer::kill`](crate::Peer::kill), but
+/// then `Crash` does not fail the test.
 ///
 /// Most tests need none of these: to expect a crash, await [`Peer::gone`](crate::Peer::gone).
 ///
@@ -61,26 +63,28 @@ impl Connection {
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerDown {
-    /// The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `is_noproc`. In OTP's terms, the control
-    /// process that manages the peer ends too.
+    /// The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `is_noproc`. In OTP's
+    /// terms, the control process that manages the peer ends too.
     #[default]
     Stop,
-    /// The peer is down, but [`Peer::stop`](crate::Peer::stop) still succeeds. In OTP's terms, the control process that
-    /// manages the peer keeps running.
+    /// The peer is down, but [`Peer::stop`](crate::Peer::stop) still succeeds. In OTP's terms, the
+    /// control process that manages the peer keeps running.
     Continue,
-    /// If the peer is linked, its test fails at once, with a report. That also holds for exit status 0, and even if the
-    /// test reads the end. If the origin is not a test, the origin process exits.
+    /// If the peer is linked, its test fails at once, with a report. That also holds for exit
+    /// status 0, and even if the test reads the end. If the origin is not a test, the origin
+    /// process exits.
     Crash,
 }
 
 /// What happens if a test passes, but a linked peer crashed and the test did not notice.
 ///
-/// A peer *crashes* if it ends by a signal or with another exit status than 0, and the test did not request that. A
-/// test that expects a crash awaits [`Peer::gone`](crate::Peer::gone). Use this setting for a peer whose end does not
-/// matter, either as its start option or as `#[peer_test(crashes = "report")]` for all peers of a test.
+/// A peer *crashes* if it ends by a signal or with another exit status than 0, and the test did not
+/// request that. A test that expects a crash awaits [`Peer::gone`](crate::Peer::gone). Use this
+/// setting for a peer whose end does not matter, either as its start option or as
+/// `#[peer_test(crashes = "report")]` for all peers of a test.
 ///
-/// While a nemesis runs, `Nemesis::run` returns the crash of one of its nodes as an error. This setting then applies
-/// only to failed stops.
+/// While a nemesis runs, `Nemesis::run` returns the crash of one of its nodes as an error. This
+/// setting then applies only to failed stops.
 ///
 /// ```
 /// let options = peer::StartOptions::new().crashes(peer::Crashes::Report);
@@ -88,81 +92,94 @@ pub enum PeerDown {
 /// ```
 ///
 /// # What counts as noticing a crash
-/// The page "Crashes and warnings" of the book has the main rules. They also apply to a test that skips, or that panics
-/// as it should. These are the remaining cases:
+/// The page "Crashes and warnings" of the book has the main rules. They also apply to a test that
+/// skips, or that panics as it should. These are the remaining cases:
 ///
 /// - A test that kills, signals or stops a peer, and then reads a different crash, gets a
-///   [warning](crate::Warning::Crash). So does a test that sees a crash signal only in `state()`, and then restarts or
-///   ends the peer.
-/// - Only `exit_status()` after the stop expects a failed or unusual stop. A stop that needs SIGKILL warns even then.
-/// - The error of a barrier shows the crash to the test if the test waits there, or if a node waits there in a call
-///   that the test waits for. The error of a `restart` whose new process crashes counts as the error of a call.
-/// - An error does not reach the test *in a history*. That means in the request of an operation, between `invoke` and
-///   its outcome, or in a round of `clients`. While an operation is open, it also covers the tasks and threads that the
-///   test has spawned, and so does the function that finds a role for the nemesis.
-/// - An error does not reach the test in an `end_per_*` hook or in the `Drop` of a fixture. The `Drop` of a local
-///   variable belongs to the body of the test.
+///   [warning](crate::Warning::Crash). So does a test that sees a crash signal only in `state()`,
+///   and then restarts or ends the peer.
+/// - Only `exit_status()` after the stop expects a failed or unusual stop. A stop that needs
+///   SIGKILL warns even then.
+/// - The error of a barrier shows the crash to the test if the test waits there, or if a node waits
+///   there in a call that the test waits for. The error of a `restart` whose new process crashes
+///   counts as the error of a call.
+/// - An error does not reach the test *in a history*. That means in the request of an operation,
+///   between `invoke` and its outcome, or in a round of `clients`. While an operation is open, it
+///   also covers the tasks and threads that the test has spawned, and so does the function that
+///   finds a role for the nemesis.
+/// - An error does not reach the test in an `end_per_*` hook or in the `Drop` of a fixture. The
+///   `Drop` of a local variable belongs to the body of the test.
 ///
 /// # A crash just before a request
-/// A stop, kill or signal excuses an end only if it reached the process before the process began to end. So each
-/// request first looks at the process. It waits up to 5 s if the process is exiting, dumps core, runs the handler of a
-/// crash signal, or has just announced its death, for example with a panic. A handler that has run for 5 s counts as a
-/// crash by its signal. If the process survives what it has announced, the same report delays no further request.
+/// A stop, kill or signal excuses an end only if it reached the process before the process began to
+/// end. So each request first looks at the process. It waits up to 5 s if the process is exiting,
+/// dumps core, runs the handler of a crash signal, or has just announced its death, for example
+/// with a panic. A handler that has run for 5 s counts as a crash by its signal. If the process
+/// survives what it has announced, the same report delays no further request.
 ///
-/// Behind a wrapper script without `exec`, the request looks at the script. It still sees that a node behind the script
-/// is exiting, but not a crash handler of the server, nor the end of a program before the script ends.
+/// Behind a wrapper script without `exec`, the request looks at the script. It still sees that a
+/// node behind the script is exiting, but not a crash handler of the server, nor the end of a
+/// program before the script ends.
 ///
 /// # Guards
-/// A *guard* is a value whose `Drop` stops or kills a peer. Guards drop before a failing test returns its error, so the
-/// state of the peers is recorded before the first drop, and the report shows that state. A `stop` or `kill` in the
-/// body of the test records nothing, so end servers in a guard to keep the diagnosis of a hang.
+/// A *guard* is a value whose `Drop` stops or kills a peer. Guards drop before a failing test
+/// returns its error, so the state of the peers is recorded before the first drop, and the report
+/// shows that state. A `stop` or `kill` in the body of the test records nothing, so end servers in
+/// a guard to keep the diagnosis of a hang.
 ///
-/// If the test returns within a second of its last drop, these drops were its teardown. A follower that exits because
-/// its leader was dropped first is then only a [warning](crate::Warning::Stop), even if it panics. This lasts until a
-/// second after the test has returned. A crash signal still fails the test. So does an exit after a drop in the middle
-/// of the test, and the report names the drop as a possible reason. In strict mode, a guard excuses nothing, so drop
-/// servers in the reverse order of their start, or leave them to the end of the test.
+/// If the test returns within a second of its last drop, these drops were its teardown. A follower
+/// that exits because its leader was dropped first is then only a [warning](crate::Warning::Stop),
+/// even if it panics. This lasts until a second after the test has returned. A crash signal still
+/// fails the test. So does an exit after a drop in the middle of the test, and the report names the
+/// drop as a possible reason. In strict mode, a guard excuses nothing, so drop servers in the
+/// reverse order of their start, or leave them to the end of the test.
 ///
-/// To keep healthy tests fast, stacks are recorded only if the test is known to be failing, or after a sign of a hang:
-/// a socket that a server neglects, an unanswered request, a call in flight or an expired `eventually`. A `Drop` is
-/// recognised by its symbol. So in a stripped executable, or if the `Drop` is inlined, it counts as an ordinary
-/// request, unless the thread is panicking.
+/// To keep healthy tests fast, stacks are recorded only if the test is known to be failing, or
+/// after a sign of a hang: a socket that a server neglects, an unanswered request, a call in flight
+/// or an expired `eventually`. A `Drop` is recognised by its symbol. So in a stripped executable,
+/// or if the `Drop` is inlined, it counts as an ordinary request, unless the thread is panicking.
 ///
 /// # Peers that several tests share
 /// The owner of a peer decides what fails for its crashes and other incidents:
 ///
-/// - **A group:** its init hook fails, when the group ends. `strict`, `allow` and `crashes = "ignore"` of a test also
-///   apply to what happens during that test.
-/// - **A shared hook:** the same, and a crash also fails the tests during which it happens. Nextest has no result for a
-///   hook, so there the hook's report fails the next test that ends while no other test of the group runs.
-/// - **A static, a doctest, or a test executable with its own `main`:** the run fails, with status 101, when it
-///   exits. The crash of a peer from [`start`](crate::start) is only a warning, because that peer is not linked.
-///   `strict` and `allow` of `peer::main!` apply, and `allow` of a test applies to what happens during that test. The
-///   test that starts the peer can allow `stop` and `leak` for the stop at the exit.
-/// - **A node:** the crash of its linked peer fails the node's test, unless the node notices it. The option `crashes` of
-///   the node or of the test applies, too. The node's warnings do not reach the test.
-/// - **An application that is no test executable:** a crash is only a warning, which the application prints when it
-///   exits. Its peers are then killed without a stop.
+/// - **A group:** its init hook fails, when the group ends. `strict`, `allow` and
+///   `crashes = "ignore"` of a test also apply to what happens during that test.
+/// - **A shared hook:** the same, and a crash also fails the tests during which it happens. Nextest
+///   has no result for a hook, so there the hook's report fails the next test that ends while no
+///   other test of the group runs.
+/// - **A static, a doctest, or a test executable with its own `main`:** the run fails, with status
+///   101, when it exits. The crash of a peer from [`start`](crate::start) is only a warning,
+///   because that peer is not linked. `strict` and `allow` of `peer::main!` apply, and `allow` of a
+///   test applies to what happens during that test. The test that starts the peer can allow `stop`
+///   and `leak` for the stop at the exit.
+/// - **A node:** the crash of its linked peer fails the node's test, unless the node notices it.
+///   The option `crashes` of the node or of the test applies, too. The node's warnings do not reach
+///   the test.
+/// - **An application that is no test executable:** a crash is only a warning, which the
+///   application prints when it exits. Its peers are then killed without a stop.
 ///
-/// Nothing shows which of several running tests has caused an incident. So it is silent only if all of them expect it.
-/// If only some allow a warning, it is printed with the name of such a test, and does not fail even a strict run.
+/// Nothing shows which of several running tests has caused an incident. So it is silent only if all
+/// of them expect it. If only some allow a warning, it is printed with the name of such a test, and
+/// does not fail even a strict run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crashes {
     /// The crash fails the test. This is the default.
     Fail,
     /// The crash is a [warning](crate::Warning::Crash).
     Report,
-    /// The crash is silent, as are all other ends, panics and crashed children. A sanitizer's report still warns.
+    /// The crash is silent, as are all other ends, panics and crashed children. A sanitizer's
+    /// report still warns.
     Ignore,
 }
 
 /// How [`Peer::stop`](crate::Peer::stop) stops a peer.
 ///
-/// Mirrors OTP's `shutdown`. Time-outs must be at least 1 s, or [`UNLIMITED`](crate::UNLIMITED). A process that still
-/// runs after the time-out is killed, together with its descendants.
+/// Mirrors OTP's `shutdown`. Time-outs must be at least 1 s, or [`UNLIMITED`](crate::UNLIMITED). A
+/// process that still runs after the time-out is killed, together with its descendants.
 ///
-/// A [`program`](crate::StartOptions::program) receives SIGTERM instead of the stop message that a node receives.
-/// `Close` closes the program's standard input. A peer that is still booting, or is not ready yet, is killed at once.
+/// A [`program`](crate::StartOptions::program) receives SIGTERM instead of the stop message that a
+/// node receives. `Close` closes the program's standard input. A peer that is still booting, or is
+/// not ready yet, is killed at once.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -175,18 +192,19 @@ pub enum Crashes {
 /// ```
 ///
 /// # The usual ends of a stop
-/// A stop usually ends with status 0, or with death by SIGTERM or by the signal of `Shutdown::Signal`, also as a
-/// shell's status of 128 plus the signal. `nats-server` may also exit with status 1. After `Close`, a node may exit
-/// with status 1 or die of SIGKILL.
+/// A stop usually ends with status 0, or with death by SIGTERM or by the signal of
+/// `Shutdown::Signal`, also as a shell's status of 128 plus the signal. `nats-server` may also exit
+/// with status 1. After `Close`, a node may exit with status 1 or die of SIGKILL.
 ///
-/// Any other end is a [warning](crate::Warning::Stop), and so is a stop that needs SIGKILL. Death by a crash signal,
-/// such as SIGSEGV or SIGABRT, fails the test. It is only a warning once a node has begun to obey `Halt`, because
-/// `exit` runs the destructors of C libraries while other threads still use them.
+/// Any other end is a [warning](crate::Warning::Stop), and so is a stop that needs SIGKILL. Death
+/// by a crash signal, such as SIGSEGV or SIGABRT, fails the test. It is only a warning once a node
+/// has begun to obey `Halt`, because `exit` runs the destructors of C libraries while other threads
+/// still use them.
 ///
 /// # The final stop
-/// When a test ends, its peers stop in the reverse order of their first start, as under an OTP supervisor. Peers that
-/// were started with `join!` stop together, as do the `nodes` of a test. The kill after the time-out is a warning only if the peer
-/// has the option `shutdown`.
+/// When a test ends, its peers stop in the reverse order of their first start, as under an OTP
+/// supervisor. Peers that were started with `join!` stop together, as do the `nodes` of a test. The
+/// kill after the time-out is a warning only if the peer has the option `shutdown`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Shutdown {
     /// Closes the control connection and returns at once.
@@ -197,17 +215,18 @@ pub enum Shutdown {
     /// Ends the node at once, without its stop hooks.
     HaltWithin(Duration),
     /// Runs the node's stop hooks, then ends the node. If the node runs its own `main` (see
-    /// [`exec`](crate::StartOptions::exec)) and has no stop hooks, it gets SIGTERM instead, as it would in production.
-    /// See [`node::on_stop`](crate::node::on_stop).
+    /// [`exec`](crate::StartOptions::exec)) and has no stop hooks, it gets SIGTERM instead, as it
+    /// would in production. See [`node::on_stop`](crate::node::on_stop).
     ///
-    /// During [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart), a linked peer must exit within the
-    /// time-out, either with status 0 or 143, or by SIGTERM. Otherwise the test fails, as it does after a crash. To let
-    /// the test pass despite a failed stop, call [`exit_status`](crate::Peer::exit_status) after `stop`.
+    /// During [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart), a linked peer must
+    /// exit within the time-out, either with status 0 or 143, or by SIGTERM. Otherwise the test
+    /// fails, as it does after a crash. To let the test pass despite a failed stop, call
+    /// [`exit_status`](crate::Peer::exit_status) after `stop`.
     ///
-    /// The peers that still run at the end of the test are stopped in the same way. A failed stop is then
-    /// only a [warning](crate::Warning::Stop), because the peer may depend on another one that has already ended.
-    /// SIGSEGV, SIGBUS, SIGILL and SIGFPE still fail the test, and so does a death that the peer had announced before
-    /// the stop.
+    /// The peers that still run at the end of the test are stopped in the same way. A failed stop
+    /// is then only a [warning](crate::Warning::Stop), because the peer may depend on another one
+    /// that has already ended. SIGSEGV, SIGBUS, SIGILL and SIGFPE still fail the test, and so does
+    /// a death that the peer had announced before the stop.
     Graceful(Duration),
     /// Sends the signal to the process, and waits up to the given time-out for the process to exit.
     Signal(Signal, Duration),
@@ -225,10 +244,11 @@ impl fmt::Display for Shutdown {
     }
 }
 
-/// A signal that [`Peer::signal`](crate::Peer::signal) or [`Shutdown::Signal`] sends to the process of a peer.
+/// A signal that [`Peer::signal`](crate::Peer::signal) or [`Shutdown::Signal`] sends to the process
+/// of a peer.
 ///
-/// For SIGSTOP and SIGCONT, use [`Peer::pause`](crate::Peer::pause) and [`Peer::resume`](crate::Peer::resume), which
-/// also act on all descendants of the process.
+/// For SIGSTOP and SIGCONT, use [`Peer::pause`](crate::Peer::pause) and
+/// [`Peer::resume`](crate::Peer::resume), which also act on all descendants of the process.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -250,8 +270,8 @@ pub enum Signal {
     Int,
     /// SIGQUIT: Ctrl-Backslash.
     Quit,
-    /// SIGKILL: ends the process, whatever it is doing. [`Peer::kill`](crate::Peer::kill) also waits until the process
-    /// has exited.
+    /// SIGKILL: ends the process, whatever it is doing. [`Peer::kill`](crate::Peer::kill) also
+    /// waits until the process has exited.
     Kill,
     /// SIGUSR1.
     Usr1,
@@ -314,8 +334,8 @@ pub enum Input {
     /// Standard input is `/dev/null`: a read returns end-of-file.
     #[default]
     Empty,
-    /// The test writes to standard input with [`Peer::input`](crate::Peer::input). A read blocks until the test has
-    /// written.
+    /// The test writes to standard input with [`Peer::input`](crate::Peer::input). A read blocks
+    /// until the test has written.
     #[doc(alias = "piped")]
     Fed,
 }
@@ -352,8 +372,9 @@ impl Exec {
             .then_some("it contains a NUL byte")
     }
 
-    /// Returns the program's name if it is one of the [`LAUNCHERS`]. Returns `None` for other wrapper commands, such as
-    /// `env`, `nice`, `strace` or `sh`, which start the node on this machine.
+    /// Returns the program's name if it is one of the [`LAUNCHERS`]. Returns `None` for other
+    /// wrapper commands, such as `env`, `nice`, `strace` or `sh`, which start the node on this
+    /// machine.
     pub(crate) fn launcher(&self) -> Option<&'static str> {
         let name = self.program.file_name()?;
         LAUNCHERS.into_iter().find(|launcher| name == *launcher)
@@ -432,7 +453,8 @@ env_from!(
 pub struct NamedPorts(pub Vec<(String, u16)>);
 
 impl NamedPorts {
-    /// Returns the port called `name`. Panics if the name is unknown, since that is a typo in the test.
+    /// Returns the port called `name`. Panics if the name is unknown, since that is a typo in the
+    /// test.
     #[track_caller]
     pub fn get(&self, name: &str) -> u16 {
         let Some((_, port)) = self.0.iter().find(|(known, _)| known == name) else {

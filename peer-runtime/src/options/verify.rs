@@ -14,8 +14,8 @@ use super::{Connection, EnvValue, Exec, Input, ReadyCondition, Shutdown, StartOp
 /// The minimum time-out that a shutdown policy accepts, as in OTP.
 const SHORTEST_SHUTDOWN: Duration = Duration::from_secs(1);
 
-/// The valid range of `frame_limit`. The minimum leaves room for the protocol's own messages. The maximum is the
-/// largest value of the four-byte length prefix.
+/// The valid range of `frame_limit`. The minimum leaves room for the protocol's own messages. The
+/// maximum is the largest value of the four-byte length prefix.
 const FRAME_LIMITS: std::ops::RangeInclusive<usize> = 4096..=u32::MAX as usize;
 
 const NUL: &str = "it contains a NUL byte";
@@ -26,8 +26,8 @@ fn refuse(option: &str, value: impl Display, problem: impl Display) -> Result<()
 
 impl StartOptions {
     pub(crate) fn verify(&self) -> Result<(), Error> {
-        // Validate the on/off environment variables. The test harness also does this, but the origin may be running
-        // without the harness.
+        // Validate the on/off environment variables. The test harness also does this, but the
+        // origin may be running without the harness.
         if let Some(problem) = setting::invalid_switches().next() {
             return Err(Error::bad_option(problem));
         }
@@ -330,8 +330,8 @@ impl StartOptions {
         }
     }
 
-    /// If the option `program` is set, rejects the options that apply only to nodes. Otherwise, rejects the options
-    /// that require `program`.
+    /// If the option `program` is set, rejects the options that apply only to nodes. Otherwise,
+    /// rejects the options that require `program`.
     fn verify_program(&self) -> Result<(), Error> {
         let Some(program) = &self.program else {
             if self.separate_stderr {

@@ -1,4 +1,5 @@
-//! Lists the callers on the stack of a thread, and reads their names and the constants of the running executable.
+//! Lists the callers on the stack of a thread, and reads their names and the constants of the
+//! running executable.
 
 use std::ffi::{c_int, c_void};
 
@@ -29,13 +30,14 @@ pub fn has_symbols() -> bool {
     )
 }
 
-/// The addresses of the functions on the stack of the calling thread, innermost first. Reads no debug information.
+/// The addresses of the functions on the stack of the calling thread, innermost first. Reads no
+/// debug information.
 // It is never inlined, because `has_symbols` looks for its symbol.
 #[inline(never)]
 pub fn callers() -> Vec<usize> {
     unsafe extern "C" fn visit(frame: *mut c_void, found: *mut c_void) -> c_int {
-        // SAFETY: the unwinder passes a valid frame, and `found` is the pointer to the vector that `callers` passed to
-        // the unwinder.
+        // SAFETY: the unwinder passes a valid frame, and `found` is the pointer to the vector that
+        // `callers` passed to the unwinder.
         unsafe { (*found.cast::<Vec<usize>>()).push(_Unwind_GetRegionStart(frame)) };
         0
     }

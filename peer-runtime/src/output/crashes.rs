@@ -1,6 +1,8 @@
-//! Finds the reports of crashes, panics and exceptions in the output of a process, while that output arrives.
+//! Finds the reports of crashes, panics and exceptions in the output of a process, while that
+//! output arrives.
 //!
-//! `formats` has the table of the first lines of such reports, and `reader` follows a report over its lines.
+//! `formats` has the table of the first lines of such reports, and `reader` follows a report over
+//! its lines.
 
 mod formats;
 mod reader;

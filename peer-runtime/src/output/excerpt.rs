@@ -26,7 +26,8 @@ enum Storage {
 }
 
 impl Excerpt {
-    /// Appends `bytes` to `locked`, which is `journal`. Also returns a `Loss` if this call is the first to lose output.
+    /// Appends `bytes` to `locked`, which is `journal`. Also returns a `Loss` if this call is the
+    /// first to lose output.
     pub(crate) fn append(
         journal: &Arc<Mutex<Journal>>,
         locked: &mut Journal,
@@ -60,7 +61,8 @@ impl Excerpt {
         }
     }
 
-    /// Copies the bytes, so that this excerpt no longer keeps its journal and the file of that journal alive.
+    /// Copies the bytes, so that this excerpt no longer keeps its journal and the file of that
+    /// journal alive.
     pub(super) fn detach(&mut self) {
         self.storage = self
             .read()

@@ -1,8 +1,9 @@
-//! The journal, which stores all output of a peer across its restarts, and the origin's notes about the peer. The newest
-//! part is in memory, and the rest is in a file.
+//! The journal, which stores all output of a peer across its restarts, and the origin's notes about
+//! the peer. The newest part is in memory, and the rest is in a file.
 //!
-//! The journal is a sequence of records. Each record consists of a header, which says who wrote it, and the bytes of one
-//! note or of one read from the peer's output. A *position* is a byte offset into this sequence.
+//! The journal is a sequence of records. Each record consists of a header, which says who wrote it,
+//! and the bytes of one note or of one read from the peer's output. A *position* is a byte offset
+//! into this sequence.
 //!
 //! The test's readers, the last lines in an error and the report all read the journal.
 
@@ -23,16 +24,18 @@ mod tests;
 
 /// Maximum number of output bytes that the journal file of one peer holds.
 const LIMIT: u64 = 2 << 30;
-/// Approximate size of each of the two in-memory segments. A peer that prints less than twice this amount needs no
-/// journal file.
+/// Approximate size of each of the two in-memory segments. A peer that prints less than twice this
+/// amount needs no journal file.
 const SEGMENT: usize = 1 << 20;
-/// The disk space that the journal file must leave free, because the peers may write to the same disk.
+/// The disk space that the journal file must leave free, because the peers may write to the same
+/// disk.
 const SPARED: u64 = 64 << 20;
 /// Maximum number of output bytes in one record.
 const LONGEST: usize = 16 << 10;
 /// Size of a record header. The header holds the source, the time in nanoseconds, and the length.
 const HEADER: usize = 1 + 8 + 2;
-/// Maximum number of bytes that `Journal::read` returns at once. This is enough for the longest record.
+/// Maximum number of bytes that `Journal::read` returns at once. This is enough for the longest
+/// record.
 const BATCH: usize = 64 << 10;
 
 /// Who wrote a record.
@@ -67,7 +70,8 @@ pub(crate) struct Journal {
     file: Option<File>,
     /// The file contains all records before this position.
     written: u64,
-    /// The position of the first record in memory. Records between `written` and this position are lost.
+    /// The position of the first record in memory. Records between `written` and this position are
+    /// lost.
     in_memory: u64,
     /// The two in-memory segments, oldest first.
     segments: [Segment; 2],
@@ -108,7 +112,8 @@ impl Journal {
         self.in_memory + (self.segments[0].records.len() + self.segments[1].records.len()) as u64
     }
 
-    /// Returns the position at which the output of a new process begins, and the number of that process.
+    /// Returns the position at which the output of a new process begins, and the number of that
+    /// process.
     pub(crate) fn begin_process(&mut self) -> (u64, u64) {
         let end = self.end();
         self.is_within_line = [false; 2];
@@ -123,7 +128,8 @@ impl Journal {
         self.processes
     }
 
-    /// Returns the position at which the output of each process before `end` begins, followed by `end`.
+    /// Returns the position at which the output of each process before `end` begins, followed by
+    /// `end`.
     pub(crate) fn bounds(&self, end: u64) -> Vec<u64> {
         self.starts
             .iter()
@@ -192,7 +198,8 @@ impl Journal {
         };
         self.room = self.room.checked_sub(*printed).ok_or_else(too_much)?;
         let end = self.written + records.len() as u64;
-        // Do not write beyond the file size limit, because the kernel would kill this process with SIGXFSZ.
+        // Do not write beyond the file size limit, because the kernel would kill this process with
+        // SIGXFSZ.
         if getrlimit(Resource::Fsize)
             .current
             .is_some_and(|limit| end > limit)
@@ -232,8 +239,8 @@ impl Journal {
         self.loss.clone().filter(|_| is_hit).map_or(Ok(()), Err)
     }
 
-    /// Returns the position at which reading can continue after lost output. Also returns, for each output stream,
-    /// whether that position is in the middle of a line.
+    /// Returns the position at which reading can continue after lost output. Also returns, for each
+    /// output stream, whether that position is in the middle of a line.
     pub(crate) fn after_loss(&self) -> (u64, [bool; 2]) {
         (self.in_memory, self.segments[0].is_within_line)
     }
@@ -268,9 +275,9 @@ impl Journal {
     }
 }
 
-/// Creates the journal file next to the test directories, and unlinks it at once. An unlinked file stays usable if the
-/// peer outlives its test's directory. It also disappears if the origin is killed. The file is not inside a
-/// test's directory, where it could be on a simulated disk.
+/// Creates the journal file next to the test directories, and unlinks it at once. An unlinked file
+/// stays usable if the peer outlives its test's directory. It also disappears if the origin is
+/// killed. The file is not inside a test's directory, where it could be on a simulated disk.
 fn create() -> io::Result<File> {
     loop {
         let path = resources::base().join(name::random_name("peer-output"));
@@ -281,7 +288,8 @@ fn create() -> io::Result<File> {
             .mode(0o600)
             .open(&path)
         {
-            // A process with the same pid in another container has created this file, so try another name.
+            // A process with the same pid in another container has created this file, so try
+            // another name.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             created => return created.and_then(|file| fs::remove_file(&path).map(|()| file)),
         }

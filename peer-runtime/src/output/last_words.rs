@@ -43,7 +43,8 @@ impl LastWords {
         }
     }
 
-    /// Finds the explanation in the `output` of a process that went down for `reason`, and printed no report of it.
+    /// Finds the explanation in the `output` of a process that went down for `reason`, and printed
+    /// no report of it.
     pub(crate) fn find(output: &str, reason: &Reason) -> Option<Self> {
         let lines: Vec<&str> = output
             .lines()
@@ -59,8 +60,8 @@ impl LastWords {
         let line = match (reason, &lines[..]) {
             // Each C library has its own wording for a failed assertion.
             (&ABORTED, _) => lines.iter().rfind(|line| line.contains("ssertion "))?,
-            // After an invalid option, many programs print a hint about `--help` last. The actual error comes before
-            // it.
+            // After an invalid option, many programs print a hint about `--help` last. The actual
+            // error comes before it.
             (Reason::Exited(1..), [before @ .., previous, last]) if last.contains("--help") => {
                 before
                     .iter()
@@ -74,8 +75,8 @@ impl LastWords {
         Some(Self::Line(truncate::start(line, LONGEST).to_owned()))
     }
 
-    /// Reads an error that ends with sections, such as the causes and the backtrace that `anyhow` and `eyre` print, or
-    /// with the indented frames of a stack.
+    /// Reads an error that ends with sections, such as the causes and the backtrace that `anyhow`
+    /// and `eyre` print, or with the indented frames of a stack.
     fn of_error(lines: &[&str]) -> Option<Self> {
         let is_heading = |line: &str| {
             SECTIONS
@@ -180,8 +181,8 @@ pub(crate) fn explained(reason: &Reason, explanation: Option<&Explanation>) -> S
     format!("{reason}{}", suffix(explanation))
 }
 
-/// Formats `explanation` as the text that follows a [`Reason`]. A crash site continues the phrase, and any other
-/// explanation follows a colon.
+/// Formats `explanation` as the text that follows a [`Reason`]. A crash site continues the phrase,
+/// and any other explanation follows a colon.
 pub(crate) fn suffix(explanation: Option<&Explanation>) -> String {
     match explanation {
         Some(Explanation {

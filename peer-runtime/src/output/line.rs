@@ -49,8 +49,8 @@ impl Line {
         &self.text[..length]
     }
 
-    /// Returns the line exactly as it was printed, with its line break if it has one. The bytes of all lines together
-    /// are the whole output.
+    /// Returns the line exactly as it was printed, with its line break if it has one. The bytes of
+    /// all lines together are the whole output.
     ///
     /// ```
     /// use peer::prelude::*;

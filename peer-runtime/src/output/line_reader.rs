@@ -27,7 +27,8 @@ pub(crate) struct LineReader {
 }
 
 impl LineReader {
-    /// Creates a reader at `position`. `splitter` holds the lines that are incomplete at that position.
+    /// Creates a reader at `position`. `splitter` holds the lines that are incomplete at that
+    /// position.
     pub(crate) fn at(position: u64, splitter: Splitter) -> Self {
         Self {
             position,
@@ -36,8 +37,9 @@ impl LineReader {
         }
     }
 
-    /// Reads all lines that several consecutive processes of a peer have printed. `bounds` holds the journal position at
-    /// which the output of each process begins, followed by the end position. Long lines are not split.
+    /// Reads all lines that several consecutive processes of a peer have printed. `bounds` holds
+    /// the journal position at which the output of each process begins, followed by the end
+    /// position. Long lines are not split.
     pub(crate) fn all(journal: &Mutex<Journal>, bounds: &[u64]) -> Result<Vec<Line>, Loss> {
         let processes = || bounds.windows(2).map(|pair| pair[0]..pair[1]);
         // Check for lost output first, to avoid reading gigabytes only to fail afterwards.
@@ -54,8 +56,8 @@ impl LineReader {
         Ok(all)
     }
 
-    /// Returns the next line before the position `end`. If `is_complete` is true, a last line without a line break is
-    /// returned too.
+    /// Returns the next line before the position `end`. If `is_complete` is true, a last line
+    /// without a line break is returned too.
     pub(crate) fn next(&mut self, journal: &Mutex<Journal>, end: u64, is_complete: bool) -> Next {
         if let Some(line) = self.lines.pop_front() {
             return Next::Line(line);

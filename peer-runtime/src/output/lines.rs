@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::journal::Source;
 use super::line::Line;
 
-/// Maximum line length in bytes for a `LineWait`. A longer line is delivered in pieces, to bound memory use.
+/// Maximum line length in bytes for a `LineWait`. A longer line is delivered in pieces, to bound
+/// memory use.
 const LONGEST: usize = 4 << 20;
 
 /// Assembles chunks of output into lines.
@@ -26,7 +27,8 @@ impl Default for Splitter {
 }
 
 impl Splitter {
-    /// Lines of more than `longest` bytes, which must be at least 4, are cut into pieces between two characters.
+    /// Lines of more than `longest` bytes, which must be at least 4, are cut into pieces between
+    /// two characters.
     pub(super) fn new(longest: usize) -> Self {
         Self {
             unfinished: Default::default(),
@@ -45,7 +47,8 @@ impl Splitter {
             .sum()
     }
 
-    /// Calls `found` for each line that `bytes` completes, with the time at which the line's first byte arrived.
+    /// Calls `found` for each line that `bytes` completes, with the time at which the line's first
+    /// byte arrived.
     pub(super) fn push(
         &mut self,
         source: Source,
@@ -82,7 +85,8 @@ impl Splitter {
 
     /// Consumes `bytes` without reporting any lines, and keeps only the incomplete last line.
     pub(crate) fn skip(&mut self, source: Source, time: Duration, mut bytes: &[u8]) {
-        // Check for a line break first, because `contains` is much faster than the search for its position below.
+        // Check for a line break first, because `contains` is much faster than the search for its
+        // position below.
         if bytes.contains(&b'\n') {
             self.unfinished[source as usize] = None;
             bytes = bytes
@@ -106,8 +110,8 @@ impl Splitter {
 
 /// The lines of `bytes`, each with its line break. The last one may have none.
 ///
-/// This uses `skip_until` for speed. That method runs the standard library's precompiled search, which is fast even
-/// when this crate is built without optimization.
+/// This uses `skip_until` for speed. That method runs the standard library's precompiled search,
+/// which is fast even when this crate is built without optimization.
 pub(crate) fn split(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let all = bytes;

@@ -49,8 +49,8 @@ impl Tail {
         String::from_utf8_lossy(&[a, b].concat()).into_owned()
     }
 
-    /// Returns the last `count` lines. If a crash message begins before those lines, returns two halves instead: the
-    /// first lines of the crash message, and the last lines of the output.
+    /// Returns the last `count` lines. If a crash message begins before those lines, returns two
+    /// halves instead: the first lines of the crash message, and the last lines of the output.
     pub(crate) fn lines(&self, count: usize) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();

@@ -1,6 +1,8 @@
-//! The transcript of a scope: the output of all its peers in its common order, with the origin's notes.
+//! The transcript of a scope: the output of all its peers in its common order, with the origin's
+//! notes.
 //!
-//! It keeps references into the journals of the peers, and makes the lines when a report asks for them.
+//! It keeps references into the journals of the peers, and makes the lines when a report asks for
+//! them.
 
 use std::collections::{HashMap, HashSet};
 use std::io::Write;
@@ -20,13 +22,15 @@ use crate::util::bounded_log::BoundedLog;
 #[cfg(test)]
 mod tests;
 
-/// A callback that displays a console line immediately, and must not block. Its arguments are the node's label and the
-/// line.
+/// A callback that displays a console line immediately, and must not block. Its arguments are the
+/// node's label and the line.
 pub type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 
-/// The memory limit, in bytes, for the lines of a report. A read without a line break costs as much as a line.
+/// The memory limit, in bytes, for the lines of a report. A read without a line break costs as much
+/// as a line.
 const KEPT: usize = 16 << 20;
-/// The memory overhead of such a line: its structure, plus the allocator's overhead for two strings.
+/// The memory overhead of such a line: its structure, plus the allocator's overhead for two
+/// strings.
 const OVERHEAD: usize = size_of::<Line>() + 32;
 /// The maximum line length, in bytes. Longer lines are split into pieces of this size.
 const LONGEST: usize = 64 << 10;
@@ -95,7 +99,8 @@ impl Splitters {
         }
     }
 
-    /// Calls `found` with the node, the kind and the text of each line that `content` completes. `bytes` is its output.
+    /// Calls `found` with the node, the kind and the text of each line that `content` completes.
+    /// `bytes` is its output.
     fn push(
         &mut self,
         node: &str,
@@ -148,7 +153,8 @@ impl Transcript {
         Self::limited(show, LONGEST, KEPT)
     }
 
-    /// Creates a transcript that splits lines after `longest` bytes, and gives a report up to `kept` bytes.
+    /// Creates a transcript that splits lines after `longest` bytes, and gives a report up to
+    /// `kept` bytes.
     pub(crate) fn limited(show: Option<Show>, longest: usize, kept: usize) -> Self {
         let (live, log) = (Splitters::new(longest), BoundedLog::new(kept));
         let state = Mutex::new(TranscriptState {
@@ -186,8 +192,8 @@ impl Transcript {
     }
 
     fn remark(&self, node: &str, kind: LineKind, text: &str) {
-        // Do not prefix a note with this process's own name on standard error. If this process is a node, its origin
-        // adds the name.
+        // Do not prefix a note with this process's own name on standard error. If this process is a
+        // node, its origin adds the name.
         let node = if matches!(self.destination, Destination::Stderr) && node == name::own() {
             ""
         } else {
@@ -281,7 +287,8 @@ impl Transcript {
         );
     }
 
-    /// Releases the journals. Call it when the scope forgets its peers, because the log may last until the process exits.
+    /// Releases the journals. Call it when the scope forgets its peers, because the log may last
+    /// until the process exits.
     pub(crate) fn detach(&self) {
         for logged in self.state.lock().log.iter_mut() {
             if let Content::Output(stored) = &mut logged.content {
@@ -295,8 +302,9 @@ impl Transcript {
         self.read(Duration::ZERO, false, usize::MAX)
     }
 
-    /// Returns the logged lines, followed by the lines that `others` have logged since this transcript was created. If
-    /// `last` is true, also empties the log. Only the `newest` own lines are certain to be included.
+    /// Returns the logged lines, followed by the lines that `others` have logged since this
+    /// transcript was created. If `last` is true, also empties the log. Only the `newest` own lines
+    /// are certain to be included.
     pub(crate) fn kept_with<'a>(
         &self,
         others: impl IntoIterator<Item = &'a Self>,
@@ -360,7 +368,8 @@ impl Transcript {
                     continue;
                 };
                 bytes = read;
-                // Leave out the rest of a line whose beginning is gone, unless that line fills the whole read.
+                // Leave out the rest of a line whose beginning is gone, unless that line fills the
+                // whole read.
                 if followed.insert((node.clone(), stored.source))
                     && has_gap
                     && stored.is_within_line
@@ -406,7 +415,8 @@ impl Transcript {
     }
 }
 
-/// Returns the index of the entry that begins the oldest line which is unfinished at the end of `log`.
+/// Returns the index of the entry that begins the oldest line which is unfinished at the end of
+/// `log`.
 fn oldest_unfinished(log: &[Logged]) -> Option<usize> {
     let mut unfinished = Vec::<(usize, (&str, Source))>::new();
     for (

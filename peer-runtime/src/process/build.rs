@@ -1,4 +1,5 @@
-//! Runs a command that builds a program. The keeper is its parent, so that the build does not outlive the tests.
+//! Runs a command that builds a program. The keeper is its parent, so that the build does not
+//! outlive the tests.
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;

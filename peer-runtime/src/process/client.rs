@@ -1,5 +1,5 @@
-//! The origin's client of the keeper: it asks the keeper to spawn processes, and receives their events. The keeper is
-//! the parent of those processes, so this module never waits for their pids.
+//! The origin's client of the keeper: it asks the keeper to spawn processes, and receives their
+//! events. The keeper is the parent of those processes, so this module never waits for their pids.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -52,12 +52,12 @@ enum Role {
     Guard,
 }
 
-/// Limits the number of concurrent spawn requests, because the kernel limits how many file descriptors can be in
-/// transit over sockets.
+/// Limits the number of concurrent spawn requests, because the kernel limits how many file
+/// descriptors can be in transit over sockets.
 static REQUESTS: Semaphore = Semaphore::const_new(16);
 
-/// Spawns a process. If it is a peer, `name` is the peer's name, and the call fails with `AddrInUse` if that name is
-/// taken. Call it on the I/O thread.
+/// Spawns a process. If it is a peer, `name` is the peer's name, and the call fails with
+/// `AddrInUse` if that name is taken. Call it on the I/O thread.
 pub async fn spawn(request: SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
     spawn_as(request, name, Role::Local).await
 }
@@ -71,8 +71,8 @@ pub(crate) async fn spawn_relayed(
     spawn_as(request, name, Role::Relayed).await
 }
 
-/// Spawns a *guard*: a process that creates an external resource, such as a container, and removes it on SIGTERM. When
-/// the origin exits, the keeper sends SIGTERM to the guard and waits for it.
+/// Spawns a *guard*: a process that creates an external resource, such as a container, and removes
+/// it on SIGTERM. When the origin exits, the keeper sends SIGTERM to the guard and waits for it.
 #[cfg(hosts)]
 pub(crate) async fn spawn_guard(request: SpawnRequest) -> io::Result<Spawned> {
     spawn_as(request, None, Role::Guard).await
@@ -92,7 +92,8 @@ async fn spawn_once(request: &SpawnRequest, name: Option<&str>, role: Role) -> i
     let _permit = REQUESTS.acquire().await.map_err(io::Error::other)?;
     let keeper = Keeper::current()?;
     match spawn_by(&keeper, request, name, role).await {
-        // The keeper died during the request, and all its children died with it. Retry with a new keeper.
+        // The keeper died during the request, and all its children died with it. Retry with a new
+        // keeper.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe || keeper.is_lost() => {
             keeper.until_lost().await;
             spawn_by(&Keeper::current()?, request, name, role).await

@@ -1,5 +1,5 @@
-//! Builds a command line from start options. The command can run this executable, another executable, an executable
-//! behind a wrapper command, or a program that is not a node.
+//! Builds a command line from start options. The command can run this executable, another
+//! executable, an executable behind a wrapper command, or a program that is not a node.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
@@ -15,8 +15,8 @@ use crate::os::processes;
 use crate::process::client::{Output, SpawnRequest, Stdin};
 use crate::util::cargo;
 
-/// The name of the command-line flag that makes a process a node. An executable that does not know the flag prints this
-/// name in its error message.
+/// The name of the command-line flag that makes a process a node. An executable that does not know
+/// the flag prints this name in its error message.
 pub(crate) const FLAG: &str = "peer-node";
 
 /// The name of the folder with the programs that were built from other releases.
@@ -39,9 +39,9 @@ pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
     args.extend(options.given.args.iter().cloned());
     if let Some(post_process) = &options.given.post_process_args {
         args = post_process(args);
-        // Check that `post_process_args` has kept the `SELF` argument. Without it, the process would run `main` instead
-        // of becoming a node. The `MAIN` argument is not checked, because a wrapper command may embed it in another
-        // argument.
+        // Check that `post_process_args` has kept the `SELF` argument. Without it, the process
+        // would run `main` instead of becoming a node. The `MAIN` argument is not checked, because
+        // a wrapper command may embed it in another argument.
         if marker == Some(SELF) && !args.iter().any(|arg| arg == SELF) {
             let problem = format!(
                 "the argument `{SELF}` is missing, without which the process does not become a node"
@@ -64,7 +64,8 @@ pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
         _ => Output::Inherited,
     };
     let stdin = match options.given.input {
-        // A node reads its boot specification from this pipe, and then replaces its standard input itself.
+        // A node reads its boot specification from this pipe, and then replaces its standard input
+        // itself.
         _ if options.given.program.is_none() => Stdin::Pipe,
         Input::Fed => Stdin::Pipe,
         Input::Empty => Stdin::Null,
@@ -81,8 +82,8 @@ pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
     })
 }
 
-/// Builds the spawn request for a helper command that runs with the environment and directory of the peer with these
-/// `options`.
+/// Builds the spawn request for a helper command that runs with the environment and directory of
+/// the peer with these `options`.
 pub(crate) fn beside(command: &Exec, options: &Resolved) -> SpawnRequest {
     SpawnRequest {
         env: options.env_changes(),
@@ -104,7 +105,8 @@ pub(crate) fn command_line(request: &SpawnRequest) -> Vec<OsString> {
         .collect()
 }
 
-/// The path of the program. A relative path is relative to the origin's directory, not to the peer's.
+/// The path of the program. A relative path is relative to the origin's directory, not to the
+/// peer's.
 pub(crate) fn program_of(exec: &Exec, options: &Resolved) -> PathBuf {
     if let Some(moved) = cargo::relocated(&exec.program) {
         return moved;
@@ -115,7 +117,8 @@ pub(crate) fn program_of(exec: &Exec, options: &Resolved) -> PathBuf {
         .parent()
         .is_some_and(|parent| parent != Path::new(""));
     if options.current_dir.is_some() && is_path {
-        // `absolute` fails only if the origin's working directory no longer exists. In that case, the spawn fails too.
+        // `absolute` fails only if the origin's working directory no longer exists. In that case,
+        // the spawn fails too.
         std::path::absolute(&exec.program).unwrap_or_else(|_| exec.program.clone())
     } else {
         exec.program.clone()

@@ -1,12 +1,13 @@
-//! Turns off connection sharing in the inner `ssh` process that connects to a jump host. That connection closes when
-//! this process exits, which would break any other session that shared it.
+//! Turns off connection sharing in the inner `ssh` process that connects to a jump host. That
+//! connection closes when this process exits, which would break any other session that shared it.
 //!
-//! The outer `ssh` does not pass its command-line options to the inner `ssh`. However, for `ProxyJump` and
-//! `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL` is set to this executable, which adds
-//! `ControlMaster=no` to the command and then executes the user's real shell.
+//! The outer `ssh` does not pass its command-line options to the inner `ssh`. However, for
+//! `ProxyJump` and `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL` is set to
+//! this executable, which adds `ControlMaster=no` to the command and then executes the user's real
+//! shell.
 //!
-//! A generated configuration file with `-F` would not work: it does not apply to `ProxyCommand ssh`, and it would
-//! replace a `-F` that the user's wrapper script passes.
+//! A generated configuration file with `-F` would not work: it does not apply to
+//! `ProxyCommand ssh`, and it would replace a `-F` that the user's wrapper script passes.
 
 use std::env;
 use std::ffi::OsString;

@@ -1,5 +1,5 @@
-//! Builds a peer's program from another release of its source code: a tag, a branch or a commit. Each commit is built
-//! only once.
+//! Builds a peer's program from another release of its source code: a tag, a branch or a commit.
+//! Each commit is built only once.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -15,10 +15,12 @@ use crate::util::cargo;
 
 const BUILD: &str = include_str!("release/build.sh");
 
-/// The value of the option `release` that selects the current program, without building another one.
+/// The value of the option `release` that selects the current program, without building another
+/// one.
 const SELF: &str = "self";
 
-/// If the option `release` is set, builds that release and replaces the program in the option `exec` with the result.
+/// If the option `release` is set, builds that release and replaces the program in the option
+/// `exec` with the result.
 pub(crate) async fn build(options: &mut Resolved) -> Result<(), Error> {
     let (Some(release), Some(exec)) = (options.given.release.clone(), options.exec.clone()) else {
         return Ok(());

@@ -62,7 +62,8 @@ impl Run {
         format!("{prefix}{}-{:016x}", self.pid, hasher.finish())
     }
 
-    /// Lists the files in `directory` that have the [`file_name`](Self::file_name) of a run that has ended.
+    /// Lists the files in `directory` that have the [`file_name`](Self::file_name) of a run that
+    /// has ended.
     pub fn stale_files(directory: &Path, prefix: &str) -> impl Iterator<Item = PathBuf> {
         let run_of = move |name: &str| name.strip_prefix(prefix)?.split_once('-')?.0.parse().ok();
         let all = std::fs::read_dir(directory).into_iter().flatten().flatten();
@@ -75,8 +76,8 @@ impl Run {
         .map(|file| file.path())
     }
 
-    /// Rustdoc, or a wrapper that has this executable among its arguments, may stand between cargo and the test. Any other
-    /// process there has started a run of its own.
+    /// Rustdoc, or a wrapper that has this executable among its arguments, may stand between cargo
+    /// and the test. Any other process there has started a run of its own.
     fn of_cargo() -> Option<Self> {
         let own = processes::arguments(std::process::id())
             .into_iter()
@@ -118,7 +119,8 @@ fn ancestors() -> impl Iterator<Item = u32> {
     std::iter::successors(Some(std::os::unix::process::parent_id()), parent)
 }
 
-/// Whether the process `pid` is nextest. Under any file name, its first argument is that of a cargo subcommand.
+/// Whether the process `pid` is nextest. Under any file name, its first argument is that of a cargo
+/// subcommand.
 pub fn is_nextest(pid: u32) -> bool {
     processes::name(pid) == "cargo-nextest"
         || processes::arguments(pid)

@@ -102,8 +102,8 @@ impl SpawnProblem {
 /// Returns a hint if `errno` means that the machine or the process has run out of a resource.
 pub(crate) fn shortage(errno: Errno) -> Option<String> {
     let remedy = match errno {
-        // `ETOOMANYREFS` means that too many file descriptors were sent to the keeper process and not yet received by
-        // it.
+        // `ETOOMANYREFS` means that too many file descriptors were sent to the keeper process and
+        // not yet received by it.
         Errno::MFILE | Errno::TOOMANYREFS => "raise the limit on open files (`ulimit -n`)",
         Errno::NFILE => "raise the machine's limit on open files",
         Errno::AGAIN => "raise the limit on processes (`ulimit -u`, or that of the container)",
@@ -124,7 +124,8 @@ fn no_keeper() -> Option<String> {
     Some(hint.to_owned())
 }
 
-/// Finds the file for `program`, which is either a path or a name to look up in the origin's `PATH`.
+/// Finds the file for `program`, which is either a path or a name to look up in the origin's
+/// `PATH`.
 fn file_of(program: &str) -> Option<PathBuf> {
     if program.contains('/') {
         return Path::new(program).exists().then(|| program.into());

@@ -1,5 +1,5 @@
-//! Polls the `ready` conditions that cannot be awaited as an event, such as an open port. The condition is also checked
-//! once before the peer is spawned, to detect a leftover server.
+//! Polls the `ready` conditions that cannot be awaited as an event, such as an open port. The
+//! condition is also checked once before the peer is spawned, to detect a leftover server.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
@@ -31,10 +31,11 @@ use crate::state::address;
 
 /// Pause between two readiness checks, if each check puts little load on the program.
 const SHORT_PAUSE: Duration = Duration::from_millis(10);
-/// Pause between two readiness checks, if each check starts a process or may add a line to the peer's log.
+/// Pause between two readiness checks, if each check starts a process or may add a line to the
+/// peer's log.
 const LONG_PAUSE: Duration = Duration::from_millis(50);
-/// One in this many failed connections is followed by a search for a listener at another address. Most programs are
-/// ready before the first search.
+/// One in this many failed connections is followed by a search for a listener at another address.
+/// Most programs are ready before the first search.
 const SEARCH_EVERY: u32 = 5;
 /// The status with which Go and nginx answer a plain request on a TLS port.
 const BAD_REQUEST: u16 = 400;
@@ -67,11 +68,11 @@ impl Attempts {
         })
     }
 
-    /// Fails if the `ready` condition already holds although the program is not running yet. Call this before spawning
-    /// the program.
+    /// Fails if the `ready` condition already holds although the program is not running yet. Call
+    /// this before spawning the program.
     ///
-    /// A probe or a closure cannot tell which server has answered it, so a leftover server would pass for the new one.
-    /// `holder` is the hint that names that server, if it is known.
+    /// A probe or a closure cannot tell which server has answered it, so a leftover server would
+    /// pass for the new one. `holder` is the hint that names that server, if it is known.
     pub(super) async fn rule_out_earlier_server(
         &mut self,
         host: Option<&Arc<HostConnection>>,
@@ -107,8 +108,8 @@ impl Attempts {
                     .await
                     .map_or(Ok(()), |_| taken(at, "a free port"));
             }
-            // Reject any existing listener regardless of its current HTTP status, because it might return the expected
-            // status later.
+            // Reject any existing listener regardless of its current HTTP status, because it might
+            // return the expected status later.
             ReadyCondition::Http(url, _) => {
                 let Ok(request) = &url.request else {
                     return Ok(());
@@ -129,14 +130,15 @@ impl Attempts {
             }
             ReadyCondition::Probe(command) => {
                 let spawned = match (self.probe_request(command).await, host) {
-                    // The peer's directory does not exist on the host yet, so the spawn must create it.
+                    // The peer's directory does not exist on the host yet, so the spawn must create
+                    // it.
                     (Ok(request), Some(host)) => host.spawn(request, None, options.own_dir).await,
                     (Ok(request), None) => hosts::spawn_beside(options, request).await,
                     (Err(error), _) => Err(error),
                 };
                 match probe::run(command, spawned, &Mutex::default(), interrupt).await {
-                    // The probe cannot be executed yet. That is not an error, because the program may create the
-                    // probe's executable.
+                    // The probe cannot be executed yet. That is not an error, because the program
+                    // may create the probe's executable.
                     ReadyStatus::Never { .. } => return Ok(()),
                     look => look,
                 }
@@ -186,7 +188,8 @@ impl Attempts {
         }
     }
 
-    /// Returns the pause before the next attempt, given that the program has been starting for `elapsed`.
+    /// Returns the pause before the next attempt, given that the program has been starting for
+    /// `elapsed`.
     pub(super) fn pause(&self, elapsed: Duration) -> Duration {
         match self.condition {
             ReadyCondition::Probe(_) => LONG_PAUSE,
@@ -251,7 +254,8 @@ impl Attempts {
             }
             Ok(Ok(status @ HttpStatus { code, .. })) => Miss {
                 found: format!("the last status: {status}"),
-                // Give no advice for a 5xx status, which is normal for a server that is still starting.
+                // Give no advice for a 5xx status, which is normal for a server that is still
+                // starting.
                 advice: (200..500).contains(&code).then(|| {
                     format!(
                         "correct the URL; if this HTTP status means that the server is ready, write \
@@ -268,7 +272,8 @@ impl Attempts {
         })
     }
 
-    /// Finds out which protocol the server at `at` expects instead of HTTP/1. Returns it with a hint.
+    /// Finds out which protocol the server at `at` expects instead of HTTP/1. Returns it with a
+    /// hint.
     pub(super) async fn identify(&self, at: SocketAddr) -> Option<(NoStatus, String)> {
         let expected = protocol::identify(self.options.endpoint(), at).await?;
         let advice = protocol::advice(&expected, at, &self.options);
@@ -282,9 +287,10 @@ impl Attempts {
         })
     }
 
-    /// Records a hint for the user if the server listens on the right port but on the wrong address. Two cases are
-    /// detected. A server that binds `localhost` often listens on `::1`. A peer in a test network may listen on its own
-    /// loopback address, which the rest of the network cannot reach.
+    /// Records a hint for the user if the server listens on the right port but on the wrong
+    /// address. Two cases are detected. A server that binds `localhost` often listens on `::1`. A
+    /// peer in a test network may listen on its own loopback address, which the rest of the network
+    /// cannot reach.
     async fn find_listener(&self, at: SocketAddr, for_ipv6: &str) {
         let (from, port) = (self.options.endpoint(), at.port());
         let is_due = self.failed_connections.fetch_add(1, Ordering::Relaxed) % SEARCH_EVERY
@@ -322,8 +328,9 @@ impl Attempts {
         }
         match found.file_type().is_socket().then(|| socket::connect(path)) {
             None if needs_socket => ReadyStatus::not_yet("the file is not a socket"),
-            // The socket may be meant for another user's clients. So unless the condition requires a socket, the
-            // program counts as ready even if the origin has no permission to connect.
+            // The socket may be meant for another user's clients. So unless the condition requires
+            // a socket, the program counts as ready even if the origin has no permission to
+            // connect.
             Some(Err(error))
                 if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied =>
             {

@@ -14,14 +14,15 @@ use crate::verdicts::caveat::Doubt;
 
 const THREAD: &str = "peer-ready";
 
-/// Number of worker threads that run the I/O, timers and spawned tasks of all `Ready::Check` closures.
+/// Number of worker threads that run the I/O, timers and spawned tasks of all `Ready::Check`
+/// closures.
 const WORKERS: usize = 2;
 
 /// How many bytes of the closure's error a report shows.
 const QUOTED: usize = 2000;
 
-/// Returns the runtime on which the closures run. The runtime outlives each call, because a closure may leave
-/// connections in a pool that the test uses later.
+/// Returns the runtime on which the closures run. The runtime outlives each call, because a closure
+/// may leave connections in a pool that the test uses later.
 fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     RUNTIME.get_or_init(|| {
@@ -36,8 +37,8 @@ fn runtime() -> &'static Runtime {
     })
 }
 
-/// Calls the closure on a dedicated thread, which the closure may block. If this future is dropped, the call is
-/// cancelled at its next `await`.
+/// Calls the closure on a dedicated thread, which the closure may block. If this future is dropped,
+/// the call is cancelled at its next `await`.
 pub(super) async fn call(check: &Check) -> ReadyStatus {
     let ((mut done, result), check) = (oneshot::channel(), check.clone());
     let spawned = threads::spawn_for_calls(THREAD, move || {

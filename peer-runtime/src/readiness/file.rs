@@ -36,8 +36,8 @@ pub(super) struct Earlier {
     stamp: Stamp,
     /// The ids of other processes that had the file open for writing.
     writers: Vec<u32>,
-    /// Holds an old socket file open, so that its inode number is not reused. A new socket could otherwise get the same
-    /// number and the same coarse timestamps.
+    /// Holds an old socket file open, so that its inode number is not reused. A new socket could
+    /// otherwise get the same number and the same coarse timestamps.
     _socket: Option<OwnedFd>,
 }
 
@@ -69,8 +69,8 @@ impl Earlier {
         })
     }
 
-    /// Checks whether the file at `path` may come from an earlier process instead of the new peer. If so, returns the
-    /// reason. `found` is the file's current metadata.
+    /// Checks whether the file at `path` may come from an earlier process instead of the new peer.
+    /// If so, returns the reason. `found` is the file's current metadata.
     pub(super) fn doubt(&self, path: &Path, found: &Metadata) -> Option<String> {
         let stamp = Stamp::of(found);
         if stamp == self.stamp {

@@ -1,4 +1,5 @@
-//! What the origin has found out about the readiness of a program, and what a failed start says about it.
+//! What the origin has found out about the readiness of a program, and what a failed start says
+//! about it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,7 +75,8 @@ impl Findings {
         }
     }
 
-    /// Stops the search at `now`. If an attempt is open, that becomes the first part of the last result.
+    /// Stops the search at `now`. If an attempt is open, that becomes the first part of the last
+    /// result.
     pub(super) fn conclude(&mut self, now: Duration, attempts: &Attempts) {
         self.is_concluded = true;
         let Some((begun, running)) = self.schedule.unanswered() else {

@@ -12,8 +12,8 @@ use super::port;
 use super::response::{self, HttpStatus, NoStatus};
 use crate::options::{Endpoint, HttpRequest, Server};
 
-/// Tries each address of the server in turn, and returns the first connection that succeeds. The error describes why
-/// connecting failed.
+/// Tries each address of the server in turn, and returns the first connection that succeeds. The
+/// error describes why connecting failed.
 pub(super) async fn connect(
     from: Option<Endpoint>,
     request: &HttpRequest,
@@ -45,8 +45,8 @@ pub(super) async fn connect(
     Err(first_error.unwrap_or_else(|| io::Error::other("its host has no address")))
 }
 
-/// Sends the request, and reads the status of the response. The outer error describes how the connection ended without
-/// a reply.
+/// Sends the request, and reads the status of the response. The outer error describes how the
+/// connection ended without a reply.
 pub(super) async fn get(
     stream: TcpStream,
     request: &HttpRequest,
@@ -60,7 +60,8 @@ pub(super) async fn get(
     Ok(reply)
 }
 
-/// Sends `bytes`, and reads the reply until it has a status or cannot have one. The outer error is as for [`get`].
+/// Sends `bytes`, and reads the reply until it has a status or cannot have one. The outer error is
+/// as for [`get`].
 pub(super) async fn exchange(
     stream: &TcpStream,
     bytes: &[u8],
@@ -85,8 +86,8 @@ pub(super) async fn exchange(
     }
 }
 
-/// Reads the rest of the response. Closing the connection with unread data would reset it, which many servers log as an
-/// error.
+/// Reads the rest of the response. Closing the connection with unread data would reset it, which
+/// many servers log as an error.
 async fn drain(stream: &TcpStream) -> io::Result<()> {
     SockRef::from(stream).shutdown(Shutdown::Write)?;
     while read(stream, &mut Vec::new()).await? > 0 {
@@ -107,7 +108,8 @@ async fn write(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads from `stream` and appends to `received`. Returns the number of new bytes, which is 0 at the end of the stream.
+/// Reads from `stream` and appends to `received`. Returns the number of new bytes, which is 0 at
+/// the end of the stream.
 async fn read(stream: &TcpStream, received: &mut Vec<u8>) -> io::Result<usize> {
     loop {
         stream.readable().await?;

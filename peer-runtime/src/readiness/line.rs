@@ -4,8 +4,8 @@ use anstream::adapter::StripBytes;
 
 use crate::os;
 
-/// Searches for a text in output that arrives in chunks. Both the raw output and the output without escape sequences
-/// are searched.
+/// Searches for a text in output that arrives in chunks. Both the raw output and the output without
+/// escape sequences are searched.
 pub(super) struct Search {
     text: Vec<u8>,
     strip: StripBytes,
@@ -25,7 +25,8 @@ impl Search {
     }
 
     pub(super) fn is_in(&mut self, bytes: &[u8]) -> bool {
-        // Skip stripping when possible: it is slow in unoptimized builds, and most output has no escape sequences.
+        // Skip stripping when possible: it is slow in unoptimized builds, and most output has no
+        // escape sequences.
         if self.strip == StripBytes::new() && os::find(bytes, b"\x1b").is_none() {
             self.plain.extend_from_slice(bytes);
         } else {

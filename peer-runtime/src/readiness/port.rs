@@ -29,13 +29,13 @@ pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> io::Resul
         )),
         Some(Err(error)) => Err(error),
         Some(Ok(stream)) => {
-            // Detect a self-connection: the kernel may choose the target port as the source port, and the socket then
-            // connects to itself.
+            // Detect a self-connection: the kernel may choose the target port as the source port,
+            // and the socket then connects to itself.
             if let (Ok(local), Ok(remote)) = (stream.local_addr(), stream.peer_addr())
                 && local == remote
             {
-                // A linger time of zero frees the port as soon as the socket is closed. If this call fails, the peer
-                // will find its port in use.
+                // A linger time of zero frees the port as soon as the socket is closed. If this
+                // call fails, the peer will find its port in use.
                 let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
                 return Err(io::Error::new(
                     io::ErrorKind::ConnectionRefused,
@@ -47,8 +47,8 @@ pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> io::Resul
     }
 }
 
-/// Like `TcpStream::connect`, but cheaper if nothing listens on a port of this machine. The kernel then refuses at once,
-/// so the socket needs neither the event loop nor a timer.
+/// Like `TcpStream::connect`, but cheaper if nothing listens on a port of this machine. The kernel
+/// then refuses at once, so the socket needs neither the event loop nor a timer.
 async fn connect_here(at: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(at), Type::STREAM, None)?;
     socket.set_nonblocking(true)?;

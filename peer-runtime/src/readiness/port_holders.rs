@@ -1,7 +1,9 @@
-//! Finds the server of another test that has the port of a starting server. This only adds a hint to a failed start.
+//! Finds the server of another test that has the port of a starting server. This only adds a hint
+//! to a failed start.
 //!
-//! Tests that take turns on a fixed port release their lock when their function returns, which is before their peers
-//! stop. The holder is looked up before the spawn, because it may be gone by the time the start fails.
+//! Tests that take turns on a fixed port release their lock when their function returns, which is
+//! before their peers stop. The holder is looked up before the spawn, because it may be gone by the
+//! time the start fails.
 //!
 //! A failed start names the server of another test only if both tests run in one process.
 
@@ -64,8 +66,8 @@ pub(super) fn hint(launch_spec: &LaunchSpec) -> Option<String> {
     })
 }
 
-/// Returns the port in the option `ready`, or else those in the arguments. Returns `None` unless the peer is a server in
-/// the network of this machine.
+/// Returns the port in the option `ready`, or else those in the arguments. Returns `None` unless
+/// the peer is a server in the network of this machine.
 fn ports(
     LaunchSpec {
         options,

@@ -17,8 +17,8 @@ use crate::process::client::Spawned;
 /// Number of lines of the probe's output that an error includes.
 const LINES: usize = 10;
 
-/// Waits until the probe command exits, and collects its output in `tail`. Kills the command when `interrupt`
-/// completes.
+/// Waits until the probe command exits, and collects its output in `tail`. Kills the command when
+/// `interrupt` completes.
 pub(super) async fn run(
     command: &Exec,
     spawned: io::Result<Spawned>,
@@ -61,12 +61,12 @@ pub(super) async fn run(
     if is_interrupted {
         process.kill();
     }
-    // Limit the wait, because the kill has no effect if another user owns the process or if the process hangs in the
-    // kernel.
+    // Limit the wait, because the kill has no effect if another user owns the process or if the
+    // process hangs in the kernel.
     let status = io_thread::within(Deadline::after(KILLED), process.ended()).await;
     if status.is_some() {
-        // Wait until the probe's descendants have been killed too. Keep reading their output meanwhile, because a
-        // remote host reports their exit only after all output has been read.
+        // Wait until the probe's descendants have been killed too. Keep reading their output
+        // meanwhile, because a remote host reports their exit only after all output has been read.
         let drained = async {
             while is_open {
                 match read(reader.as_ref(), &mut buffer).await {
@@ -96,8 +96,8 @@ pub(super) fn quote(tail: &Mutex<Tail>) -> String {
     }
 }
 
-/// Returns a hint for the user if `error` is permanent, meaning that another attempt to execute the probe would also
-/// fail.
+/// Returns a hint for the user if `error` is permanent, meaning that another attempt to execute the
+/// probe would also fail.
 fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
     Some(match error.kind() {
         io::ErrorKind::NotFound => {

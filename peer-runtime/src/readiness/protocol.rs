@@ -12,8 +12,9 @@ use crate::options::resolved::Resolved;
 
 /// Finds out whether the server at `at` speaks TLS, or only HTTP/2.
 ///
-/// Many such servers just close a connection with an HTTP/1 request, or reply with status 400, so this sends the first
-/// bytes of each protocol. Those could disturb a healthy server. Call it only when the start has already failed.
+/// Many such servers just close a connection with an HTTP/1 request, or reply with status 400, so
+/// this sends the first bytes of each protocol. Those could disturb a healthy server. Call it only
+/// when the start has already failed.
 pub(super) async fn identify(from: Option<Endpoint>, at: SocketAddr) -> Option<NoStatus> {
     for greeting in [&tls(), HTTP2] {
         let reply = async {
@@ -34,7 +35,8 @@ pub(super) async fn identify(from: Option<Endpoint>, at: SocketAddr) -> Option<N
     None
 }
 
-/// Returns what to write instead of `Ready::Http`, for the peer with `options` whose server at `at` sends `reply`.
+/// Returns what to write instead of `Ready::Http`, for the peer with `options` whose server at `at`
+/// sends `reply`.
 pub(super) fn advice(reply: &NoStatus, at: SocketAddr, options: &Resolved) -> String {
     let is_peer =
         at.ip() == Ipv4Addr::LOCALHOST || options.on.is_some() || options.endpoint().is_some();
@@ -56,10 +58,11 @@ pub(super) fn advice(reply: &NoStatus, at: SocketAddr, options: &Resolved) -> St
 /// The connection preface, and an empty SETTINGS frame.
 const HTTP2: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
-/// Returns a ClientHello that servers of TLS 1.2 and 1.3 accept. An alert would also identify TLS, but some servers
-/// close the connection without sending theirs.
+/// Returns a ClientHello that servers of TLS 1.2 and 1.3 accept. An alert would also identify TLS,
+/// but some servers close the connection without sending theirs.
 ///
-/// All bytes are ASCII, as those of an HTTP request are, so that a server that reads text can decode them.
+/// All bytes are ASCII, as those of an HTTP request are, so that a server that reads text can
+/// decode them.
 fn tls() -> Vec<u8> {
     let extension = |kind: u8, content: Vec<u8>| [vec![0, kind], sized(2, &content)].concat();
     let extensions = [

@@ -54,7 +54,8 @@ impl fmt::Display for NoStatus {
     }
 }
 
-/// Reads the final status from the first bytes of a response. Returns `None` if it needs more bytes.
+/// Reads the final status from the first bytes of a response. Returns `None` if it needs more
+/// bytes.
 pub(crate) fn status(received: &[u8]) -> Result<Option<HttpStatus>, NoStatus> {
     match received {
         // A record with an alert or a handshake message.
@@ -86,7 +87,8 @@ pub(crate) fn status(received: &[u8]) -> Result<Option<HttpStatus>, NoStatus> {
 /// Parses a status line. Returns `None` if it is incomplete.
 fn status_line(line: &[u8]) -> Result<Option<HttpStatus>, NoStatus> {
     let mut known = line.to_vec();
-    // A client must treat a higher minor version as the highest that it knows, but httparse refuses it.
+    // A client must treat a higher minor version as the highest that it knows, but httparse refuses
+    // it.
     if let [
         b'H',
         b'T',

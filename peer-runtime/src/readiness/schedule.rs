@@ -1,10 +1,13 @@
-//! Decides, without I/O, when the attempts to find out whether a program is ready begin and when they are cancelled.
+//! Decides, without I/O, when the attempts to find out whether a program is ready begin and when
+//! they are cancelled.
 //!
-//! An attempt without an answer may be slow, or may hang for ever. So it stays open, and another one begins beside it.
-//! The gaps between such attempts grow, because a server with one thread has to answer each of them in turn.
+//! An attempt without an answer may be slow, or may hang for ever. So it stays open, and another
+//! one begins beside it. The gaps between such attempts grow, because a server with one thread has
+//! to answer each of them in turn.
 //!
-//! A closure of the test is the exception. Its calls often share a client or a lock, which a call that hangs would keep
-//! from all later ones. So each call replaces the previous one, and gets twice its time.
+//! A closure of the test is the exception. Its calls often share a client or a lock, which a call
+//! that hangs would keep from all later ones. So each call replaces the previous one, and gets
+//! twice its time.
 //!
 //! All times are measured from the spawn.
 
@@ -101,8 +104,8 @@ impl<T> Schedule<T> {
         });
     }
 
-    /// Records the end of an attempt. Returns whether its result is the most recent one: it was not cancelled, and no
-    /// later attempt has finished.
+    /// Records the end of an attempt. Returns whether its result is the most recent one: it was not
+    /// cancelled, and no later attempt has finished.
     pub(super) fn finish(&mut self, number: u64, now: Duration, pause: Duration) -> bool {
         let Some(index) = self.open.iter().position(|open| open.number == number) else {
             return false;
@@ -143,9 +146,9 @@ mod tests {
         Duration::from_secs(count)
     }
 
-    /// Simulates a boot. `server` returns when an attempt that begins now is answered, and whether it finds the program
-    /// ready. With `is_locked`, only the oldest open attempt can finish. Returns when the program was found ready, and
-    /// how many attempts were still open then.
+    /// Simulates a boot. `server` returns when an attempt that begins now is answered, and whether
+    /// it finds the program ready. With `is_locked`, only the oldest open attempt can finish.
+    /// Returns when the program was found ready, and how many attempts were still open then.
     fn boot(
         mut schedule: Schedule<(Duration, bool)>,
         is_locked: bool,

@@ -19,8 +19,8 @@ pub(super) fn connect(path: &Path) -> io::Result<()> {
     }
     match SockAddr::unix(path) {
         Ok(address) => connect_to(&address),
-        // The path is too long for a socket address (about 100 bytes), so connect through a shorter path to the same
-        // file. Such a socket can exist if the server bound it by a relative path.
+        // The path is too long for a socket address (about 100 bytes), so connect through a shorter
+        // path to the same file. Such a socket can exist if the server bound it by a relative path.
         Err(_) => {
             let short = ShortPath::to(path)?;
             connect_to(&SockAddr::unix(short.path())?)

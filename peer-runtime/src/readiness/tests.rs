@@ -10,10 +10,11 @@ use tokio::net::TcpSocket;
 use super::line::Search;
 use super::port::connect;
 
-/// Returns a port that has no listener, and that Linux may also choose as the source port of a connection.
+/// Returns a port that has no listener, and that Linux may also choose as the source port of a
+/// connection.
 fn even_port() -> SocketAddr {
-    // Bind without listening, because a child process that another test is spawning could inherit a copy of the socket
-    // and keep it open.
+    // Bind without listening, because a child process that another test is spawning could inherit a
+    // copy of the socket and keep it open.
     let bind = |port| {
         let socket = TcpSocket::new_v4()?;
         socket.bind((Ipv4Addr::LOCALHOST, port).into())?;
@@ -38,7 +39,8 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
                 found => return done.send(found.map(drop)).unwrap(),
             }
         }
-        // The kernel never chose the target port as the source port, so no self-connection happened.
+        // The kernel never chose the target port as the source port, so no self-connection
+        // happened.
         done.send(Err(String::new())).unwrap();
     });
     assert!(
@@ -47,7 +49,8 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
             .unwrap()
             .is_err()
     );
-    // The probe must have freed the port. Retry, because other connections on this machine may hold the port briefly.
+    // The probe must have freed the port. Retry, because other connections on this machine may hold
+    // the port briefly.
     let deadline = Instant::now() + Duration::from_secs(30);
     while let Err(error) = TcpListener::bind(at) {
         assert!(Instant::now() < deadline, "{error}");

@@ -1,9 +1,11 @@
 //! The *annex* of a scope: a second directory, in the system's temporary directory.
 //!
-//! Its path is short, and other users can pass through it, while the scope's directory is often below a closed home
-//! directory. It holds the directories of `own_tmp`, and those of the peers that run as another user. It is never kept.
+//! Its path is short, and other users can pass through it, while the scope's directory is often
+//! below a closed home directory. It holds the directories of `own_tmp`, and those of the peers
+//! that run as another user. It is never kept.
 //!
-//! Its process holds a lock on it. If that process is killed together with its keeper, the next annex's creator removes it.
+//! Its process holds a lock on it. If that process is killed together with its keeper, the next
+//! annex's creator removes it.
 
 use std::collections::HashMap;
 use std::fs::{self, File, Permissions};
@@ -25,7 +27,8 @@ use crate::os::{directory, foreign_tree, secure_dir};
 const PREFIX: &str = "peer-tmp-";
 /// The length in bytes above which `TMPDIR` is passed over, to leave room for sockets.
 const LONGEST_BASE: usize = 48;
-/// Others can pass through the annex, but can neither list nor change it. The sticky bit says that it has been locked.
+/// Others can pass through the annex, but can neither list nor change it. The sticky bit says that
+/// it has been locked.
 const MODE: u32 = 0o1711;
 
 #[derive(Debug, Default)]
@@ -136,7 +139,8 @@ impl Annex {
             }
         }
         if state.entries > 0 {
-            // This can fail while the peers of an exiting program still run. The keeper then removes the rest.
+            // This can fail while the peers of an exiting program still run. The keeper then
+            // removes the rest.
             let _ = directory::remove(self.plan());
         }
     }

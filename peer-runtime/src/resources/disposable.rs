@@ -1,7 +1,9 @@
-//! Marks a directory that nobody needs once its process and its run have ended, and removes those of earlier runs.
+//! Marks a directory that nobody needs once its process and its run have ended, and removes those
+//! of earlier runs.
 //!
-//! Shared servers are cleaned up after their runner has exited. A container that ends with the runner leaves no time for
-//! that. The process holds a lock, which other containers can see, unlike its pid.
+//! Shared servers are cleaned up after their runner has exited. A container that ends with the
+//! runner leaves no time for that. The process holds a lock, which other containers can see, unlike
+//! its pid.
 
 use std::fs::{self, File};
 use std::path::Path;

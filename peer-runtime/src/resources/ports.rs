@@ -1,4 +1,5 @@
-//! Port leases. A leased port is reserved for one scope, across all processes on this machine, until that scope ends.
+//! Port leases. A leased port is reserved for one scope, across all processes on this machine,
+//! until that scope ends.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -28,8 +29,8 @@ const EPHEMERAL: RangeInclusive<u16> = 32_768..=60_999;
 
 /// The port leases of one scope, or `None` after the scope has released them.
 ///
-/// A lease is a machine-wide lock on a name that contains the port number. The port itself stays unbound, so that a
-/// node can bind it, even after a restart.
+/// A lease is a machine-wide lock on a name that contains the port number. The port itself stays
+/// unbound, so that a node can bind it, even after a restart.
 #[derive(Debug)]
 pub(crate) struct Ports(Mutex<Option<Vec<NameLease>>>);
 
@@ -61,8 +62,8 @@ impl Ports {
 
 /// Leases the next free port.
 ///
-/// Each process starts at a random port and cycles through the whole range, so that a retried test gets different
-/// ports.
+/// Each process starts at a random port and cycles through the whole range, so that a retried test
+/// gets different ports.
 fn lease() -> Result<(u16, NameLease), Error> {
     static TURN: OnceLock<AtomicUsize> = OnceLock::new();
     let turn = TURN.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
@@ -100,11 +101,12 @@ fn failed(error: &io::Error) -> Error {
 
 /// Whether a server can listen on the port, at any address of this machine, by TCP and by UDP.
 ///
-/// The check binds without `SO_REUSEADDR`, because not every server sets that option. A port that has connections in
-/// TIME_WAIT therefore does not count as free.
+/// The check binds without `SO_REUSEADDR`, because not every server sets that option. A port that
+/// has connections in TIME_WAIT therefore does not count as free.
 fn is_free(port: u16) -> io::Result<bool> {
-    // Avoid binding a UDP socket if possible. If another thread spawns a child process now, the child inherits the
-    // socket until its `exec`. During that time, the server could not bind the port.
+    // Avoid binding a UDP socket if possible. If another thread spawns a child process now, the
+    // child inherits the socket until its `exec`. During that time, the server could not bind the
+    // port.
     let kinds: &[Type] = match os::is_listed_for_udp(port) {
         Ok(true) => return Ok(false),
         Ok(false) => &[Type::STREAM],
@@ -135,18 +137,18 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
         socket.set_only_v6(true)?;
     }
     socket.bind(&address.into())?;
-    // If another thread spawns a child process now, the child inherits this socket until its `exec`. Set
-    // `SO_REUSEADDR`, so that this copy does not block a server that also sets the option. The TCP listeners of std and
-    // tokio set it.
+    // If another thread spawns a child process now, the child inherits this socket until its
+    // `exec`. Set `SO_REUSEADDR`, so that this copy does not block a server that also sets the
+    // option. The TCP listeners of std and tokio set it.
     socket.set_reuse_address(true)
 }
 
-/// Returns all ports that may be leased. If possible, these lie above the well-known services and below the ephemeral
-/// range.
+/// Returns all ports that may be leased. If possible, these lie above the well-known services and
+/// below the ephemeral range.
 ///
-/// Ephemeral ports are avoided because an outgoing connection could take a leased port while the node that listens on
-/// it restarts. Ports above the ephemeral range are avoided because servers such as Redis refuse them: such a server
-/// adds an offset to its port to get a second port.
+/// Ephemeral ports are avoided because an outgoing connection could take a leased port while the
+/// node that listens on it restarts. Ports above the ephemeral range are avoided because servers
+/// such as Redis refuse them: such a server adds an offset to its port to get a second port.
 fn ports() -> &'static PortSet {
     static PORTS: OnceLock<PortSet> = OnceLock::new();
     PORTS.get_or_init(|| {
@@ -175,8 +177,8 @@ fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> 
         .unwrap_or(all)
 }
 
-/// A set of ports, stored as ascending ranges. Listing the individual ports would cost each test process 10 ms in an
-/// unoptimized build.
+/// A set of ports, stored as ascending ranges. Listing the individual ports would cost each test
+/// process 10 ms in an unoptimized build.
 struct PortSet(Vec<RangeInclusive<u16>>);
 
 impl PortSet {
@@ -217,7 +219,8 @@ mod tests {
     use super::*;
     use peer_base::util::timeouts::Deadline;
 
-    /// Waits for a dropped socket to close. A child that another test is spawning could hold a copy of it.
+    /// Waits for a dropped socket to close. A child that another test is spawning could hold a copy
+    /// of it.
     #[track_caller]
     fn after_close(is_closed: impl Fn() -> bool) {
         let deadline = Deadline::after(Duration::from_secs(30));
@@ -270,7 +273,8 @@ mod tests {
         let port = ports.lease().unwrap();
         after_close(|| is_free(port).unwrap());
         for address in ["127.0.0.1", "0.0.0.0", "::1", "::"] {
-            // Skip addresses that cannot be bound, such as IPv6 addresses on a machine without IPv6.
+            // Skip addresses that cannot be bound, such as IPv6 addresses on a machine without
+            // IPv6.
             let Ok(listener) = TcpListener::bind((address, port)) else {
                 continue;
             };

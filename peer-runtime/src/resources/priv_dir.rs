@@ -1,4 +1,5 @@
-//! The directory of a scope. It is made when it is first used, and removed or kept when the scope ends.
+//! The directory of a scope. It is made when it is first used, and removed or kept when the scope
+//! ends.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -21,10 +22,11 @@ const PRIV_DIR: &str = "priv_dir";
 
 #[derive(Debug)]
 pub(crate) struct PrivDir {
-    /// The name of the test or the group. `None` for the root scope, which belongs to the whole process.
+    /// The name of the test or the group. `None` for the root scope, which belongs to the whole
+    /// process.
     owner: Option<String>,
-    /// Set only in a node: the path that the origin chose for this directory, inside the directory of the scope that
-    /// owns the node.
+    /// Set only in a node: the path that the origin chose for this directory, inside the directory
+    /// of the scope that owns the node.
     given: OnceLock<PathBuf>,
     state: Mutex<PrivDirState>,
     keep: AtomicBool,
@@ -58,13 +60,15 @@ impl PrivDir {
         }
     }
 
-    /// Makes a node use the directory that the origin chose. The origin is responsible for removing that directory.
+    /// Makes a node use the directory that the origin chose. The origin is responsible for removing
+    /// that directory.
     pub(crate) fn give(&self, given: &Path) {
         // Setting fails on a repeated call, which is harmless because the path is the same.
         let _ = self.given.set(given.to_owned());
     }
 
-    /// Returns the path of the directory without creating it. Returns `None` after the scope has ended.
+    /// Returns the path of the directory without creating it. Returns `None` after the scope has
+    /// ended.
     pub(crate) fn plan(&self) -> Option<PathBuf> {
         let mut state = self.state.lock();
         if matches!(*state, PrivDirState::Unnamed) {
@@ -81,7 +85,8 @@ impl PrivDir {
         }
     }
 
-    /// Returns the path of the directory, if the directory exists and this scope is responsible for removing it.
+    /// Returns the path of the directory, if the directory exists and this scope is responsible for
+    /// removing it.
     pub(crate) fn made(&self) -> Option<PathBuf> {
         match &*self.state.lock() {
             PrivDirState::Made(path) => Some(path.clone()),
@@ -95,8 +100,8 @@ impl PrivDir {
 
     pub(crate) fn make(&self) -> Result<PathBuf, Error> {
         let mut state = self.state.lock();
-        // In a node, try the directory that the origin chose. Creating it fails if the node runs on another machine or
-        // as another user. The node then chooses its own directory.
+        // In a node, try the directory that the origin chose. Creating it fails if the node runs on
+        // another machine or as another user. The node then chooses its own directory.
         if let (PrivDirState::Unnamed, Some(given)) = (&*state, self.given.get())
             && make_both(given, self.runner).is_ok()
         {
@@ -116,7 +121,8 @@ impl PrivDir {
                     if error.kind() == io::ErrorKind::AlreadyExists
                         && planned
                         && is_secure(&path) => {}
-                // A process with the same pid in another container has created this directory, so choose another name.
+                // A process with the same pid in another container has created this directory, so
+                // choose another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                     *state = PrivDirState::Unnamed;
                     continue;
@@ -129,7 +135,8 @@ impl PrivDir {
         }
     }
 
-    /// Returns the path for the directory of the peer `name`. The peer creates the directory when it needs it.
+    /// Returns the path for the directory of the peer `name`. The peer creates the directory when
+    /// it needs it.
     pub(crate) fn plan_for(&self, name: &str) -> Option<PathBuf> {
         Some(
             self.annex
@@ -145,7 +152,8 @@ impl PrivDir {
     /// Like [`make_for`](Self::make_for), but returns the link if the directory is in the annex.
     pub(crate) fn make_at_usual_place(&self, name: &str) -> Result<PathBuf, Error> {
         let path = self.make()?.join(priv_dir_name::of_peer(name));
-        // The peer may have changed the mode of its directory. The scope's directory still keeps other users out.
+        // The peer may have changed the mode of its directory. The scope's directory still keeps
+        // other users out.
         if !path.is_dir() && self.annex.locate(path.clone()) == path {
             secure_dir::create_or_open(&path).map_err(|error| not_made(&path, &error))?;
         }
@@ -162,7 +170,8 @@ impl PrivDir {
         self.disposable.lock().take();
     }
 
-    /// Lets a later run remove the directory if this process is killed, unless the directory is to be kept.
+    /// Lets a later run remove the directory if this process is killed, unless the directory is to
+    /// be kept.
     pub(crate) fn make_disposable(&self) {
         let mut disposable = self.disposable.lock();
         *disposable = self
@@ -171,7 +180,8 @@ impl PrivDir {
             .and_then(|path| Disposable::mark(&path));
     }
 
-    /// Removes the directory, or returns its path if it is to be kept. Fails if the directory cannot be removed.
+    /// Removes the directory, or returns its path if it is to be kept. Fails if the directory
+    /// cannot be removed.
     pub(crate) fn end(&self, keep: bool) -> io::Result<Option<PathBuf>> {
         let keep = keep || self.is_kept();
         self.annex.end(keep);
@@ -187,7 +197,8 @@ impl PrivDir {
         };
         self.prune_beside(&path, keep);
         if keep {
-            // If a node has created the directory, it may have known neither the run nor its settings.
+            // If a node has created the directory, it may have known neither the run nor its
+            // settings.
             retention::mark(&path, std::process::id(), (self.runner)());
             return Ok(Some(path));
         }
@@ -201,8 +212,8 @@ impl PrivDir {
         Ok(None)
     }
 
-    /// Removes the directories of old runs: once in each run, or outside cargo's directory once in each process that
-    /// keeps a directory.
+    /// Removes the directories of old runs: once in each run, or outside cargo's directory once in
+    /// each process that keeps a directory.
     fn prune_beside(&self, own: &Path, is_kept: bool) {
         static HAS_PRUNED: AtomicBool = AtomicBool::new(false);
         let Some(parent) = own.parent() else { return };
@@ -219,7 +230,8 @@ impl PrivDir {
 
 /// Makes the directory of a peer, and its parent.
 fn make_both(path: &Path, runner: fn() -> u32) -> io::Result<()> {
-    // The origin has made the directory of a node with another user, in a parent that only root can change.
+    // The origin has made the directory of a node with another user, in a parent that only root can
+    // change.
     let is_of_root = |parent: &Path| {
         parent
             .symlink_metadata()

@@ -1,4 +1,5 @@
-//! Generates unique directory names. Each name contains the name of the test or group that owns the directory.
+//! Generates unique directory names. Each name contains the name of the test or group that owns the
+//! directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,16 +15,17 @@ use crate::util::cargo;
 
 /// Maximum length in bytes of the part of a directory name that identifies the owner.
 const LONGEST: usize = 64;
-/// Maximum length in bytes of a directory path. A Unix socket path has at most 107 bytes, so this leaves 20 bytes for
-/// the socket's file name.
+/// Maximum length in bytes of a directory path. A Unix socket path has at most 107 bytes, so this
+/// leaves 20 bytes for the socket's file name.
 pub(super) const DIRECTORY: usize = 86;
 /// Number of bytes that a [`shortened`] link adds to a path.
 const LINK: usize = 7;
-/// Number of bytes that a scope's directory adds to the base path, apart from the owner's name: separators, a process
-/// id and a counter.
+/// Number of bytes that a scope's directory adds to the base path, apart from the owner's name:
+/// separators, a process id and a counter.
 const NUMBERS: usize = 14;
 
-/// Returns an unused path whose last component is `<executable>-<owner>-<ospid>-<n>`, with each `::` replaced by `-`.
+/// Returns an unused path whose last component is `<executable>-<owner>-<ospid>-<n>`, with each
+/// `::` replaced by `-`.
 pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let room = |base: &Path| (DIRECTORY - LINK - NUMBERS).saturating_sub(base.as_os_str().len());
@@ -56,7 +58,8 @@ fn prefix(executable: &str, owner: Option<&str>) -> String {
     name::for_file(&format!("{executable}{owner}"), LONGEST)
 }
 
-/// Returns `directory`, or a hidden symbolic link to it if the path is too long to hold a Unix socket.
+/// Returns `directory`, or a hidden symbolic link to it if the path is too long to hold a Unix
+/// socket.
 pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
     let link = || {
         let fits = |scope: &&Path| scope.as_os_str().len() + LINK <= DIRECTORY;
@@ -92,7 +95,8 @@ pub(crate) fn remove_short_links(directory: &Path) -> std::io::Result<()> {
         .try_for_each(fs::remove_file)
 }
 
-/// Returns the directory name for the peer `name`, percent-encoding anything that is not allowed in a file name.
+/// Returns the directory name for the peer `name`, percent-encoding anything that is not allowed in
+/// a file name.
 pub(super) fn of_peer(name: &str) -> String {
     match name {
         "." | ".." => name.replace('.', "%2E"),
@@ -100,8 +104,8 @@ pub(super) fn of_peer(name: &str) -> String {
     }
 }
 
-/// Returns the parent of all directories that this process creates: `tmp` in cargo's target directory, or else the
-/// system's temporary directory.
+/// Returns the parent of all directories that this process creates: `tmp` in cargo's target
+/// directory, or else the system's temporary directory.
 pub fn base() -> &'static Path {
     static BASE: OnceLock<PathBuf> = OnceLock::new();
     BASE.get_or_init(|| {

@@ -1,7 +1,9 @@
-//! Removes the directories that failed and killed runs have left, by the rule that also holds for bundles.
+//! Removes the directories that failed and killed runs have left, by the rule that also holds for
+//! bundles.
 //!
-//! Only a directory with a mark is removed. The mark is an extended attribute, so a test still gets an empty directory.
-//! It includes the directory's name, so a directory that the user has renamed stays.
+//! Only a directory with a mark is removed. The mark is an extended attribute, so a test still gets
+//! an empty directory. It includes the directory's name, so a directory that the user has renamed
+//! stays.
 
 use std::collections::HashMap;
 use std::fs;
@@ -25,7 +27,8 @@ const MARK: &str = "user.peer.run";
 /// The attribute of their parent that names the last run that has pruned it.
 const PRUNED: &str = "user.peer.pruned";
 
-/// Selects the runs to remove from `earlier`, which is ordered from old to new and lacks the current run.
+/// Selects the runs to remove from `earlier`, which is ordered from old to new and lacks the
+/// current run.
 pub fn expired<T>(earlier: &[T], changed: impl Fn(&T) -> SystemTime) -> impl Iterator<Item = &T> {
     earlier
         .iter()
@@ -62,7 +65,8 @@ pub(super) fn attribute(path: &Path, name: &str) -> Option<String> {
     String::from_utf8(value[..length].to_vec()).ok()
 }
 
-/// Whether the user has asked to keep all directories. Such a run prunes nothing, and is never pruned.
+/// Whether the user has asked to keep all directories. Such a run prunes nothing, and is never
+/// pruned.
 pub(super) fn keeps_all() -> bool {
     setting::is_on("PEER_KEEP_DIRS")
 }
@@ -88,7 +92,8 @@ pub(super) fn has_running_run(directory: &Path) -> bool {
     attribute(directory, MARK).is_some_and(|mark| mark.split('/').nth(1).is_some_and(is_running))
 }
 
-/// Returns true only to the first caller in a run. Under nextest, each test would otherwise list the directory.
+/// Returns true only to the first caller in a run. Under nextest, each test would otherwise list
+/// the directory.
 pub(super) fn is_first_in_run(parent: &Path, runner: u32) -> bool {
     let run = identity(runner);
     attribute(parent, PRUNED).as_ref() != Some(&run)

@@ -22,7 +22,8 @@ impl Segments {
         self.clone_from(other);
     }
 
-    /// Removes the unattached segments. The keeper tries the others again when this process is gone.
+    /// Removes the unattached segments. The keeper tries the others again when this process is
+    /// gone.
     pub(super) fn remove(&self) {
         let own = std::mem::take(&mut *self.0.lock());
         segments::remove_unattached(&own);

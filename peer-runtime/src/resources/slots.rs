@@ -1,14 +1,15 @@
-//! Limits the number of nodes that all test runs of one user may run concurrently on this machine. The limit is called
-//! the budget.
+//! Limits the number of nodes that all test runs of one user may run concurrently on this machine.
+//! The limit is called the budget.
 //!
-//! A *slot* is the right to run one node. Each slot is a lock file in a per-user directory, and the kernel releases the
-//! lock when the holding process exits. A process with a budget of N uses the first N files, so processes with
-//! different budgets share the same files. An exclusive test locks all files.
+//! A *slot* is the right to run one node. Each slot is a lock file in a per-user directory, and the
+//! kernel releases the lock when the holding process exits. A process with a budget of N uses the
+//! first N files, so processes with different budgets share the same files. An exclusive test locks
+//! all files.
 //!
-//! Before a process collects slots, it acquires a separate lock, called the *turn*. It holds that lock until it has all
-//! the slots that it needs. As a result, two processes cannot deadlock with half of their slots each, and small tests
-//! cannot starve a large test. The kernel decides which process gets the turn lock next, regardless of test size or
-//! order of arrival.
+//! Before a process collects slots, it acquires a separate lock, called the *turn*. It holds that
+//! lock until it has all the slots that it needs. As a result, two processes cannot deadlock with
+//! half of their slots each, and small tests cannot starve a large test. The kernel decides which
+//! process gets the turn lock next, regardless of test size or order of arrival.
 //!
 //! A test that holds slots must not wait for more. If all holders did so, they would deadlock.
 
@@ -31,7 +32,8 @@ mod tests;
 
 use lock::{Cancel, Lock};
 
-/// The maximum budget. It is limited because an exclusive test needs one file descriptor for each slot.
+/// The maximum budget. It is limited because an exclusive test needs one file descriptor for each
+/// slot.
 pub const MOST: u32 = 256;
 
 /// The number of slots that an exclusive test requests. It exceeds any budget.
@@ -94,8 +96,8 @@ impl Slots {
         })
     }
 
-    /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is [`ALONE`], waits for all slots.
-    /// Returns `None` if the wait is cancelled.
+    /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is [`ALONE`],
+    /// waits for all slots. Returns `None` if the wait is cancelled.
     fn take(
         &self,
         weight: u32,
@@ -136,10 +138,11 @@ fn clamp(weight: u32, of: usize) -> usize {
 
 static BUDGET: OnceLock<u32> = OnceLock::new();
 
-/// The slots that this process shares with other processes, or `None` if its tests run without a budget.
+/// The slots that this process shares with other processes, or `None` if its tests run without a
+/// budget.
 static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
-    // A process that runs inside a peer uses no budget, because the test that started the peer already holds slots for
-    // it. Waiting for more slots could deadlock with that test.
+    // A process that runs inside a peer uses no budget, because the test that started the peer
+    // already holds slots for it. Waiting for more slots could deadlock with that test.
     if os::is_below_a_peer() {
         return None;
     }
@@ -147,7 +150,8 @@ static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
     open().inspect_err(report).ok()
 });
 
-/// The reason why the number of running nodes is not limited by slots. It is stored until [`take_problem`] removes it.
+/// The reason why the number of running nodes is not limited by slots. It is stored until
+/// [`take_problem`] removes it.
 static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
 
 fn report(error: &io::Error) {
@@ -157,13 +161,14 @@ fn report(error: &io::Error) {
     PROBLEM.lock().get_or_insert(text);
 }
 
-/// Removes and returns the reason why tests run without a budget, if a reason has been recorded since the last call.
+/// Removes and returns the reason why tests run without a budget, if a reason has been recorded
+/// since the last call.
 pub fn take_problem() -> Option<String> {
     PROBLEM.lock().take()
 }
 
-/// Sets the budget unless it is already set, and returns the budget in effect. If `jobs` is `None`, the budget is this
-/// machine's default budget multiplied by `machines`.
+/// Sets the budget unless it is already set, and returns the budget in effect. If `jobs` is `None`,
+/// the budget is this machine's default budget multiplied by `machines`.
 pub fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
     *BUDGET.get_or_init(|| {
         jobs.unwrap_or_else(|| budget::default_budget().saturating_mul(machines))
@@ -171,8 +176,8 @@ pub fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
     })
 }
 
-/// Waits for the slots of a test with `weight` nodes. Returns `None` if [`cancel_all`] was called. Calls `on_wait` when
-/// the wait gets long.
+/// Waits for the slots of a test with `weight` nodes. Returns `None` if [`cancel_all`] was called.
+/// Calls `on_wait` when the wait gets long.
 ///
 /// On an error the test runs without a budget: see [`take_problem`].
 pub fn take_for(weight: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<Taken> {

@@ -12,16 +12,17 @@ use crate::os::secure_dir;
 /// The longest name of a socket in the directory.
 const SOCKET: &str = "fixture-4194304-0123456789abcdef";
 
-/// Returns `$XDG_RUNTIME_DIR/peer`, or `/tmp/peer-<uid>` if that cannot be created or belongs to another user. It does
-/// not use `TMPDIR`, because all runs must find the same directory.
+/// Returns `$XDG_RUNTIME_DIR/peer`, or `/tmp/peer-<uid>` if that cannot be created or belongs to
+/// another user. It does not use `TMPDIR`, because all runs must find the same directory.
 pub fn path() -> PathBuf {
     std::env::var_os("XDG_RUNTIME_DIR")
         .and_then(|session| in_session(session.as_ref()))
         .unwrap_or_else(fallback)
 }
 
-/// Like [`path`], but short enough for the address of a socket. Only sockets leave a long directory: a nested run that
-/// was given its own directory must not wait for the slots of the outer run.
+/// Like [`path`], but short enough for the address of a socket. Only sockets leave a long
+/// directory: a nested run that was given its own directory must not wait for the slots of the
+/// outer run.
 pub fn for_sockets() -> PathBuf {
     Some(path())
         .filter(|directory| fits_socket(directory))
@@ -45,7 +46,8 @@ fn fallback() -> PathBuf {
     format!("/tmp/peer-{}", geteuid().as_raw()).into()
 }
 
-/// Opens or creates the directory. It must be private: another user who can write there could block all tests.
+/// Opens or creates the directory. It must be private: another user who can write there could block
+/// all tests.
 pub fn open(directory: &Path) -> io::Result<()> {
     secure_dir::create_or_open(directory).map_err(|error| {
         let path = directory.display();

@@ -1,8 +1,9 @@
-//! The barriers of a scope. This module decides which participants a barrier waits for, and when a barrier *breaks*,
-//! which fails all waits at it.
+//! The barriers of a scope. This module decides which participants a barrier waits for, and when a
+//! barrier *breaks*, which fails all waits at it.
 //!
-//! The origin decides when a barrier is complete, and a node only reports that it has arrived. Only the origin's scope
-//! knows which nodes exist, which of them are down or paused, and what the missing ones are doing.
+//! The origin decides when a barrier is complete, and a node only reports that it has arrived. Only
+//! the origin's scope knows which nodes exist, which of them are down or paused, and what the
+//! missing ones are doing.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -26,7 +27,8 @@ use table::Wait;
 use table::{Answers, Meeting, Table, Timer, Waiting};
 use timeout_report::TimeoutReport;
 
-/// The barriers that are not closed. The scope of a plain test lives until the process exits, so closing removes them.
+/// The barriers that are not closed. The scope of a plain test lives until the process exits, so
+/// closing removes them.
 static OPEN: Mutex<Vec<Weak<Barriers>>> = Mutex::new(Vec::new());
 
 pub struct Barriers {
@@ -44,15 +46,16 @@ pub struct Barriers {
 enum Participants {
     NodesAndOrigin,
     Nodes,
-    /// Only the named nodes, which run the body of an `everywhere` test. Once one of these nodes has finished the body,
-    /// `left` holds the error that later arrivals receive.
+    /// Only the named nodes, which run the body of an `everywhere` test. Once one of these nodes
+    /// has finished the body, `left` holds the error that later arrivals receive.
     Ranks {
         names: Vec<String>,
         left: Option<Broken>,
     },
 }
 
-/// The scope of a thread that arrives at another scope's barrier, such as a test at a barrier of its group.
+/// The scope of a thread that arrives at another scope's barrier, such as a test at a barrier of
+/// its group.
 pub(crate) struct Caller {
     pub(crate) label: String,
     pub(super) scope: u64,
@@ -135,8 +138,9 @@ impl Barriers {
             (Who::Origin, Some(caller)) => (caller.label, Some(caller.scope)),
             (Who::Origin, None) => (self.origin_label().to_owned(), Some(self.scope)),
         };
-        // Decide whether the test would receive the error if this wait failed. If a node is waiting, its error can
-        // reach the test only as the result of a remote call, so a call to that node must be in flight.
+        // Decide whether the test would receive the error if this wait failed. If a node is
+        // waiting, its error can reach the test only as the result of a remote call, so a call to
+        // that node must be in flight.
         let is_called =
             |node: &Arc<Incarnation>| who.is_node(&node.identity.name) && node.link.is_called();
         let is_for_test = is_for_test && (who == Who::Origin || nodes.iter().any(is_called));
@@ -180,8 +184,9 @@ impl Barriers {
         answers
     }
 
-    /// Returns the error for an origin that arrives at a barrier while its scope has no nodes. Without this error, the
-    /// origin would pass the barrier at once, and nodes that start later would wait for it in vain.
+    /// Returns the error for an origin that arrives at a barrier while its scope has no nodes.
+    /// Without this error, the origin would pass the barrier at once, and nodes that start later
+    /// would wait for it in vain.
     fn without_nodes(&self) -> Broken {
         let what = "no other participant exists: this scope has no running node";
         Broken::new(Break::Refused, what).hint(if self.is_test {
@@ -247,8 +252,9 @@ impl Barriers {
         self.table.lock().withdraw(who, id);
     }
 
-    /// Breaks the barriers that wait for a node that went down. If one of the resulting errors will reach the test,
-    /// first calls `observe`, which records that the test has observed the node's exit.
+    /// Breaks the barriers that wait for a node that went down. If one of the resulting errors will
+    /// reach the test, first calls `observe`, which records that the test has observed the node's
+    /// exit.
     pub(super) fn node_is_down(
         &self,
         name: &str,
@@ -277,7 +283,8 @@ impl Barriers {
     }
 }
 
-// Methods for the test harness, which chooses the participants, closes the barriers, and reports who is waiting.
+// Methods for the test harness, which chooses the participants, closes the barriers, and reports
+// who is waiting.
 impl Barriers {
     /// Breaks all barriers, and refuses later arrivals.
     pub(super) fn close(&self, why: &str) {
@@ -290,7 +297,8 @@ impl Barriers {
         break_all(meetings, &Broken::new(Break::Ended, why));
     }
 
-    /// Excludes the origin from all barriers, except those that wait for a fixed number of participants with `parties`.
+    /// Excludes the origin from all barriers, except those that wait for a fixed number of
+    /// participants with `parties`.
     pub fn restrict_to_nodes(&self) {
         *self.participants.lock() = Participants::Nodes;
     }
@@ -302,8 +310,8 @@ impl Barriers {
         });
     }
 
-    /// Called when the node `name` has finished the body of an `everywhere` test. Breaks all current and future
-    /// barriers that wait for that node.
+    /// Called when the node `name` has finished the body of an `everywhere` test. Breaks all
+    /// current and future barriers that wait for that node.
     pub fn rank_leaves(&self, name: &str, node: &str) {
         let text = "the node has finished its test body and will not arrive";
         let broken = Broken {
@@ -333,8 +341,8 @@ impl Barriers {
             .collect()
     }
 
-    /// Describes each barrier, in any scope, at which a thread of this scope is waiting: its name, the time waited, and
-    /// the missing nodes.
+    /// Describes each barrier, in any scope, at which a thread of this scope is waiting: its name,
+    /// the time waited, and the missing nodes.
     pub fn waits_of_own_threads(&self) -> Vec<String> {
         let all: Vec<_> = OPEN.lock().iter().filter_map(Weak::upgrade).collect();
         all.iter()
@@ -342,7 +350,8 @@ impl Barriers {
             .collect()
     }
 
-    /// Describes each barrier of this scope at which a thread of the scope with id `scope` is waiting.
+    /// Describes each barrier of this scope at which a thread of the scope with id `scope` is
+    /// waiting.
     fn waits_by(&self, scope: u64) -> Vec<String> {
         let nodes = self.nodes();
         let table = self.table.lock();

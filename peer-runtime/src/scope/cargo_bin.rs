@@ -1,8 +1,8 @@
 //! Builds a program of the workspace, once for each test run.
 //!
-//! Cargo links the latest build of a binary to one path, whatever its features. So the builds have a target directory
-//! apart from that of the run, and this module links each result into a folder that is named after the build's
-//! arguments.
+//! Cargo links the latest build of a binary to one path, whatever its features. So the builds have
+//! a target directory apart from that of the run, and this module links each result into a folder
+//! that is named after the build's arguments.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -28,29 +28,32 @@ use crate::util::cargo::{self, BinBuild, Invocation};
 /// How long the record of a run is kept.
 const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Builds the binary target `name` of any member of the workspace, and returns the path of its executable.
+/// Builds the binary target `name` of any member of the workspace, and returns the path of its
+/// executable.
 ///
-/// `cargo test` builds only the binaries of the packages that it tests. This function runs `cargo build`, with the
-/// profile, the platform and the features of the run. It does so once for each run, also under nextest. The build
-/// counts against the time limit of no test in the process, and does not replace the executables in `target/debug`.
+/// `cargo test` builds only the binaries of the packages that it tests. This function runs
+/// `cargo build`, with the profile, the platform and the features of the run. It does so once for
+/// each run, also under nextest. The build counts against the time limit of no test in the process,
+/// and does not replace the executables in `target/debug`.
 ///
-/// As in cargo, `--all-features` and `--no-default-features` apply only to the packages that the run selects. A pair
-/// passes further arguments to cargo: `("kv", ["--features", "hooks"])`. Its flags for features replace those of the
-/// run.
+/// As in cargo, `--all-features` and `--no-default-features` apply only to the packages that the
+/// run selects. A pair passes further arguments to cargo: `("kv", ["--features", "hooks"])`. Its
+/// flags for features replace those of the run.
 ///
-/// In a nextest archive, without cargo, and if the target directory is not writable, it returns the executable that was
-/// built before. Starting that gives a [warning](crate::Warning::Outdated) if it is older than its sources, or if it
-/// may lack the features of the run.
+/// In a nextest archive, without cargo, and if the target directory is not writable, it returns the
+/// executable that was built before. Starting that gives a [warning](crate::Warning::Outdated) if
+/// it is older than its sources, or if it may lack the features of the run.
 ///
 /// Pass the result to the option `program` or `exec`.
 ///
-/// The features of the run are read from the command line of cargo or nextest, whose `--config` is not passed on. If
-/// that process is not visible, only the features of the tested package are known, and in an archive they are not
-/// checked. Before cargo 1.91, the build compiles the dependencies a second time.
+/// The features of the run are read from the command line of cargo or nextest, whose `--config` is
+/// not passed on. If that process is not visible, only the features of the tested package are
+/// known, and in an archive they are not checked. Before cargo 1.91, the build compiles the
+/// dependencies a second time.
 ///
 /// # Errors
-/// Fails with the compiler's messages if the build fails. Where no build is possible, fails if the executable does
-/// not exist, or if there are arguments for cargo.
+/// Fails with the compiler's messages if the build fails. Where no build is possible, fails if the
+/// executable does not exist, or if there are arguments for cargo.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -107,7 +110,8 @@ fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> 
     }
 }
 
-/// Returns the arguments of the cargo or nextest that runs the tests. A wrapper script or rustdoc may stand in between.
+/// Returns the arguments of the cargo or nextest that runs the tests. A wrapper script or rustdoc
+/// may stand in between.
 fn runner_arguments() -> Vec<String> {
     let parent = |pid: &u32| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0);
     let mut ancestors = std::iter::successors(Some(Run::own().pid), parent);
@@ -120,7 +124,8 @@ fn runner_arguments() -> Vec<String> {
         .collect()
 }
 
-/// Returns the result that another process of this run has recorded for `key`, or else the result of `build`.
+/// Returns the result that another process of this run has recorded for `key`, or else the result
+/// of `build`.
 fn once_for_run(
     folder: &Path,
     key: &str,
@@ -161,7 +166,8 @@ fn once_for_run(
             result
         }
     };
-    // Closing the file would not release the lock while a forked child has a copy of the descriptor.
+    // Closing the file would not release the lock while a forked child has a copy of the
+    // descriptor.
     flock(&lock, FlockOperation::Unlock)?;
     Ok(result)
 }
@@ -179,7 +185,8 @@ fn build(
     folder: &Path,
 ) -> Result<PathBuf, String> {
     let folder = folder.join(hash(&args));
-    // The variables of the test's package would make cargo run some build scripts again, in this build and in the next.
+    // The variables of the test's package would make cargo run some build scripts again, in this
+    // build and in the next.
     let removed = std::env::vars_os()
         .map(|(name, _)| name)
         .filter(|name| cargo::is_of_package(name));

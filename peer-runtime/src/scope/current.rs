@@ -45,7 +45,8 @@ pub(crate) fn find_tests_with(threads: Threads) {
     THREADS.get_or_init(|| threads);
 }
 
-/// Returns the root scope, which lasts as long as this process. It owns everything that no other scope owns.
+/// Returns the root scope, which lasts as long as this process. It owns everything that no other
+/// scope owns.
 pub fn root() -> &'static Scope {
     ROOT_SCOPE.get_or_init(Scope::of_program)
 }
@@ -70,8 +71,8 @@ fn loan() -> Option<Loan> {
         .and_then(|threads| (threads.loan)())
 }
 
-/// Returns the scope that the calling thread has entered, if any. Also returns `None` once the thread-local storage has
-/// been destroyed.
+/// Returns the scope that the calling thread has entered, if any. Also returns `None` once the
+/// thread-local storage has been destroyed.
 pub fn entered() -> Option<Scope> {
     CURRENT
         .try_with(|current| current.try_borrow().ok()?.clone())
@@ -91,8 +92,8 @@ fn lending(operation: &str) -> Result<Scope, Error> {
     checked(operation).inspect(|scope| scope.0.loans.add(loan()))
 }
 
-/// A guard, returned by [`Scope::enter`](crate::Scope::enter), that keeps the thread in a scope until the guard is
-/// dropped. Drop nested guards in reverse order of creation.
+/// A guard, returned by [`Scope::enter`](crate::Scope::enter), that keeps the thread in a scope
+/// until the guard is dropped. Drop nested guards in reverse order of creation.
 ///
 /// ```
 /// let scope = peer::scope().expect("a program has a scope");
@@ -134,17 +135,20 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
         .flatten()
 }
 
-/// Starts a peer that is not linked to the current scope. The peer can run until this process exits. Mirrors OTP's
-/// `start/1`.
+/// Starts a peer that is not linked to the current scope. The peer can run until this process
+/// exits. Mirrors OTP's `start/1`.
 ///
-/// Tests usually start their peers with `ct_peer!`. Use this function for a peer that must outlive its test, such as a
-/// server in a static. It also works in an application that is no test, on any executor.
+/// Tests usually start their peers with `ct_peer!`. Use this function for a peer that must outlive
+/// its test, such as a server in a static. It also works in an application that is no test, on any
+/// executor.
 ///
-/// `options` are [`StartOptions`], or `()` for the defaults. The peer starts when the future is first polled.
+/// `options` are [`StartOptions`], or `()` for the defaults. The peer starts when the future is
+/// first polled.
 ///
 /// # Errors
-/// Fails with `is_bad_option`, `is_name_in_use` or `is_boot_failed`. A boot failure includes the exit status or signal,
-/// the command line and the last output. Fails with `is_timeout` if the peer has not started within `wait_boot`.
+/// Fails with `is_bad_option`, `is_name_in_use` or `is_boot_failed`. A boot failure includes the
+/// exit status or signal, the command line and the last output. Fails with `is_timeout` if the peer
+/// has not started within `wait_boot`.
 ///
 /// ```no_run
 /// use std::sync::LazyLock;
@@ -167,30 +171,33 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 /// ```
 ///
 /// # A server in a static
-/// - The server keeps the directory and the ports of the test that started it. Any test can restart it.
-/// - It is stopped when the executable exits. Its directory is removed then, unless the run has failed.
-/// - Its crash is a [warning](crate::Warning::Crash) at the exit, which fails the run only in strict mode.
-/// - If it goes down, the report of each test that fails afterwards names it. For a test without nodes of its own, that
-///   is the first cause. For other tests, it is the first cause only if the failure mentions that peer, a lost
-///   connection or a time-out.
-/// - Named mailboxes, barriers and a network end with the first test. Give a shared node an [`Address`](crate::Address)
-///   instead.
-/// - Under nextest, each test has a process of its own, and so starts its own server. A function with
-///   `#[peer::shared]` starts only one.
+/// - The server keeps the directory and the ports of the test that started it. Any test can restart
+///   it.
+/// - It is stopped when the executable exits. Its directory is removed then, unless the run has
+///   failed.
+/// - Its crash is a [warning](crate::Warning::Crash) at the exit, which fails the run only in
+///   strict mode.
+/// - If it goes down, the report of each test that fails afterwards names it. For a test without
+///   nodes of its own, that is the first cause. For other tests, it is the first cause only if the
+///   failure mentions that peer, a lost connection or a time-out.
+/// - Named mailboxes, barriers and a network end with the first test. Give a shared node an
+///   [`Address`](crate::Address) instead.
+/// - Under nextest, each test has a process of its own, and so starts its own server. A function
+///   with `#[peer::shared]` starts only one.
 pub fn start(options: impl Into<StartOptions>) -> Start {
     scope().start(options.into(), Membership::default())
 }
 
 /// Starts a peer that is linked to the current scope. The peer ends when the scope ends. With
-/// [`PeerDown::Crash`](crate::PeerDown::Crash), the scope also ends when the peer goes down. Mirrors OTP's
-/// `start_link/0,1`.
+/// [`PeerDown::Crash`](crate::PeerDown::Crash), the scope also ends when the peer goes down.
+/// Mirrors OTP's `start_link/0,1`.
 ///
-/// In a test, prefer `ct_peer!`, which does the same and also names the peer after the test. In an application that is
-/// no test, a linked peer ends with the application.
+/// In a test, prefer `ct_peer!`, which does the same and also names the peer after the test. In an
+/// application that is no test, a linked peer ends with the application.
 ///
-/// The linked peer of a `#[peer_test]` always ends with that test. If a later test fails to connect to it, the report
-/// names the earlier test. A linked peer outlives a plain `#[test]` that has left a handle to it in a static, and a
-/// line says so.
+/// The linked peer of a `#[peer_test]` always ends with that test. If a later test fails to connect
+/// to it, the report names the earlier test. A linked peer outlives a plain `#[test]` that has left
+/// a handle to it in a static, and a line says so.
 ///
 /// # Errors
 /// The same errors as [`start`], and also `is_noscope` if the scope has ended.
@@ -208,36 +215,38 @@ pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> 
     scope().start_on_loan(options, label, loan())
 }
 
-/// Returns the private directory of the current scope, for files of the test. Only this user can enter it. It
-/// corresponds to Common Test's `priv_dir`.
+/// Returns the private directory of the current scope, for files of the test. Only this user can
+/// enter it. It corresponds to Common Test's `priv_dir`.
 ///
-/// The first call creates the directory, and all threads of the scope share it. If the executable is inside cargo's
-/// target directory, the directory is created in that directory's `tmp`; otherwise, or if that fails, in the system's
-/// temporary directory (`TMPDIR`, or `/tmp`). Its name is `<executable>-<test>-<ospid>-<n>`, with `::` replaced by `-`,
-/// so that no two tests, runs or attempts share a directory. The directory of an `#[init_per_group]` hook belongs to
-/// its group.
+/// The first call creates the directory, and all threads of the scope share it. If the executable
+/// is inside cargo's target directory, the directory is created in that directory's `tmp`;
+/// otherwise, or if that fails, in the system's temporary directory (`TMPDIR`, or `/tmp`). Its name
+/// is `<executable>-<test>-<ospid>-<n>`, with `::` replaced by `-`, so that no two tests, runs or
+/// attempts share a directory. The directory of an `#[init_per_group]` hook belongs to its group.
 ///
-/// The directory is removed once the test has passed and its linked peers have ended. If the test fails, the directory
-/// is kept and the report gives its path. Set `PEER_KEEP_DIRS=1` in the environment to keep all directories. Outside a
-/// test, the directory is removed when `main` returns or the process calls [`exit`](std::process::exit). It is kept if
-/// a signal kills the process.
+/// The directory is removed once the test has passed and its linked peers have ended. If the test
+/// fails, the directory is kept and the report gives its path. Set `PEER_KEEP_DIRS=1` in the
+/// environment to keep all directories. Outside a test, the directory is removed when `main`
+/// returns or the process calls [`exit`](std::process::exit). It is kept if a signal kills the
+/// process.
 ///
-/// A later run removes a kept directory once it is older than an hour and not from one of the last ten runs that kept any.
-/// Rename it to save it. A run with `PEER_KEEP_DIRS=1` removes none, and its own are never removed. Neither are those on a
-/// file system without extended attributes.
+/// A later run removes a kept directory once it is older than an hour and not from one of the last
+/// ten runs that kept any. Rename it to save it. A run with `PEER_KEEP_DIRS=1` removes none, and
+/// its own are never removed. Neither are those on a file system without extended attributes.
 ///
-/// In a node, the directory is `<name of the node>` inside the directory of the scope that started the node. It
-/// survives a [`restart`](crate::Peer::restart), and is removed or kept together with the scope's directory. A node
-/// with the option [`user`](crate::StartOptions::user) has only a link there. A node that cannot create that directory,
-/// as on another machine or below `sudo`, creates its own, which the scope does not remove.
+/// In a node, the directory is `<name of the node>` inside the directory of the scope that started
+/// the node. It survives a [`restart`](crate::Peer::restart), and is removed or kept together with
+/// the scope's directory. A node with the option [`user`](crate::StartOptions::user) has only a
+/// link there. A node that cannot create that directory, as on another machine or below `sudo`,
+/// creates its own, which the scope does not remove.
 ///
-/// The path is short enough to hold a Unix socket with a 20-byte name. To ensure this, the test name is truncated, a
-/// very long target directory is not used, and a node with a long name gets the path of a symbolic link to its
-/// directory.
+/// The path is short enough to hold a Unix socket with a 20-byte name. To ensure this, the test
+/// name is truncated, a very long target directory is not used, and a node with a long name gets
+/// the path of a symbolic link to its directory.
 ///
 /// # Errors
-/// Fails if the directory cannot be created. Fails with `is_noscope` after the scope has ended, and in
-/// a node that has not called `peer::node::enter`.
+/// Fails if the directory cannot be created. Fails with `is_noscope` after the scope has ended, and
+/// in a node that has not called `peer::node::enter`.
 ///
 /// ```
 /// # fn main() -> peer::Result {
@@ -254,24 +263,27 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
         .map(crate::resources::shortened)
 }
 
-/// Leases a free port until the current scope ends. During the lease, no other call of this function on this machine
-/// returns that port, in any process or node. The lease of an `#[init_per_group]` hook lasts until its group ends.
+/// Leases a free port until the current scope ends. During the lease, no other call of this
+/// function on this machine returns that port, in any process or node. The lease of an
+/// `#[init_per_group]` hook lasts until its group ends.
 ///
-/// Use it for a server that cannot listen on port 0, or that needs the same port again. The port is left unbound, so
-/// that a node can listen on it, even after a [`restart`](crate::Peer::restart). The port is free for TCP and UDP on
-/// every address of this machine. It lies below the kernel's range for outgoing connections (`ip_local_port_range`),
-/// unless too few ports lie there. A lease ends when the process that took it exits, so a node's lease ends with the
-/// node. If a port must survive a restart, lease it in the origin.
+/// Use it for a server that cannot listen on port 0, or that needs the same port again. The port is
+/// left unbound, so that a node can listen on it, even after a [`restart`](crate::Peer::restart).
+/// The port is free for TCP and UDP on every address of this machine. It lies below the kernel's
+/// range for outgoing connections (`ip_local_port_range`), unless too few ports lie there. A lease
+/// ends when the process that took it exits, so a node's lease ends with the node. If a port must
+/// survive a restart, lease it in the origin.
 ///
-/// A process that does not use this crate may take the port. A server that can listen on port 0 and report its port
-/// needs no lease.
+/// A process that does not use this crate may take the port. A server that can listen on port 0 and
+/// report its port needs no lease.
 ///
-/// If another thread spawns a child process during this call, the port can stay bound until that child calls `exec`.
-/// This affects only TCP servers without `SO_REUSEADDR`; the listeners of std and tokio set that option.
+/// If another thread spawns a child process during this call, the port can stay bound until that
+/// child calls `exec`. This affects only TCP servers without `SO_REUSEADDR`; the listeners of std
+/// and tokio set that option.
 ///
 /// # Errors
-/// Fails if all ports are in use, or if the process has no free file descriptor. Fails with `is_noscope` in the same
-/// cases as [`priv_dir`].
+/// Fails if all ports are in use, or if the process has no free file descriptor. Fails with
+/// `is_noscope` in the same cases as [`priv_dir`].
 ///
 /// ```
 /// # fn main() -> peer::Result {
@@ -285,15 +297,16 @@ pub fn free_port() -> Result<u16, Error> {
     lending("free_port")?.resources().ports.lease()
 }
 
-/// Declares that the calling test expects this kind of warning. The test then does not print it, and strict mode does
-/// not fail the test for it.
+/// Declares that the calling test expects this kind of warning. The test then does not print it,
+/// and strict mode does not fail the test for it.
 ///
-/// It applies to the whole test, including what happened before the call, and to the peers that the test shares with
-/// other tests while it runs. In the init hook of a group, it also applies to the tests of that group. Outside a test,
-/// it applies to the scope of the program. `#[peer_test]` and `#[peer_group]` take the same kinds as
-/// `allow = ["panic"]`.
+/// It applies to the whole test, including what happened before the call, and to the peers that the
+/// test shares with other tests while it runs. In the init hook of a group, it also applies to the
+/// tests of that group. Outside a test, it applies to the scope of the program. `#[peer_test]` and
+/// `#[peer_group]` take the same kinds as `allow = ["panic"]`.
 ///
-/// If another test shares the peer at that time and does not allow the warning, a line says which test has excused it.
+/// If another test shares the peer at that time and does not allow the warning, a line says which
+/// test has excused it.
 ///
 /// ```
 /// peer::allow(peer::Warning::Panic); // the server catches the panics of its request handlers
@@ -304,12 +317,13 @@ pub fn allow(kind: Warning) {
         .add_policy(Policy::default().allowing(&[kind]));
 }
 
-/// Calls `cleanup` after the calling test and its linked peers have ended. The argument says whether the test has passed.
+/// Calls `cleanup` after the calling test and its linked peers have ended. The argument says
+/// whether the test has passed.
 ///
 /// Needs the feature `test`.
 ///
-/// With it, a helper removes what it has made for one test on a shared server, and the test needs no guard. In a hook or
-/// a shared function, the call follows the end of the group or of the run.
+/// With it, a helper removes what it has made for one test on a shared server, and the test needs
+/// no guard. In a hook or a shared function, the call follows the end of the group or of the run.
 ///
 /// ```
 /// fn new_queue() -> String {
@@ -325,19 +339,22 @@ pub fn allow(kind: Warning) {
 /// # assert!(new_queue().starts_with("queue"));
 /// ```
 ///
-/// The newest cleanup runs first. Each runs on a thread of its own, without a runtime and without a time limit. A panic
-/// there is printed, but fails no test, so put checks into an end hook. Nothing runs if the test's process is killed.
+/// The newest cleanup runs first. Each runs on a thread of its own, without a runtime and without a
+/// time limit. A panic there is printed, but fails no test, so put checks into an end hook. Nothing
+/// runs if the test's process is killed.
 ///
-/// Libtest does not reveal the result of a plain `#[test]`. In a process with several tests, such a test counts as passed
-/// unless it panics or returns the error of a `peer::Result`. If one of a test's peers outlives it, the cleanups wait
-/// until the executable exits, and get the result of that executable.
+/// Libtest does not reveal the result of a plain `#[test]`. In a process with several tests, such a
+/// test counts as passed unless it panics or returns the error of a `peer::Result`. If one of a
+/// test's peers outlives it, the cleanups wait until the executable exits, and get the result of
+/// that executable.
 pub fn at_end(cleanup: impl FnOnce(bool) + Send + 'static) {
     let scope = scope();
     scope.0.loans.add(loan());
     scope.at_end(cleanup);
 }
 
-/// Returns the name of the calling test, as its runner prints it. Use it to name what a helper makes for that test.
+/// Returns the name of the calling test, as its runner prints it. Use it to name what a helper
+/// makes for that test.
 ///
 /// Needs the feature `test`.
 ///
@@ -350,8 +367,8 @@ pub fn test_name() -> String {
     scope().name().to_owned()
 }
 
-/// Returns the scope of the test that the calling thread belongs to, if any. Also returns `None` once the thread-local
-/// storage has been destroyed.
+/// Returns the scope of the test that the calling thread belongs to, if any. Also returns `None`
+/// once the thread-local storage has been destroyed.
 pub(crate) fn test() -> Option<Scope> {
     existing().filter(Scope::is_test)
 }
@@ -361,7 +378,8 @@ pub(crate) fn mailboxes() -> Arc<Mailboxes> {
     Arc::clone(&scope().0.mailboxes)
 }
 
-/// Reports to the calling thread's scope that a message of this process has not reached an open mailbox.
+/// Reports to the calling thread's scope that a message of this process has not reached an open
+/// mailbox.
 pub(crate) fn undelivered(problem: &DeliveryProblem) {
     let scope = scope();
     let text = problem.to_string();
@@ -376,8 +394,8 @@ pub(crate) fn undelivered(problem: &DeliveryProblem) {
     }
 }
 
-/// Chooses which set of barriers handles the calling thread's wait at the barrier `name`. In a node, the parameter
-/// `origin` forwards the wait to the node's origin.
+/// Chooses which set of barriers handles the calling thread's wait at the barrier `name`. In a
+/// node, the parameter `origin` forwards the wait to the node's origin.
 pub(crate) fn barrier_gate(
     name: &str,
     origin: Option<Arc<dyn BarrierGate>>,

@@ -39,7 +39,8 @@ impl PeerEvents for Scope {
             PeerEvent::Caveat(caveat) => self.incidents().add(Incident::Caveat(caveat)),
             PeerEvent::Crashed(report) => {
                 let Some(listener) = &self.0.listener else {
-                    // This is the root scope and not a test's scope, so the whole process exits with its linked peer.
+                    // This is the root scope and not a test's scope, so the whole process exits
+                    // with its linked peer.
                     self.0.transcript.note(
                         name,
                         &format!("a linked peer went down, so this program exits:\n{report}"),
@@ -54,7 +55,8 @@ impl PeerEvents for Scope {
                     )]
                     std::process::exit(1);
                 };
-                // Pass on only the first line, because the test's report describes all its peers anyway.
+                // Pass on only the first line, because the test's report describes all its peers
+                // anyway.
                 listener(report.lines().next().unwrap_or_default().to_owned());
             }
             PeerEvent::Down {
@@ -89,8 +91,9 @@ impl Owner for Scope {
     }
 
     fn errors_reach_test(&self) -> bool {
-        // A running history operation or cleanup may receive the error instead of the test. Check for those in the
-        // enclosing groups too, because a test may use a group's peers and histories.
+        // A running history operation or cleanup may receive the error instead of the test. Check
+        // for those in the enclosing groups too, because a test may use a group's peers and
+        // histories.
         let caller = current::test();
         caller
             .as_ref()
@@ -102,7 +105,8 @@ impl Owner for Scope {
 
 impl BarrierGate for Scope {
     fn arrive(&self, who: Who, arrival: Arrival) {
-        // The calling thread may be in another scope, for example when a test waits at a barrier of its group.
+        // The calling thread may be in another scope, for example when a test waits at a barrier of
+        // its group.
         let other = current::existing().filter(|other| other.id() != self.id());
         let caller = other.map(|other| Caller {
             label: format!("test `{}`", other.name()),

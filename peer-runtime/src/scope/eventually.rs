@@ -20,33 +20,36 @@ use crate::verdicts::caveat::Doubt;
 const FIRST_INTERVAL: Duration = Duration::from_millis(1);
 const LONGEST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// An attempt that finishes within this time counts as quick. A slower attempt may have been blocked by a request to a
-/// hanging peer.
+/// An attempt that finishes within this time counts as quick. A slower attempt may have been
+/// blocked by a request to a hanging peer.
 const QUICK: Duration = Duration::from_millis(150);
 
 /// The result recorded for an attempt that the deadline interrupted.
 const UNFINISHED: &str = "it did not finish";
 
-/// Calls `look` repeatedly until it returns `true`, `Some` or `Ok`, or until `limit` has passed. The limit can be
-/// [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the first. The pause then doubles, up to 100
-/// ms.
+/// Calls `look` repeatedly until it returns `true`, `Some` or `Ok`, or until `limit` has passed.
+/// The limit can be [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the
+/// first. The pause then doubles, up to 100 ms.
 ///
-/// A negative answer inside `Ok` or `Some` also means "not yet": `Ok(false)`, `Some(false)`, `Ok(Err(_))` and
-/// `Ok(Some(false))`, and also `Ok(Ok(false))` if the inner error is a string, a boxed error, or one of this crate or of
-/// `std::io`. So the closure can be a remote call that returns `bool`. `Ok(None)` ends the wait, with a
-/// [warning](crate::Warning::Answer). So does any other nested `Result`, `Option` or `bool`, because this function cannot
-/// look into it. To receive a `false` or a `None` as the result, return it in a tuple.
+/// A negative answer inside `Ok` or `Some` also means "not yet": `Ok(false)`, `Some(false)`,
+/// `Ok(Err(_))` and `Ok(Some(false))`, and also `Ok(Ok(false))` if the inner error is a string, a
+/// boxed error, or one of this crate or of `std::io`. So the closure can be a remote call that
+/// returns `bool`. `Ok(None)` ends the wait, with a [warning](crate::Warning::Answer). So does any
+/// other nested `Result`, `Option` or `bool`, because this function cannot look into it. To receive
+/// a `false` or a `None` as the result, return it in a tuple.
 ///
-/// The list that [`call_all`](crate::Nodes::call_all) returns also ends the wait. If a node has answered `false`, `None`
-/// or `Err`, that is a warning, too. A closure with an `Option` or another error type may have checked the list, so it
-/// warns only if all nodes have answered so. To wait for all nodes, use [`agree`](crate::PeerSlice::agree).
+/// The list that [`call_all`](crate::Nodes::call_all) returns also ends the wait. If a node has
+/// answered `false`, `None` or `Err`, that is a warning, too. A closure with an `Option` or another
+/// error type may have checked the list, so it warns only if all nodes have answered so. To wait
+/// for all nodes, use [`agree`](crate::PeerSlice::agree).
 ///
-/// Use it for a condition that can only be polled, such as whether a replica has caught up. Calls, mailboxes and
-/// barriers need no polling. The timeline of a failed test shows the attempts. OTP has no such function.
+/// Use it for a condition that can only be polled, such as whether a replica has caught up. Calls,
+/// mailboxes and barriers need no polling. The timeline of a failed test shows the attempts. OTP
+/// has no such function.
 ///
 /// # Errors
-/// Fails with `is_timeout` once `limit` has passed. The error includes the result of the last attempt that has
-/// finished. An attempt that is still running at the deadline is cancelled.
+/// Fails with `is_timeout` once `limit` has passed. The error includes the result of the last
+/// attempt that has finished. An attempt that is still running at the deadline is cancelled.
 ///
 /// ```
 /// use peer::prelude::*;

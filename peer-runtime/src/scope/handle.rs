@@ -1,4 +1,5 @@
-//! The `Scope` type, which owns the resources of a test or of the whole process, and releases them when it ends.
+//! The `Scope` type, which owns the resources of a test or of the whole process, and releases them
+//! when it ends.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -52,7 +53,8 @@ pub(crate) struct ScopeState {
     pub(super) transcript: Arc<Transcript>,
     /// Why the scope ended; set when it ends.
     pub(super) ended: OnceLock<String>,
-    /// Notifies the test when a linked peer goes down. `None` in the root scope, which belongs to no test.
+    /// Notifies the test when a linked peer goes down. `None` in the root scope, which belongs to
+    /// no test.
     pub(super) listener: Option<OnCrash>,
     incidents: Arc<Incidents>,
     consumers: Arc<Consumers>,
@@ -92,8 +94,9 @@ impl Scope {
         scope
     }
 
-    /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups, outermost first. If
-    /// `show` is given, it receives the output live; otherwise the scope only logs the output.
+    /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups,
+    /// outermost first. If `show` is given, it receives the output live; otherwise the scope only
+    /// logs the output.
     pub fn of_test(name: String, show: Option<Show>, listener: OnCrash, outer: Vec<Self>) -> Self {
         let resources = Resources::new(Some(&name), leader_of_run);
         Self::new(
@@ -179,11 +182,12 @@ impl Scope {
         stop_order::timed(start, move |peer, span| peers.record_start(peer, span))
     }
 
-    /// Returns an error if the scope has ended, or if this process is a node that has not called `peer::node::enter`.
+    /// Returns an error if the scope has ended, or if this process is a node that has not called
+    /// `peer::node::enter`.
     pub(super) fn check(&self, operation: impl Into<Operation>) -> Result<(), Error> {
         if node::has_not_entered() {
-            // A test may start its own executable as a node through a wrapper command. Without this check, that node
-            // would run the test again, and so on forever.
+            // A test may start its own executable as a node through a wrapper command. Without this
+            // check, that node would run the test again, and so on forever.
             let what = "this process was started as a node but has not called `peer_node::enter()`";
             let hint =
                 "make `let _node = peer_node::enter();` the first line of this executable's `main`";
@@ -203,8 +207,8 @@ impl Scope {
         &self.0.network
     }
 
-    /// Returns the callback to run if the test network fails. In a test, the callback ends the test. Outside a test, it
-    /// prints a note.
+    /// Returns the callback to run if the test network fails. In a test, the callback ends the
+    /// test. Outside a test, it prints a note.
     pub fn on_network_lost(&self) -> OnLost {
         let (listener, transcript) = (self.0.listener.clone(), Arc::clone(&self.0.transcript));
         Box::new(move |report| match listener {
@@ -231,15 +235,16 @@ impl Scope {
         &self.0.incidents
     }
 
-    /// Returns the record of the scope's nemesis and histories. The first call creates it with `new`.
+    /// Returns the record of the scope's nemesis and histories. The first call creates it with
+    /// `new`.
     pub fn trial<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> Arc<T>) -> Arc<T> {
         Arc::clone(self.0.trial.get_or_init(|| new()))
             .downcast()
             .expect("all trials have the same type")
     }
 
-    /// Returns the counter of the history operations and cleanup jobs that are in progress. While one of them runs, a
-    /// peer's error may go to that operation or job and never reach the test.
+    /// Returns the counter of the history operations and cleanup jobs that are in progress. While
+    /// one of them runs, a peer's error may go to that operation or job and never reach the test.
     pub fn consumers(&self) -> &Arc<Consumers> {
         &self.0.consumers
     }

@@ -1,5 +1,5 @@
-//! Records what the test itself did, for the timeline of a failed test: the lines that it printed, and its attempts in
-//! `eventually`.
+//! Records what the test itself did, for the timeline of a failed test: the lines that it printed,
+//! and its attempts in `eventually`.
 
 use std::collections::VecDeque;
 use std::panic::Location;
@@ -15,8 +15,8 @@ use crate::util::bounded_log::BoundedLog;
 const OUTPUT: usize = 1 << 20;
 /// The maximum length of a recorded line, in bytes. Longer lines are truncated.
 const LONGEST_LINE: usize = 16 << 10;
-/// The maximum number of recorded `Attempts` entries. Each entry stands for consecutive attempts with the same result.
-/// The oldest entries are dropped first.
+/// The maximum number of recorded `Attempts` entries. Each entry stands for consecutive attempts
+/// with the same result. The oldest entries are dropped first.
 const SERIES: usize = 500;
 /// The maximum length of an attempt's recorded result. Longer results are truncated.
 const LONGEST_RESULT: usize = 1 << 10;
@@ -79,7 +79,8 @@ impl Lane {
         }
     }
 
-    /// Records an attempt. If the previous attempt of the same call had the same result, extends that series instead.
+    /// Records an attempt. If the previous attempt of the same call had the same result, extends
+    /// that series instead.
     pub(super) fn tried(&self, mut attempt: AttemptSeries) {
         attempt.failure = attempt
             .failure
@@ -96,8 +97,8 @@ impl Lane {
         all.push_back(attempt);
     }
 
-    /// Records that an `eventually` call has timed out although its last attempts finished quickly. This shows that the
-    /// test was polling, and was not blocked by a hanging request.
+    /// Records that an `eventually` call has timed out although its last attempts finished quickly.
+    /// This shows that the test was polling, and was not blocked by a hanging request.
     pub(super) fn stop_polling(&self) {
         *self.polled_until.lock() = Some(Instant::now());
     }

@@ -1,4 +1,5 @@
-//! A short-lived scope inside a test. A test can use thousands of them without keeping their peers, output and files.
+//! A short-lived scope inside a test. A test can use thousands of them without keeping their peers,
+//! output and files.
 
 use std::sync::Arc;
 
@@ -27,7 +28,8 @@ impl Nested {
         parent.check("starting a check")?;
         let directory = parent.make_dir(&random_name("check"))?;
         let outer = parent.outer().iter().chain([parent]).cloned().collect();
-        // The owner reads the crashes from the scope's incidents, so the listener has nothing to do.
+        // The owner reads the crashes from the scope's incidents, so the listener has nothing to
+        // do.
         let scope = Scope::of_test(parent.name().to_owned(), None, Arc::new(drop), outer);
         scope.resources().priv_dir.give(&directory);
         let ((in_use, released), ending, parent_ended) =

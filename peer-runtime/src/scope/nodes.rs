@@ -15,7 +15,8 @@ use crate::control::boot::Start;
 use crate::control::peer::Peer;
 use crate::options::StartOptions;
 
-/// The nodes of a test: booted, linked, and named after the test. Any other peers can be collected into `Nodes`, too.
+/// The nodes of a test: booted, linked, and named after the test. Any other peers can be collected
+/// into `Nodes`, too.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -41,18 +42,22 @@ impl Nodes {
 }
 
 impl Nodes {
-    /// Calls `function` on all nodes concurrently, and returns the results in node order. Corresponds to OTP's
-    /// `erpc:multicall`.
+    /// Calls `function` on all nodes concurrently, and returns the results in node order.
+    /// Corresponds to OTP's `erpc:multicall`.
     ///
-    /// It waits for every node: 5 s, unless [`CallAll::timeout`] sets another limit. [`PeerSlice`] calls only some of the
-    /// nodes, and [`agree`](PeerSlice::agree) waits until they all give the same answer.
+    /// It waits for every node: 5 s, unless [`CallAll::timeout`] sets another limit. [`PeerSlice`]
+    /// calls only some of the nodes, and [`agree`](PeerSlice::agree) waits until they all give the
+    /// same answer.
     ///
     /// # Errors
-    /// If any call fails, returns the [error](Peer::call) that came first. Its text also lists the failures of the other
-    /// nodes. A panic beside another error is a [warning](crate::Warning::Panic), unless it came first and the test asks
-    /// the error [`is_panic`](Error::is_panic). To expect different failures, use [`try_call_all`](Self::try_call_all).
+    /// If any call fails, returns the [error](Peer::call) that came first. Its text also lists the
+    /// failures of the other nodes. A panic beside another error is a
+    /// [warning](crate::Warning::Panic), unless it came first and the test asks the error
+    /// [`is_panic`](Error::is_panic). To expect different failures, use
+    /// [`try_call_all`](Self::try_call_all).
     ///
-    /// An `Err` of a serde type is an answer like any other. It becomes the error only if other nodes then time out.
+    /// An `Err` of a serde type is an answer like any other. It becomes the error only if other
+    /// nodes then time out.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -73,8 +78,8 @@ impl Nodes {
         self.0.call_all(function, args)
     }
 
-    /// Calls `function` on all nodes at once, like [`call_all`](Self::call_all). Returns the result or the error of
-    /// each node.
+    /// Calls `function` on all nodes at once, like [`call_all`](Self::call_all). Returns the result
+    /// or the error of each node.
     pub fn try_call_all<F, A, M>(&self, function: F, args: A) -> TryCallAll<F::Output>
     where
         F: RemoteFn<A, M>,
@@ -82,7 +87,8 @@ impl Nodes {
         self.0.try_call_all(function, args)
     }
 
-    /// The same as [`call_all`](Self::call_all) with [`.timeout(timeout)`](CallAll::timeout), which new code should use.
+    /// The same as [`call_all`](Self::call_all) with [`.timeout(timeout)`](CallAll::timeout), which
+    /// new code should use.
     ///
     /// # Errors
     /// The same as `call_all`.
@@ -99,8 +105,8 @@ impl Nodes {
         self.call_all(function, args).timeout(timeout).await
     }
 
-    /// The same as [`try_call_all`](Self::try_call_all) with [`.timeout(timeout)`](TryCallAll::timeout), which new code
-    /// should use.
+    /// The same as [`try_call_all`](Self::try_call_all) with
+    /// [`.timeout(timeout)`](TryCallAll::timeout), which new code should use.
     pub async fn try_call_all_within<F, A, M>(
         &self,
         timeout: Duration,
@@ -153,7 +159,8 @@ impl IntoIterator for Nodes {
     }
 }
 
-/// Implements `ct_peer!`: starts a linked peer, named after the function at `path` unless `options` set a name.
+/// Implements `ct_peer!`: starts a linked peer, named after the function at `path` unless `options`
+/// set a name.
 pub fn ct_peer(path: &str, options: impl Into<StartOptions>) -> Start {
     ct_peer_labelled(path, options.into(), None)
 }
@@ -166,8 +173,8 @@ pub fn ct_peer_labelled(path: &str, mut options: StartOptions, label: Option<Str
     current::start_labelled(options, label.map(Into::into))
 }
 
-/// Implements `ct_peer_name!()`: returns a peer name derived from the function at `path`. If that function is not part
-/// of the running test, the name is derived from the test instead.
+/// Implements `ct_peer_name!()`: returns a peer name derived from the function at `path`. If that
+/// function is not part of the running test, the name is derived from the test instead.
 pub fn ct_peer_name(path: &str) -> String {
     let is_within = |test: &String| {
         path.strip_prefix(test)
@@ -183,18 +190,20 @@ pub fn ct_peer_name(path: &str) -> String {
     )
 }
 
-/// Implements `ct_peer_name!("case")`: returns a peer name derived from the function `case` in `module`.
+/// Implements `ct_peer_name!("case")`: returns a peer name derived from the function `case` in
+/// `module`.
 pub fn ct_peer_name_of(module: &str, case: impl AsRef<str>) -> String {
     name::from_function(&format!("{module}::{}", case.as_ref()))
 }
 
-/// Returns start options with the `disks`, `fillable`, `incremental_syncs` and `clocks` of the calling `#[peer_test]`.
+/// Returns start options with the `disks`, `fillable`, `incremental_syncs` and `clocks` of the
+/// calling `#[peer_test]`.
 ///
 /// Needs the feature `test`.
 ///
-/// These arguments apply to the test's `nodes`, and not to the peers that its body starts. A helper that begins with these
-/// options follows them, too, as `peer::servers` does. Outside a `#[peer_test]` and its per-test hooks, the result has
-/// the defaults.
+/// These arguments apply to the test's `nodes`, and not to the peers that its body starts. A helper
+/// that begins with these options follows them, too, as `peer::servers` does. Outside a
+/// `#[peer_test]` and its per-test hooks, the result has the defaults.
 ///
 /// ```no_run
 /// async fn start_store() -> peer::Result<peer::Peer> {

@@ -1,5 +1,5 @@
-//! Records the panics on a test's threads, so that they appear in the test's report instead of being printed
-//! immediately.
+//! Records the panics on a test's threads, so that they appear in the test's report instead of
+//! being printed immediately.
 
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
@@ -87,13 +87,14 @@ impl Panics {
         self.state.lock().skip.get_or_insert_with(|| why.to_owned());
     }
 
-    /// Removes and returns the reason from the test's first `skip`. `skip` unwinds with a panic, and another thread may
-    /// catch that panic, so the reason is also stored here.
+    /// Removes and returns the reason from the test's first `skip`. `skip` unwinds with a panic,
+    /// and another thread may catch that panic, so the reason is also stored here.
     pub fn take_skip(&self) -> Option<String> {
         self.state.lock().skip.take()
     }
 
-    /// Returns the number of the newest panic with this message, preferring panics of the calling thread.
+    /// Returns the number of the newest panic with this message, preferring panics of the calling
+    /// thread.
     pub fn find(&self, message: &str) -> Option<usize> {
         let own = std::thread::current().id();
         let state = self.state.lock();
@@ -110,7 +111,8 @@ impl Panics {
             .map(|panic| panic.number)
     }
 
-    /// Removes the panic with this number, because it is reported as the test's failure. Returns its stack.
+    /// Removes the panic with this number, because it is reported as the test's failure. Returns
+    /// its stack.
     pub fn remove(&self, number: usize) -> Option<Frames> {
         let kept = &mut self.state.lock().kept;
         let frames = kept
@@ -130,8 +132,8 @@ impl Panics {
         self.state.lock().remote.take()
     }
 
-    /// Removes the recorded panics, and returns as lines those that were not printed yet. After a call with `last` set,
-    /// no further panics are recorded.
+    /// Removes the recorded panics, and returns as lines those that were not printed yet. After a
+    /// call with `last` set, no further panics are recorded.
     pub fn take(&self, last: bool) -> Vec<Line> {
         let (panics, dropped) = {
             let mut state = self.state.lock();

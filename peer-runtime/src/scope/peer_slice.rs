@@ -16,8 +16,8 @@ use crate::calls::call_all::{CallAll, Calls, TryCallAll};
 use crate::control::peer::Peer;
 use crate::verdicts::lost_error::one_line;
 
-/// Calls several peers together: the [`Nodes`](crate::Nodes) of a test, or any slice, array or `Vec` of peers. The
-/// prelude imports this trait.
+/// Calls several peers together: the [`Nodes`](crate::Nodes) of a test, or any slice, array or
+/// `Vec` of peers. The prelude imports this trait.
 ///
 /// ```test_harness
 /// use peer::prelude::*;
@@ -46,17 +46,18 @@ pub trait PeerSlice: sealed::Peers {
         calls::<F, A, M>(&self.to_peers(), &args).with_each_result()
     }
 
-    /// Calls `function` on all these peers until they give the same answer, and returns that answer. It repeats the
-    /// calls as [`eventually`](crate::eventually) does, also if the function returns an error or a node is down. A call
-    /// may take the whole `limit`.
+    /// Calls `function` on all these peers until they give the same answer, and returns that
+    /// answer. It repeats the calls as [`eventually`](crate::eventually) does, also if the function
+    /// returns an error or a node is down. A call may take the whole `limit`.
     ///
-    /// `false`, `None` and `Err` mean "not yet", also inside `Ok` or `Some`. So with a function that returns `bool`, this
-    /// waits until every node says `true`. Any other answer counts, even if all nodes still have an old one: to wait for
-    /// a certain state, let the function compare it.
+    /// `false`, `None` and `Err` mean "not yet", also inside `Ok` or `Some`. So with a function
+    /// that returns `bool`, this waits until every node says `true`. Any other answer counts, even
+    /// if all nodes still have an old one: to wait for a certain state, let the function compare
+    /// it.
     ///
     /// # Errors
-    /// `is_timeout` after `limit`, with the last answers or errors. `is_badarg` if there are no peers. Any other
-    /// [error of a call](Peer::call), such as a panic, ends the wait.
+    /// `is_timeout` after `limit`, with the last answers or errors. `is_badarg` if there are no
+    /// peers. Any other [error of a call](Peer::call), such as a panic, ends the wait.
     #[track_caller]
     fn agree<F, A, M>(
         &self,

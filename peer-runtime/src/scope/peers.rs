@@ -80,8 +80,8 @@ impl Peers {
         Starting(Arc::clone(self))
     }
 
-    /// Adds a peer, unless `check` reports that the scope has ended. A peer that survives the scope may restart even
-    /// after the scope has ended.
+    /// Adds a peer, unless `check` reports that the scope has ended. A peer that survives the scope
+    /// may restart even after the scope has ended.
     pub(super) fn add(
         &self,
         peer: &Peer,
@@ -92,8 +92,8 @@ impl Peers {
         let known = entries
             .iter()
             .find(|known| known.peer.handle.is(&peer.handle));
-        // Check while holding the lock, to avoid a race with the end of the scope. Either the ending scope finds this
-        // peer, or this check sees that the scope has ended.
+        // Check while holding the lock, to avoid a race with the end of the scope. Either the
+        // ending scope finds this peer, or this check sees that the scope has ended.
         if !known.is_some_and(|known| known.survives) {
             check()?;
         }
@@ -129,8 +129,9 @@ impl Peers {
         }
     }
 
-    /// Returns a future that completes when the scope ends. If the scope has already ended and some peers have outlived
-    /// it, the future never completes, so that the end of the scope does not prevent those peers from restarting.
+    /// Returns a future that completes when the scope ends. If the scope has already ended and some
+    /// peers have outlived it, the future never completes, so that the end of the scope does not
+    /// prevent those peers from restarting.
     pub(super) fn until_ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut has_ended = self.has_ended.subscribe();
         let is_survivor = *has_ended.borrow() && !self.survivors().is_empty();
@@ -178,7 +179,8 @@ impl Peers {
             .await;
     }
 
-    /// Lets each linked peer outlive the scope if code outside the scope still has a handle to it. Returns those peers.
+    /// Lets each linked peer outlive the scope if code outside the scope still has a handle to it.
+    /// Returns those peers.
     pub(super) fn spare_held(&self) -> Vec<Arc<Incarnation>> {
         let mut entries = self.entries.lock();
         let held = entries
@@ -191,8 +193,8 @@ impl Peers {
         .collect()
     }
 
-    /// Lets each peer outlive the scope that a thread has started on loan, if that thread or a handle to the peer still
-    /// exists. Returns the names of those peers.
+    /// Lets each peer outlive the scope that a thread has started on loan, if that thread or a
+    /// handle to the peer still exists. Returns the names of those peers.
     pub(super) fn spare_loans(&self) -> Vec<(Arc<str>, Loan)> {
         let spare = |entry: &mut PeerEntry| {
             let identity = &entry.peer.current().identity;
@@ -255,7 +257,8 @@ impl Peers {
             .retain(|entry| entry.survives && keeps(&entry.process()));
     }
 
-    /// Returns a snapshot of each peer: first the test's nodes by rank, then the other peers in start order.
+    /// Returns a snapshot of each peer: first the test's nodes by rank, then the other peers in
+    /// start order.
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
         let mut all: Vec<_> = self
             .entries
@@ -263,7 +266,8 @@ impl Peers {
             .iter()
             .map(|entry| Snapshot::of(&entry.peer.current()))
             .collect();
-        // Labels differ only in their numbers, so sorting by length and then by text gives numeric order.
+        // Labels differ only in their numbers, so sorting by length and then by text gives numeric
+        // order.
         sort::by_key(&mut all, |peer| {
             peer.id()
                 .label
@@ -304,8 +308,9 @@ impl Peers {
             .collect()
     }
 
-    /// Finds the linked peers, or all peers, that have already begun to exit by themselves. The peers are queried immediately; the future
-    /// completes once the processes of the exiting peers are gone.
+    /// Finds the linked peers, or all peers, that have already begun to exit by themselves. The
+    /// peers are queried immediately; the future completes once the processes of the exiting peers
+    /// are gone.
     pub(super) fn ending(
         &self,
         with_survivors: bool,

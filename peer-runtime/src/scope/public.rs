@@ -7,15 +7,17 @@ use std::fmt;
 use super::current::{self, Entered};
 use super::handle;
 
-/// Owns the resources of a test or of the whole process: linked peers, mailboxes, a console, a directory and ports.
+/// Owns the resources of a test or of the whole process: linked peers, mailboxes, a console, a
+/// directory and ports.
 ///
-/// Each test has a scope, which is current on the test's thread and on the threads that the test starts. That includes
-/// scoped threads, `spawn_blocking`, and the threads that those start. A thread of a shared pool can work for a test by
-/// calling [`enter`](Self::enter). A program that is not a test has one scope, which ends with the program.
+/// Each test has a scope, which is current on the test's thread and on the threads that the test
+/// starts. That includes scoped threads, `spawn_blocking`, and the threads that those start. A
+/// thread of a shared pool can work for a test by calling [`enter`](Self::enter). A program that is
+/// not a test has one scope, which ends with the program.
 ///
-/// In a process with several tests, the jobs of a shared pool that do not call `enter` belong to no test. They share
-/// one scope and one `priv_dir()`, and a retry does not undo the crashes of their peers. If one test has started a
-/// thread of a pool, `allow` on that thread applies to that test.
+/// In a process with several tests, the jobs of a shared pool that do not call `enter` belong to no
+/// test. They share one scope and one `priv_dir()`, and a retry does not undo the crashes of their
+/// peers. If one test has started a thread of a pool, `allow` on that thread applies to that test.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -30,28 +32,31 @@ use super::handle;
 /// ```
 ///
 /// # Threads that tests share
-/// If a process runs only one test, as under nextest or with `--exact`, every thread works for that test. Otherwise this
-/// library cannot see which test a shared pool is working for. Unless the job calls `enter`, these rules then keep one
-/// test from ending the peer of another:
+/// If a process runs only one test, as under nextest or with `--exact`, every thread works for that
+/// test. Otherwise this library cannot see which test a shared pool is working for. Unless the job
+/// calls `enter`, these rules then keep one test from ending the peer of another:
 ///
-/// - A thread that the initializer of a static has started, or that has outlived its test, belongs to the whole
-///   executable. Its peers end at the exit, and their crash fails the run. Their output is not captured, and their
-///   hangs are not diagnosed. A strict test is also strict about the peers that such a thread links while it runs.
-/// - If a thread starts a peer while other tests run, and then outlives its own test, the peer stays until those tests
-///   have ended. Its crash fails the run, too, whatever the option `crashes` of the thread's test says.
+/// - A thread that the initializer of a static has started, or that has outlived its test, belongs
+///   to the whole executable. Its peers end at the exit, and their crash fails the run. Their
+///   output is not captured, and their hangs are not diagnosed. A strict test is also strict about
+///   the peers that such a thread links while it runs.
+/// - If a thread starts a peer while other tests run, and then outlives its own test, the peer
+///   stays until those tests have ended. Its crash fails the run, too, whatever the option
+///   `crashes` of the thread's test says.
 ///
-/// On macOS, with musl and under a sanitizer, the first rule applies to every thread that a test starts. It also
-/// applies to the tests of a runner with its own `main`, unless they use `peer::scenario`.
+/// On macOS, with musl and under a sanitizer, the first rule applies to every thread that a test
+/// starts. It also applies to the tests of a runner with its own `main`, unless they use
+/// `peer::scenario`.
 ///
-/// All threads without a test share one scope. So `finally` of a history heals the peers of all these threads, and a
-/// nemesis watches all their histories. Run such tests one at a time.
+/// All threads without a test share one scope. So `finally` of a history heals the peers of all
+/// these threads, and a nemesis watches all their histories. Run such tests one at a time.
 #[derive(Clone)]
 pub struct Scope(handle::Scope);
 
 /// Returns the scope of the calling thread.
 ///
-/// This is the scope of the test that runs on the thread, or that has started the thread. On any other thread, it is the
-/// scope of the whole executable. The result is never `None`.
+/// This is the scope of the test that runs on the thread, or that has started the thread. On any
+/// other thread, it is the scope of the whole executable. The result is never `None`.
 ///
 /// ```
 /// let scope = peer::scope().expect("a program has a scope");

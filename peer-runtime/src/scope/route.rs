@@ -22,8 +22,8 @@ pub(super) fn add_peer(peer: &Peer) {
     }
 }
 
-/// Sends `message` to the peer that `home` identifies. `home` is the part of a mailbox address that names the owning
-/// process. Returns `None` if there never was such a peer.
+/// Sends `message` to the peer that `home` identifies. `home` is the part of a mailbox address that
+/// names the owning process. Returns `None` if there never was such a peer.
 pub(crate) fn send_to_peer(home: u128, message: &Message) -> Option<Result<(), DeliveryProblem>> {
     let peers: Vec<_> = PEERS
         .lock()

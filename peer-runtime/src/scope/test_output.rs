@@ -1,22 +1,22 @@
-//! Copies a test's output to the test's timeline. Stable Rust cannot read the output that libtest captures, so the copy
-//! is made before libtest receives it.
+//! Copies a test's output to the test's timeline. Stable Rust cannot read the output that libtest
+//! captures, so the copy is made before libtest receives it.
 
 use std::fmt;
 use std::io;
 
 use super::current;
 
-/// Returns a writer that prints as `print!` does, and adds the text to the timeline of the current test.
+/// Returns a writer that prints as `print!` does, and adds the text to the timeline of the current
+/// test.
 ///
 /// Needs the feature `test`.
 ///
-/// Give the writer to a logger, or use it with `writeln!`; the text of `println!` does not reach the timeline.
-/// With `tracing`, write
-/// `tracing_subscriber::fmt().with_writer(peer::test_writer)`. With `env_logger`, write
-/// `.target(Target::Pipe(Box::new(peer::test_writer())))`.
+/// Give the writer to a logger, or use it with `writeln!`; the text of `println!` does not reach
+/// the timeline. With `tracing`, write `tracing_subscriber::fmt().with_writer(peer::test_writer)`.
+/// With `env_logger`, write `.target(Target::Pipe(Box::new(peer::test_writer())))`.
 ///
-/// The text is attributed to the test that the writing thread belongs to, so one global logger serves all tests. On a
-/// thread without a [scope](crate::Scope), the writer only prints.
+/// The text is attributed to the test that the writing thread belongs to, so one global logger
+/// serves all tests. On a thread without a [scope](crate::Scope), the writer only prints.
 ///
 /// ```
 /// use std::io::Write;
@@ -50,7 +50,8 @@ impl io::Write for TestWriter {
         Ok(bytes.len())
     }
 
-    /// Writes the formatted text in a single call, so that it cannot interleave with output from other threads.
+    /// Writes the formatted text in a single call, so that it cannot interleave with output from
+    /// other threads.
     fn write_fmt(&mut self, arguments: fmt::Arguments<'_>) -> io::Result<()> {
         self.write_all(arguments.to_string().as_bytes())
     }

@@ -1,11 +1,12 @@
-//! The time that this library spends on a test's thread, and that does not count against the test's time limit.
+//! The time that this library spends on a test's thread, and that does not count against the test's
+//! time limit.
 
 use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 
-/// The time of builds. Every test of the process gets it, because any of them may be waiting for the result, as in a
-/// `LazyLock`.
+/// The time of builds. Every test of the process gets it, because any of them may be waiting for
+/// the result, as in a `LazyLock`.
 pub(super) static BUILDS: TimeOff = TimeOff(Mutex::new(TimeTaken {
     total: Duration::ZERO,
     current: Vec::new(),

@@ -15,7 +15,8 @@ impl Snapshot {
     /// Returns the peer's activities between `since` and the time of the snapshot, oldest first.
     pub fn activities(&self, since: Instant) -> Vec<Activity> {
         let mut all = self.peer.history.all();
-        // Drop the activities that finished after the snapshot. Those that were in flight are added from `self.calls`.
+        // Drop the activities that finished after the snapshot. Those that were in flight are added
+        // from `self.calls`.
         all.retain(|activity| activity.since + activity.took <= self.at);
         all.extend(
             self.calls

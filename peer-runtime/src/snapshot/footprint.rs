@@ -23,8 +23,8 @@ pub struct Footprint {
     /// A lower bound for the modification time of any file that the peer wrote.
     pub since: SystemTime,
     pub program: PathBuf,
-    /// Whether the peer's executable comes from this workspace. That is assumed if it was built together with the
-    /// origin's executable.
+    /// Whether the peer's executable comes from this workspace. That is assumed if it was built
+    /// together with the origin's executable.
     pub is_of_workspace: bool,
     /// Whether the peer may share its standard descriptors with the origin.
     pub shares_output: bool,
@@ -90,7 +90,8 @@ impl Footprint {
         }
     }
 
-    /// The files that the option `files` has copied into the peer's directory, each with its original.
+    /// The files that the option `files` has copied into the peer's directory, each with its
+    /// original.
     pub fn copies(&self) -> impl Iterator<Item = (PathBuf, PathBuf)> {
         let all = files::list(&self.files)
             .into_iter()

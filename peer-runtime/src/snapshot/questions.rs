@@ -15,8 +15,8 @@ use crate::state::address;
 use crate::state::peer_state::PeerState;
 
 impl Snapshot {
-    /// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
-    /// function.
+    /// Asks the peer where its running async functions are waiting. Returns the name and the source
+    /// location of each function.
     pub fn places(&self, deadline: Deadline) -> Vec<(String, String)> {
         let may_run = !self.calls.is_empty() || self.peer.history.has_cast.load(Ordering::Relaxed);
         if !may_run || self.state() != PeerState::Running {
@@ -30,14 +30,14 @@ impl Snapshot {
         places(&self.peer, deadline)
     }
 
-    /// Asks the peer whether its own code has caught the most recent panic at this source location. Returns `false` if
-    /// the peer is down.
+    /// Asks the peer whether its own code has caught the most recent panic at this source location.
+    /// Returns `false` if the peer is down.
     pub fn has_caught(&self, location: &str, deadline: Deadline) -> bool {
         self.state() == PeerState::Running && backtraces::is_caught(&self.peer, location, deadline)
     }
 
-    /// Asks the peer for the backtrace of the panic with this number. Returns an empty string if the peer does not
-    /// answer.
+    /// Asks the peer for the backtrace of the panic with this number. Returns an empty string if
+    /// the peer does not answer.
     pub fn backtrace(&self, panic: u64, deadline: Deadline) -> String {
         if self.state() == PeerState::Running {
             backtraces::of_panic(&self.peer, panic, deadline)
@@ -51,8 +51,9 @@ impl Snapshot {
         backtraces::stacks(&self.peer, deadline)
     }
 
-    /// Returns the peer's name and, if the peer runs on this machine, its process id. Returns `None` if the origin
-    /// cannot interpret the peer's stacks, or if the peer is paused or not running.
+    /// Returns the peer's name and, if the peer runs on this machine, its process id. Returns
+    /// `None` if the origin cannot interpret the peer's stacks, or if the peer is paused or not
+    /// running.
     pub fn process(&self) -> Option<(String, Option<u32>)> {
         let is_here = self.peer.process.is_here();
         let is_known = if is_here {
@@ -74,8 +75,8 @@ impl Snapshot {
         address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
     }
 
-    /// Whether this peer is named `name`, and the process that it was running at time `at` has crashed. If that process
-    /// is the peer's current one, it must have crashed by time `until`.
+    /// Whether this peer is named `name`, and the process that it was running at time `at` has
+    /// crashed. If that process is the peer's current one, it must have crashed by time `until`.
     pub fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
         let has_crashed = || match at < self.peer.identity.since {
             true => self.peer.history.crashed_after(at),
@@ -97,7 +98,8 @@ impl Snapshot {
         self.calls.iter().map(|call| &*call.name.function)
     }
 
-    /// Returns a note for the report on how tracing the process may have changed the peer's behaviour.
+    /// Returns a note for the report on how tracing the process may have changed the peer's
+    /// behaviour.
     pub fn tracing_remark(&self) -> Option<String> {
         Some(format!(
             "{}: {}",
@@ -106,7 +108,8 @@ impl Snapshot {
         ))
     }
 
-    /// Whether a function of the peer has returned an error between `since` and the time of the snapshot.
+    /// Whether a function of the peer has returned an error between `since` and the time of the
+    /// snapshot.
     pub fn has_returned_error(&self, since: Instant) -> bool {
         self.last_err.as_ref().is_some_and(|(_, at)| *at >= since)
     }

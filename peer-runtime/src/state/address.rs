@@ -12,7 +12,8 @@ use crate::options::resolved::Resolved;
 use crate::options::{Exec, ReadyCondition, Server, abstract_name, peer_ip};
 
 pub(crate) fn ip(peer: &Incarnation) -> IpAddr {
-    // The error can be ignored here, because an invalid address has already made the start of the peer fail.
+    // The error can be ignored here, because an invalid address has already made the start of the
+    // peer fail.
     let chosen = peer_ip::of_peer(&peer.identity.options.given)
         .ok()
         .flatten();
@@ -23,7 +24,8 @@ pub(crate) fn ip(peer: &Incarnation) -> IpAddr {
 
 /// Returns the host name of the peer, or `None` if the peer runs on this machine.
 pub(crate) fn other_host(peer: &Incarnation) -> Option<&str> {
-    // A peer in a `network` has its own host name, so a different name does not mean a different machine.
+    // A peer in a `network` has its own host name, so a different name does not mean a different
+    // machine.
     let host = &peer
         .link
         .hello
@@ -33,8 +35,8 @@ pub(crate) fn other_host(peer: &Incarnation) -> Option<&str> {
     (*host != name::short_host() && *host != name::full_host()).then_some(host)
 }
 
-/// Fails with an error for `operation` if the origin cannot access the peer's process, for example because it runs
-/// behind `ssh`.
+/// Fails with an error for `operation` if the origin cannot access the peer's process, for example
+/// because it runs behind `ssh`.
 pub(crate) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Error> {
     if peer.identity.options.on.is_some() {
         return Ok(()); // The relay on that host can reach the process.
@@ -57,8 +59,8 @@ pub(crate) fn local_pid(peer: &Incarnation) -> Option<u32> {
     (peer.process.is_here() && check_here(peer, "").is_ok()).then(|| peer.identity.os_pid())
 }
 
-/// Returns a hint for the user if the peer's host has its own loopback interface, so that 127.0.0.1 does not reach the
-/// peer.
+/// Returns a hint for the user if the peer's host has its own loopback interface, so that 127.0.0.1
+/// does not reach the peer.
 pub(crate) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     peer.process
         .host_address()
@@ -79,8 +81,8 @@ pub(crate) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     })
 }
 
-/// Returns the condition of the option `ready`. For a peer on another host or in a network, 127.0.0.1 in the condition
-/// is replaced with the peer's address.
+/// Returns the condition of the option `ready`. For a peer on another host or in a network,
+/// 127.0.0.1 in the condition is replaced with the peer's address.
 pub(crate) fn for_readiness(
     options: &Resolved,
     host: Option<&HostConnection>,

@@ -1,4 +1,5 @@
-//! The reasons why a peer did not start. They are stored as data, and formatted only when the error is displayed.
+//! The reasons why a peer did not start. They are stored as data, and formatted only when the error
+//! is displayed.
 
 use std::fmt;
 use std::time::Duration;
@@ -33,11 +34,11 @@ pub(crate) enum BootFailure {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootPhase {
-    /// The node had not sent its `Hello` message. `has_exec` is true if the option `exec` chose the node's executable,
-    /// and false if the node runs the origin's executable.
+    /// The node had not sent its `Hello` message. `has_exec` is true if the option `exec` chose the
+    /// node's executable, and false if the node runs the origin's executable.
     Hello { has_exec: bool },
-    /// The executable from the option `exec` printed an error about the argument `--peer-node`. An executable that
-    /// can run as a node accepts that argument.
+    /// The executable from the option `exec` printed an error about the argument `--peer-node`. An
+    /// executable that can run as a node accepts that argument.
     Refused,
     /// The node had sent its `Hello` message, but not its `Started` message.
     Entered { has_exec: bool },
@@ -52,7 +53,8 @@ pub(crate) enum BootPhase {
     },
     /// The Erlang VM had booted, but the node then failed to start. The string gives the reason.
     Erlang(String),
-    /// An Erlang node had printed nothing, and had not yet connected to the origin through Erlang distribution.
+    /// An Erlang node had printed nothing, and had not yet connected to the origin through Erlang
+    /// distribution.
     Joining,
 }
 
@@ -87,8 +89,8 @@ impl BootFailure {
         match self {
             Self::Spawn(problem) => problem.is_infrastructure(),
             Self::Host(failure) => failure.is_infrastructure(),
-            // This time-out is not transient: the executable did not call `enter`, and will not call it on a retry
-            // either.
+            // This time-out is not transient: the executable did not call `enter`, and will not
+            // call it on a retry either.
             Self::Down {
                 phase: BootPhase::Hello { has_exec: true },
                 reason: Reason::BootTimeout,
@@ -150,8 +152,8 @@ impl BootFailure {
                  if the machine is busy, set `weight` on tests that start several nodes, so that fewer \
                  tests run at once"
             }
-            // Give this hint only after exit status 0 or a timeout. Any other exit status or a signal means that the
-            // executable itself has failed.
+            // Give this hint only after exit status 0 or a timeout. Any other exit status or a
+            // signal means that the executable itself has failed.
             (BootPhase::Hello { has_exec: true }, Reason::Exited(0) | Reason::BootTimeout) => {
                 "the executable did not call `peer_node::enter()`: make `let _node = peer_node::enter();` the first \
                  line of its main. If you cannot change the executable, start it with `program`, not `exec`"

@@ -15,15 +15,15 @@ use crate::os;
 use crate::verdicts::announcements::RESET;
 use crate::verdicts::caveat::Doubt;
 
-/// Interval between two checks of a process that seems to be exiting. Polling is needed because no event reports that a
-/// signal handler has returned.
+/// Interval between two checks of a process that seems to be exiting. Polling is needed because no
+/// event reports that a signal handler has returned.
 const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 
 /// Maximum number of additional checks after the deadline has passed.
 const SPARE_LOOKS: u32 = 10;
 
-/// How long a stop waits for a process that is never idle: in the CPU time of that process, which does not depend on the
-/// load of the machine, and in all.
+/// How long a stop waits for a process that is never idle: in the CPU time of that process, which
+/// does not depend on the load of the machine, and in all.
 const BUSY_CPU: Duration = Duration::from_millis(500);
 const BUSY: Duration = Duration::from_secs(2);
 const BETWEEN_LOOKS_AT_BUSY: Duration = Duration::from_millis(1);
@@ -31,10 +31,12 @@ const BETWEEN_LOOKS_AT_BUSY: Duration = Duration::from_millis(1);
 /// How much CPU time a cast may still use before its node is stopped.
 const UNHEARD_WORK_CPU: Duration = Duration::from_millis(30);
 
-/// Waits until these processes are idle, and until those that then have announced their end are gone.
+/// Waits until these processes are idle, and until those that then have announced their end are
+/// gone.
 ///
-/// A server that dies of an exception or an error closes its connections first, and reports the error afterwards. If the
-/// test stopped it in between, the stop would hide the error. A kill does not wait, because it is meant to interrupt work.
+/// A server that dies of an exception or an error closes its connections first, and reports the
+/// error afterwards. If the test stopped it in between, the stop would hide the error. A kill does
+/// not wait, because it is meant to interrupt work.
 pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
     let (busy, ending) = (Deadline::after(BUSY), Deadline::after(BUSY + LOOK_AT_CRASH));
     let reset = Deadline::after(BUSY + RESET);
@@ -64,8 +66,8 @@ pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
     }
 }
 
-/// Gives the casts and the abandoned calls of these nodes a moment to fail. Otherwise, the error of a cast in the last
-/// line of a test would race with the stop of its node.
+/// Gives the casts and the abandoned calls of these nodes a moment to fail. Otherwise, the error of
+/// a cast in the last line of a test would race with the stop of its node.
 pub(crate) async fn await_unheard_work(peers: &[&Incarnation]) {
     let deadline = Deadline::after(BUSY);
     let has_work = |peer: &&&Incarnation| {
@@ -94,24 +96,28 @@ pub(crate) async fn await_unheard_work(peers: &[&Incarnation]) {
     }
 }
 
-/// Checks the process repeatedly. Returns as soon as the process is healthy, or once it has shown signs of exiting for
-/// [`LOOK_AT_CRASH`]. A process that really is exiting is usually gone before then.
+/// Checks the process repeatedly. Returns as soon as the process is healthy, or once it has shown
+/// signs of exiting for [`LOOK_AT_CRASH`]. A process that really is exiting is usually gone before
+/// then.
 ///
 /// For a process on another host, the relay performs each check.
 pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition {
-    // First handle pending I/O, because the console or the connection may have reported a crash a moment ago.
+    // First handle pending I/O, because the console or the connection may have reported a crash a
+    // moment ago.
     io_thread::arrived().await;
     probe_link(peer);
     let (mut deadline, mut has_seen_handler, mut spare_looks) =
         (Deadline::after(LOOK_AT_CRASH), false, SPARE_LOOKS);
     loop {
         let of_process = peer.process.ask_condition(depth).await;
-        // Handle what has arrived during the check. A relay may send output with its answer. And a thread that is
-        // inside a system call keeps a closed pipe open, possibly until the check makes that thread stop.
+        // Handle what has arrived during the check. A relay may send output with its answer. And a
+        // thread that is inside a system call keeps a closed pipe open, possibly until the check
+        // makes that thread stop.
         io_thread::arrived().await;
         let condition = record(peer, of_process);
-        // Restart the deadline when the process is first seen in a crash handler. An earlier sign of a crash may have
-        // used up part of `LOOK_AT_CRASH`, and the handler should get the full time to finish.
+        // Restart the deadline when the process is first seen in a crash handler. An earlier sign
+        // of a crash may have used up part of `LOOK_AT_CRASH`, and the handler should get the full
+        // time to finish.
         if matches!(condition, Condition::InCrashHandler(_))
             && !std::mem::replace(&mut has_seen_handler, true)
         {
@@ -121,8 +127,9 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
             return doubt_failed_look(peer, of_process, condition);
         }
         if deadline.left().is_zero() {
-            // The deadline has passed, but retry in one case: an earlier check found a thread in a crash handler, and
-            // this check is inconclusive (`Suspect`) only because it could not stop that thread to inspect it.
+            // The deadline has passed, but retry in one case: an earlier check found a thread in a
+            // crash handler, and this check is inconclusive (`Suspect`) only because it could not
+            // stop that thread to inspect it.
             if !has_seen_handler || of_process != Condition::Suspect || spare_looks == 0 {
                 return doubt_failed_look(peer, of_process, condition);
             }
@@ -132,8 +139,8 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
     }
 }
 
-/// Raises a caveat if the last check of the process, which gave `of_process`, has not settled the question. Returns
-/// `condition`.
+/// Raises a caveat if the last check of the process, which gave `of_process`, has not settled the
+/// question. Returns `condition`.
 fn doubt_failed_look(peer: &Incarnation, of_process: Condition, condition: Condition) -> Condition {
     let why = match (of_process, condition) {
         (Condition::Unknown, _) if peer.process.is_here() => {
@@ -171,8 +178,8 @@ pub(crate) fn probe_link(peer: &Incarnation) {
     }
 }
 
-/// Checks once whether the process seems to be exiting. If so, records the current time as the start of the exit,
-/// unless an earlier time is already recorded. Can be called from any thread.
+/// Checks once whether the process seems to be exiting. If so, records the current time as the
+/// start of the exit, unless an earlier time is already recorded. Can be called from any thread.
 pub fn look_for_end(peer: &Incarnation) -> bool {
     !matches!(
         record(peer, peer.process.condition(CheckDepth::Gentle)),
@@ -185,14 +192,14 @@ pub fn is_dying(peer: &Incarnation) -> bool {
     record(peer, peer.process.condition(CheckDepth::Gentle)) == Condition::Ending
 }
 
-/// Combines `of_process` with what the origin itself knows, such as whether the peer is paused. Also records when the
-/// process stopped being healthy.
+/// Combines `of_process` with what the origin itself knows, such as whether the peer is paused.
+/// Also records when the process stopped being healthy.
 fn record(peer: &Incarnation, of_process: Condition) -> Condition {
     let condition = match of_process {
         Condition::Ending => Condition::Ending,
         _ if is_writing_dump(peer) => Condition::Ending,
-        // A paused process counts as healthy: it was healthy when the pause began, and it cannot return from a signal
-        // handler while paused.
+        // A paused process counts as healthy: it was healthy when the pause began, and it cannot
+        // return from a signal handler while paused.
         _ if peer.pause.is_paused() => Condition::Healthy,
         Condition::Healthy | Condition::Unknown if is_suspect(peer) => Condition::Suspect,
         other => other,
@@ -219,8 +226,8 @@ fn is_ending(pid: u32) -> bool {
         || os::processes::is_exiting(pid)
 }
 
-/// Whether there is any sign of a crash. None of these signs is proof: a server may survive a fault, and a child
-/// process may have printed the panic or written the dump.
+/// Whether there is any sign of a crash. None of these signs is proof: a server may survive a
+/// fault, and a child process may have printed the panic or written the dump.
 fn is_suspect(peer: &Incarnation) -> bool {
     peer.crash_site.announced_within(LOOK_AT_CRASH).is_some()
         || peer.erlang.dump().is_some()
@@ -229,8 +236,8 @@ fn is_suspect(peer: &Incarnation) -> bool {
         || has_announced_end(peer)
 }
 
-/// Whether the process has printed a report that may end it. A panic hook may also abort the process after any panic,
-/// once it has printed the backtrace, and the process is busy until then.
+/// Whether the process has printed a report that may end it. A panic hook may also abort the
+/// process after any panic, once it has printed the backtrace, and the process is busy until then.
 fn has_announced_end(peer: &Incarnation) -> bool {
     let (may_end, may_be_panicking) = {
         let announcements = peer.console.announcements.lock();

@@ -1,5 +1,5 @@
-//! The console of one process. It writes the process's output to the peer's journal, wakes waiting readers, and forwards
-//! the text to the peer's owner.
+//! The console of one process. It writes the process's output to the peer's journal, wakes waiting
+//! readers, and forwards the text to the peer's owner.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,19 +39,21 @@ pub(crate) struct Console {
     has_printed_crash: AtomicBool,
     /// Notified when more output arrives, and when the peer is down.
     pub(crate) printed: Notify,
-    /// The reader for [`Peer::next_line`](crate::Peer::next_line). It remembers which lines have already been consumed.
+    /// The reader for [`Peer::next_line`](crate::Peer::next_line). It remembers which lines have
+    /// already been consumed.
     pub(crate) taken: Arc<Mutex<LineReader>>,
 }
 
 /// The current end of a process's output.
 struct OutputEnd {
     position: u64,
-    /// Where the output begins that the owner has yet to receive. Readers stop there, so that the test's report and its
-    /// incidents cover every line that the test has read.
+    /// Where the output begins that the owner has yet to receive. Readers stop there, so that the
+    /// test's report and its incidents cover every line that the test has read.
     withheld: Option<u64>,
     /// Holds the lines that are still incomplete at `position`.
     splitter: Splitter,
-    /// Two recent positions of entries. The older one is at least a tail's length before the end, or at the start.
+    /// Two recent positions of entries. The older one is at least a tail's length before the end,
+    /// or at the start.
     marks: [u64; 2],
     /// The number of bytes behind the newer mark.
     behind_mark: usize,
@@ -116,7 +118,8 @@ impl Console {
         let Some(begun) = self.announcements.lock().read(source, bytes) else {
             return;
         };
-        // The report counts the replies after a panic. A reading at each of many panics would slow the I/O thread.
+        // The report counts the replies after a panic. A reading at each of many panics would slow
+        // the I/O thread.
         if !begun.is_empty() && !self.has_printed_crash.swap(true, Ordering::Relaxed) {
             peer_inspect::count_replies();
         }
@@ -129,7 +132,8 @@ impl Console {
     fn write(&self, source: Source, bytes: &[u8]) -> (Excerpt, Option<Loss>) {
         let (time, mut end, mut journal) =
             (self.since.elapsed(), self.end.lock(), self.journal.lock());
-        // The entries of a process must be consecutive. The scope's transcript still gets what comes later.
+        // The entries of a process must be consecutive. The scope's transcript still gets what
+        // comes later.
         if journal.processes() != self.number {
             return (Excerpt::apart(source, bytes), None);
         }

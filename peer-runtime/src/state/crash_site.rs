@@ -46,8 +46,8 @@ impl CrashSite {
         if matches!(*site, Site::Unknown)
             && let Some(crash) = stacks::of_crash(pid, notice)
         {
-            // Resolving symbols is slow, and must not block the I/O thread. If no thread can be spawned, the crash
-            // location stays unknown.
+            // Resolving symbols is slow, and must not block the I/O thread. If no thread can be
+            // spawned, the crash location stays unknown.
             let (found, place) = oneshot::channel();
             let find = move || drop(found.send(stacks::describe(&crash))); // The peer may be gone.
             *site =
@@ -98,10 +98,12 @@ impl CrashSite {
         *self.site.lock() = Site::Explained(why.to_owned());
     }
 
-    /// Combines the crash location with `said`, the part of the node's last output that explains its exit.
+    /// Combines the crash location with `said`, the part of the node's last output that explains
+    /// its exit.
     pub(crate) fn explain(&self, said: Option<LastWords>) -> Option<Explanation> {
         let said = match &said {
-            // The location of a panic or an error is more informative than the location of the exit that follows it.
+            // The location of a panic or an error is more informative than the location of the exit
+            // that follows it.
             Some(
                 words @ (LastWords::Panic { location, .. } | LastWords::Error { location, .. }),
             ) => {
@@ -163,7 +165,8 @@ impl CrashSite {
         })
     }
 
-    /// Returns the details that a crash dump shows in addition to the crash location, and the source locations in them.
+    /// Returns the details that a crash dump shows in addition to the crash location, and the
+    /// source locations in them.
     pub(crate) fn details(&self) -> (String, Vec<Location>) {
         match &*self.site.lock() {
             Site::Known(report) => (report.details.clone(), report.frames.clone()),

@@ -1,7 +1,8 @@
-//! The origin's state for an Erlang node, or for a Rust node whose control connection is Erlang distribution.
+//! The origin's state for an Erlang node, or for a Rust node whose control connection is Erlang
+//! distribution.
 //!
-//! The shared structs store this state, and the logic in `erlang` uses those structs. One module for both would
-//! form an import cycle.
+//! The shared structs store this state, and the logic in `erlang` uses those structs. One module
+//! for both would form an import cycle.
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,7 +23,8 @@ use tokio::sync::Notify;
 #[derive(Debug, Default)]
 pub(crate) struct ErlangPeer {
     pub(crate) io: IoServer,
-    /// The name that the node reports for itself. It is `nonode@nohost` if the node is not distributed.
+    /// The name that the node reports for itself. It is `nonode@nohost` if the node is not
+    /// distributed.
     pub(crate) node: OnceLock<String>,
     /// The applications that the node's release starts during boot.
     pub(crate) booted: Vec<Atom>,
@@ -30,8 +32,8 @@ pub(crate) struct ErlangPeer {
     pub(crate) is_none_nil: bool,
     /// Why the node could not start.
     pub(crate) problem: OnceLock<String>,
-    /// The Erlang process in the origin that controls the node through Erlang distribution. It is stored here until the
-    /// connection is attached.
+    /// The Erlang process in the origin that controls the node through Erlang distribution. It is
+    /// stored here until the connection is attached.
     pub(crate) control: Mutex<Option<(Member, Process)>>,
     /// The path to which the node writes its crash dump.
     pub(crate) dump: Option<PathBuf>,
@@ -42,8 +44,8 @@ impl ErlangPeer {
         self.control.lock().take()
     }
 
-    /// If a Rust node's control connection is Erlang distribution, adds the connection details to its boot
-    /// specification.
+    /// If a Rust node's control connection is Erlang distribution, adds the connection details to
+    /// its boot specification.
     pub(crate) fn complete(&self, spec: BootSpec) -> BootSpec {
         let Some((member, process)) = &*self.control.lock() else {
             return spec;
@@ -66,7 +68,8 @@ impl ErlangPeer {
         self.problem.get().cloned()
     }
 
-    /// Returns why Erlang would reject `name` as a module or function name, or `None` if the name is valid.
+    /// Returns why Erlang would reject `name` as a module or function name, or `None` if the name
+    /// is valid.
     pub(crate) fn name_problem(name: &str) -> Option<String> {
         term::too_long(name)
     }
@@ -101,8 +104,9 @@ impl ErlangPeer {
         }
     }
 
-    /// Returns the target `{Name, Node}` for a registered process in the node. Erlang raises an error when sending to a
-    /// bare name that is not registered, but never when sending to this tuple.
+    /// Returns the target `{Name, Node}` for a registered process in the node. Erlang raises an
+    /// error when sending to a bare name that is not registered, but never when sending to this
+    /// tuple.
     fn process(&self, name: &str) -> Target {
         let node = self.node.get().map_or("nonode@nohost", String::as_str);
         Target::Term(Term::Tuple(
@@ -125,8 +129,8 @@ impl ErlangPeer {
         self.dump.as_deref().filter(|dump| dump.exists())
     }
 
-    /// Returns the `Slogan` line of the node's crash dump, which says why the node crashed, together with the path of
-    /// the dump.
+    /// Returns the `Slogan` line of the node's crash dump, which says why the node crashed,
+    /// together with the path of the dump.
     pub(super) fn slogan(&self) -> Option<String> {
         let path = self.dump.as_ref()?;
         let dump = std::fs::File::open(path).ok()?;
@@ -182,7 +186,8 @@ impl IoServer {
         self.fed.notify_waiters();
     }
 
-    /// Waits until `take` extracts some text from the input. Returns `None` at the end of the input.
+    /// Waits until `take` extracts some text from the input. Returns `None` at the end of the
+    /// input.
     pub(crate) async fn read(
         &self,
         mut take: impl FnMut(&mut VecDeque<char>) -> Option<String>,

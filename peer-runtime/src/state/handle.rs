@@ -1,4 +1,5 @@
-//! The state of a peer that persists across restarts: its launch specification and its current process.
+//! The state of a peer that persists across restarts: its launch specification and its current
+//! process.
 
 use std::any::Any;
 use std::ffi::OsString;
@@ -37,7 +38,8 @@ pub trait Adopter: Owner {
     /// Completes when the scope ends.
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
-    /// Assigns an endpoint to the peer if the scope has a network, and rejects options that do not work in a network.
+    /// Assigns an endpoint to the peer if the scope has a network, and rejects options that do not
+    /// work in a network.
     fn place(&self, options: &mut StartOptions, label: Option<&Arc<str>>) -> Result<(), Error>;
 
     fn owned(&self) -> Arc<Resources>;
@@ -47,19 +49,21 @@ pub trait Adopter: Owner {
     /// The name of the test or group, or `None` for the scope of a program.
     fn test_name(&self) -> Option<&str>;
 
-    /// Returns the path of the directory for the peer with this scoped name, without creating the directory. Returns
-    /// `None` if the scope has ended.
+    /// Returns the path of the directory for the peer with this scoped name, without creating the
+    /// directory. Returns `None` if the scope has ended.
     fn planned_dir(&self, name: &str) -> Option<PathBuf>;
 
     fn make_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
-    /// Like [`make_dir`](Self::make_dir), but returns a path that is short enough to hold a Unix socket.
+    /// Like [`make_dir`](Self::make_dir), but returns a path that is short enough to hold a Unix
+    /// socket.
     fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
     /// Runs on the thread that asks for the end of `peer`, before that request is sent.
     fn before_end(&self, peer: &Arc<Incarnation>);
 
-    /// Registers `peer` with this owner, unless it is already registered. Fails if the scope has ended.
+    /// Registers `peer` with this owner, unless it is already registered. Fails if the scope has
+    /// ended.
     fn adopt(&self, peer: &Arc<Handle>, linked: bool) -> Result<(), Error>;
 }
 
@@ -77,8 +81,8 @@ pub struct Membership {
 #[derive(Clone)]
 pub(crate) struct LaunchSpec {
     pub(crate) name: Arc<str>,
-    /// The peer's label, and its name within its scope. That name is used in the console, at barriers, and for the
-    /// peer's directory.
+    /// The peer's label, and its name within its scope. That name is used in the console, at
+    /// barriers, and for the peer's directory.
     pub(crate) id: NodeId,
     /// The host on which the peer runs, or `None` for this machine.
     pub(crate) location: Option<HostLocation>,
@@ -107,8 +111,8 @@ impl LaunchSpec {
         )
     }
 
-    /// Returns the spawn request for a restart. It uses the original working directory, even if the origin has since
-    /// changed directory.
+    /// Returns the spawn request for a restart. It uses the original working directory, even if the
+    /// origin has since changed directory.
     pub(crate) fn request_again(&self) -> SpawnRequest {
         let mut request = SpawnRequest::clone(&self.request);
         if request.current_dir.is_none() && self.options.on.is_none() {
@@ -122,8 +126,9 @@ impl LaunchSpec {
 pub type AfterRestart =
     Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
 
-/// An entry in a linked list of launch specifications, from oldest to newest. Old entries are never freed, because
-/// [`Peer::options`](crate::Peer::options) returns references that live as long as the handle.
+/// An entry in a linked list of launch specifications, from oldest to newest. Old entries are never
+/// freed, because [`Peer::options`](crate::Peer::options) returns references that live as long as
+/// the handle.
 struct Revision {
     launch_spec: LaunchSpec,
     next: OnceLock<Box<Self>>,
@@ -174,7 +179,8 @@ impl Handle {
         self.launch_spec().clock.is_some()
     }
 
-    /// Ends the faults of the disk, and stops counting the reads of the clock, because the test has ended.
+    /// Ends the faults of the disk, and stops counting the reads of the clock, because the test has
+    /// ended.
     pub(crate) fn before_final_stop(&self) {
         if !self.current().life.is_down() {
             self.launch_spec()
@@ -197,7 +203,8 @@ impl Handle {
         &self.launch_spec().leniency
     }
 
-    /// Completes when a restart has spawned the next process after this call. That process may still be booting.
+    /// Completes when a restart has spawned the next process after this call. That process may
+    /// still be booting.
     pub fn next_process(&self) -> impl Future<Output = ()> {
         self.replaced.notified()
     }
@@ -207,7 +214,8 @@ impl Handle {
         self.current().console.fault(text);
     }
 
-    /// Sets the callback that runs after each restart. Only the first call to this method has an effect.
+    /// Sets the callback that runs after each restart. Only the first call to this method has an
+    /// effect.
     pub fn after_restart(&self, prepare: AfterRestart) {
         let _ = self.after_restart.set(prepare);
     }
@@ -261,7 +269,8 @@ impl Handle {
     }
 }
 
-/// A guard that marks a restart or power loss of a peer as in progress. A peer has at most one such guard at a time.
+/// A guard that marks a restart or power loss of a peer as in progress. A peer has at most one such
+/// guard at a time.
 pub(crate) struct Restarting(Arc<Handle>);
 
 impl Restarting {

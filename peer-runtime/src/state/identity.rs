@@ -17,7 +17,8 @@ use crate::options::Shutdown;
 use crate::options::kind::PeerKind;
 use crate::options::resolved::Resolved;
 
-/// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before it is killed.
+/// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before
+/// it is killed.
 const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
 pub struct Identity {
@@ -35,8 +36,8 @@ pub struct Identity {
     pub since: Instant,
     /// The full name. The origin guesses it until the node reports it.
     pub(crate) node: Mutex<String>,
-    /// The process id. If the node is started through a command prefix, this is the id of the prefix process until the
-    /// node reports its own id.
+    /// The process id. If the node is started through a command prefix, this is the id of the
+    /// prefix process until the node reports its own id.
     pub(crate) os_pid: AtomicU32,
 }
 
@@ -64,7 +65,8 @@ impl Identity {
         self.os_pid.load(Ordering::Relaxed)
     }
 
-    /// Returns the `HostLease` through which the peer's host is cleaned up, or `None` if the peer runs on this machine.
+    /// Returns the `HostLease` through which the peer's host is cleaned up, or `None` if the peer
+    /// runs on this machine.
     pub(crate) fn host_lease(&self) -> Option<HostLease> {
         HostLease::of(&self.options)
     }

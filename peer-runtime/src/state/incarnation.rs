@@ -1,7 +1,8 @@
 //! One process of a peer. A restart replaces it.
 //!
-//! A `Handle` represents the peer across its restarts, and refers to the current `Incarnation`. An incarnation groups
-//! the state of the process, mainly its `Identity`, `Link`, `Console` and `Life`.
+//! A `Handle` represents the peer across its restarts, and refers to the current `Incarnation`. An
+//! incarnation groups the state of the process, mainly its `Identity`, `Link`, `Console` and
+//! `Life`.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -53,7 +54,8 @@ impl Incarnation {
         self.owner.incidents()
     }
 
-    /// Records that the test has received a panic of this process as an error, unless the error goes elsewhere.
+    /// Records that the test has received a panic of this process as an error, unless the error
+    /// goes elsewhere.
     pub fn panic_received(&self, location: &str) {
         if self.owner.errors_reach_test() {
             self.incidents()
@@ -61,7 +63,8 @@ impl Incarnation {
         }
     }
 
-    /// Records that the origin requests the end of the process. A report that it prints from now on announces nothing.
+    /// Records that the origin requests the end of the process. A report that it prints from now on
+    /// announces nothing.
     pub(crate) fn record_end_request(&self) {
         self.life.end_requested_at.get_or_init(Instant::now);
         // A process that is exiting already does not react to the request.
@@ -70,8 +73,8 @@ impl Incarnation {
         }
     }
 
-    /// Records that a public function has told its caller something about the peer. `Observation::Error` is recorded
-    /// only if the peer is down and the error reaches the test.
+    /// Records that a public function has told its caller something about the peer.
+    /// `Observation::Error` is recorded only if the peer is down and the error reaches the test.
     pub(crate) fn observe(&self, observation: Observation) {
         if observation != Observation::Error
             || self.life.is_down() && self.owner.errors_reach_test()
@@ -91,8 +94,8 @@ impl Incarnation {
             .is_some_and(|exit| exit.ending.cause() == Cause::Crash && !exit.is_result())
     }
 
-    /// Kills the process, and waits until it is gone. `operation` names the caller in the console note. Returns `false`
-    /// if the process exited for another reason first.
+    /// Kills the process, and waits until it is gone. `operation` names the caller in the console
+    /// note. Returns `false` if the process exited for another reason first.
     pub async fn kill(&self, operation: &str) -> bool {
         self.observe(Observation::Attempt);
         self.life.end_requested_at.get_or_init(Instant::now);
@@ -111,7 +114,8 @@ impl Incarnation {
         is_killed
     }
 
-    /// Resumes the process if it is paused. This is the first step of stopping a peer, and of ending its scope.
+    /// Resumes the process if it is paused. This is the first step of stopping a peer, and of
+    /// ending its scope.
     pub(crate) async fn undo_pause(&self) {
         let _turn = self.pause.turn.lock().await;
         if self.pause.is_paused()
@@ -122,8 +126,8 @@ impl Incarnation {
         }
     }
 
-    /// Returns a one-line explanation of why the peer went down for `reason`, based on its last output and its crash
-    /// location.
+    /// Returns a one-line explanation of why the peer went down for `reason`, based on its last
+    /// output and its crash location.
     pub(crate) fn explanation(&self, reason: &Reason) -> Option<Explanation> {
         if let Some(error) = self.process.keeper_error() {
             return Some(Explanation::without_location(format!(
@@ -145,7 +149,8 @@ impl Incarnation {
         operation: impl Into<String>,
         what: impl Into<String>,
     ) -> Error {
-        // A panic error gets no output attached, because the panic text already contains what the node printed last.
+        // A panic error gets no output attached, because the panic text already contains what the
+        // node printed last.
         let tail = if matches!(kind, ErrorKind::Panic(_)) {
             String::new()
         } else {

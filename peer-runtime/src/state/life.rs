@@ -1,5 +1,5 @@
-//! The lifecycle state that a peer's handles share with its control task. The handles send requests, and read the state
-//! that the control task publishes.
+//! The lifecycle state that a peer's handles share with its control task. The handles send
+//! requests, and read the state that the control task publishes.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -16,15 +16,16 @@ use crate::verdicts::leniency::Exits;
 use crate::verdicts::observation::Observations;
 use crate::verdicts::unexpected_exit::UnexpectedExit;
 
-/// A request, and an optional channel that notifies the requester. The sender is dropped without an answer if the
-/// process exits for another reason first.
+/// A request, and an optional channel that notifies the requester. The sender is dropped without an
+/// answer if the process exits for another reason first.
 pub(crate) type Order = (Request, Option<oneshot::Sender<()>>);
 
 pub struct Life {
     status: Mutex<Status>,
     orders: mpsc::UnboundedSender<Order>,
     gone: watch::Sender<bool>,
-    /// When the process was first seen to be exiting. Reset to `None` whenever the process is seen to be healthy.
+    /// When the process was first seen to be exiting. Reset to `None` whenever the process is seen
+    /// to be healthy.
     pub(crate) ending_since: Mutex<Option<Instant>>,
     /// When the process became ready.
     pub(crate) ready_at: OnceLock<Instant>,
@@ -44,7 +45,8 @@ pub(crate) struct Status {
     pub(crate) state: PeerState,
     /// Whether a stop has been requested. A process accepts only one stop request.
     pub(crate) is_stopping: bool,
-    /// Whether one call to `stop` will still succeed although the peer is down. `PeerDown::Continue` allows this.
+    /// Whether one call to `stop` will still succeed although the peer is down.
+    /// `PeerDown::Continue` allows this.
     pub(crate) is_kept: bool,
 }
 
@@ -112,11 +114,11 @@ impl Life {
         self.gone.send_replace(true);
     }
 
-    /// Drops all pending orders and rejects future ones, so that their requesters stop waiting. Only the control task
-    /// calls this.
+    /// Drops all pending orders and rejects future ones, so that their requesters stop waiting.
+    /// Only the control task calls this.
     pub(crate) fn refuse_orders(&self, inbox: &mut mpsc::UnboundedReceiver<Order>) {
-        // Every order is sent under this lock. Without the lock, an order sent concurrently with `close` could stay in
-        // the channel forever.
+        // Every order is sent under this lock. Without the lock, an order sent concurrently with
+        // `close` could stay in the channel forever.
         let status = self.status.lock();
         inbox.close();
         drop(status);
@@ -129,8 +131,9 @@ impl Life {
         let _ = self.orders.send((request, None));
     }
 
-    /// Sends a [`Request::Stop`] or a [`Request::Abandon`]. If the peer is already stopping or down, returns its status
-    /// as the error. The exception is a peer with `is_kept` set, for which one request succeeds immediately.
+    /// Sends a [`Request::Stop`] or a [`Request::Abandon`]. If the peer is already stopping or
+    /// down, returns its status as the error. The exception is a peer with `is_kept` set, for which
+    /// one request succeeds immediately.
     pub(crate) fn request_stop(&self, request: Request) -> Result<oneshot::Receiver<()>, Status> {
         let mut status = self.status.lock();
         let (done, wait) = oneshot::channel();
@@ -140,14 +143,15 @@ impl Life {
             return Err(status.clone());
         } else {
             status.is_stopping = true;
-            // The send fails if the process has already exited. The caller learns that through `wait`.
+            // The send fails if the process has already exited. The caller learns that through
+            // `wait`.
             let _ = self.orders.send((request, Some(done)));
         }
         Ok(wait)
     }
 
-    /// Waits until all earlier requests are delivered. If the process has begun to crash, also waits for it to exit.
-    /// Returns whether the process is still running.
+    /// Waits until all earlier requests are delivered. If the process has begun to crash, also
+    /// waits for it to exit. Returns whether the process is still running.
     pub(crate) fn confirm(&self) -> impl Future<Output = bool> + Send + use<> {
         let (_status, (done, wait)) = (self.status.lock(), oneshot::channel());
         // The send fails if the process has already exited. The caller learns that through `wait`.
@@ -183,7 +187,8 @@ impl Life {
 
 // These methods are used when a test's scope ends, and for the peers that are still running then.
 impl Life {
-    /// Begins to stop the peer because its scope is ending. Does nothing if the peer is already stopping or down.
+    /// Begins to stop the peer because its scope is ending. Does nothing if the peer is already
+    /// stopping or down.
     pub(crate) fn end_with_scope(&self) {
         let _ = self.request_stop(Request::Stop(Reason::ScopeEnded));
     }

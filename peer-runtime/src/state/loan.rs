@@ -1,5 +1,6 @@
-//! A thread that a test has started may be part of a pool, and work for another test. What such a thread takes from the
-//! scope of its test is then only on loan: it must last until the other test has ended.
+//! A thread that a test has started may be part of a pool, and work for another test. What such a
+//! thread takes from the scope of its test is then only on loan: it must last until the other test
+//! has ended.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,10 +10,12 @@ use tokio::sync::watch;
 /// Closes when a thread or a test has ended.
 pub type Lifetime = watch::Receiver<()>;
 
-/// The circumstances in which a thread took a peer, the directory or a port from the scope that it had inherited.
+/// The circumstances in which a thread took a peer, the directory or a port from the scope that it
+/// had inherited.
 #[derive(Clone, Debug)]
 pub struct Loan {
-    /// The thread that has taken it, after the threads through which it descends from the test. Any of them may be a pool.
+    /// The thread that has taken it, after the threads through which it descends from the test. Any
+    /// of them may be a pool.
     pub threads: Vec<Lifetime>,
     /// The other tests that were running.
     pub other_tests: Vec<Lifetime>,

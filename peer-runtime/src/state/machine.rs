@@ -1,10 +1,12 @@
 //! A state machine without I/O for the lifecycle of one peer process, from its spawn to its exit.
 //!
-//! The peer's control task feeds [`Event`]s to the machine and performs the [`Action`]s that the machine returns.
+//! The peer's control task feeds [`Event`]s to the machine and performs the [`Action`]s that the
+//! machine returns.
 //!
-//! A request, such as a stop or a kill, first waits in a queue. The machine records and delivers it only after a check
-//! has shown that the process is not already exiting. As a result, the [`Ending`] contains only requests that were made
-//! before the process began to exit, and a late request cannot hide a crash.
+//! A request, such as a stop or a kill, first waits in a queue. The machine records and delivers it
+//! only after a check has shown that the process is not already exiting. As a result, the
+//! [`Ending`] contains only requests that were made before the process began to exit, and a late
+//! request cannot hide a crash.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,27 +19,30 @@ use crate::options::Signal;
 use crate::verdicts::caveat::Escalation;
 use crate::verdicts::ending::{self, Ending, Requests, StopRequest};
 
-/// Delay between a stop request or SIGKILL and the first check of a process that has not exited yet.
+/// Delay between a stop request or SIGKILL and the first check of a process that has not exited
+/// yet.
 const FIRST_CHECK: Duration = Duration::from_millis(500);
 
 /// Parameters of the state machine, derived from the peer's options and host.
 #[derive(Clone, Debug)]
 pub(crate) struct Rules {
-    /// Number of `Booted` events needed to complete the boot. One event comes when a node has started, and one when the
-    /// `ready` condition holds. A peer needs either or both.
+    /// Number of `Booted` events needed to complete the boot. One event comes when a node has
+    /// started, and one when the `ready` condition holds. A peer needs either or both.
     pub(crate) boot_reports: u8,
     /// How long a stop may take.
     pub(crate) grace: Duration,
-    /// Whether a stop requested by the test counts as failed unless the process exits successfully within `grace`.
+    /// Whether a stop requested by the test counts as failed unless the process exits successfully
+    /// within `grace`.
     pub(crate) is_graceful: bool,
     /// Whether the test has chosen how the process stops.
     pub(crate) has_shutdown: bool,
     /// The exits of a healthy process after a stop, besides status 0 and SIGTERM.
     pub(crate) usual_stops: Vec<Reason>,
-    /// How long to wait, after the control connection is lost, for the exit status that explains the loss.
+    /// How long to wait, after the control connection is lost, for the exit status that explains
+    /// the loss.
     pub(crate) exit_after_link: Duration,
-    /// Whether the exit status may arrive much later than `exit_after_link`, even if the origin sees no sign of an
-    /// exit.
+    /// Whether the exit status may arrive much later than `exit_after_link`, even if the origin
+    /// sees no sign of an exit.
     pub(crate) is_exit_slow: bool,
     /// The exit reason to assume if no exit is reported for a killed process.
     pub(crate) unknown_end: Reason,
@@ -47,13 +52,13 @@ pub(crate) struct Rules {
 pub(crate) enum Request {
     /// Stop the process as specified by the option `shutdown`, and report the given reason.
     Stop(Reason),
-    /// Kill the process immediately with SIGKILL, and report the given reason. Used when the `Start` future was
-    /// dropped, or when the scope has no time left.
+    /// Kill the process immediately with SIGKILL, and report the given reason. Used when the
+    /// `Start` future was dropped, or when the scope has no time left.
     Abandon(Reason),
     Kill,
     Signal(Signal),
-    /// Leave the process alone, and only answer the requester. The answer confirms that all earlier requests have been
-    /// delivered and that the process is not exiting.
+    /// Leave the process alone, and only answer the requester. The answer confirms that all earlier
+    /// requests have been delivered and that the process is not exiting.
     Confirm,
     /// Kill the process because a normal stop has failed.
     Escalate(Escalation),
@@ -98,8 +103,8 @@ pub(crate) enum Action {
     ReportStuckCrash,
     /// Report that the process has not exited after SIGKILL.
     ReportSurvivor,
-    /// The last action. `is_orderly` is true if the process exited on its own, and therefore had time to stop its
-    /// children.
+    /// The last action. `is_orderly` is true if the process exited on its own, and therefore had
+    /// time to stop its children.
     End {
         ending: Ending,
         is_orderly: bool,
@@ -110,8 +115,8 @@ pub(crate) enum Action {
 enum Phase {
     /// Booting or running.
     Up,
-    /// The process has been asked to stop. In this phase and the next two, the machine waits for the exit up to twice.
-    /// `is_first_wait` is true during the first wait.
+    /// The process has been asked to stop. In this phase and the next two, the machine waits for
+    /// the exit up to twice. `is_first_wait` is true during the first wait.
     Stopping {
         is_first_wait: bool,
     },
@@ -131,8 +136,8 @@ enum Phase {
 pub(crate) struct StateMachine {
     rules: Rules,
     phase: Phase,
-    /// The requests that have not been delivered yet. While the queue is not empty, an `Action::Examine` is in progress
-    /// for its first request.
+    /// The requests that have not been delivered yet. While the queue is not empty, an
+    /// `Action::Examine` is in progress for its first request.
     queue: VecDeque<Request>,
     delivered: Requests,
 }
@@ -198,12 +203,14 @@ impl StateMachine {
                 vec![Action::Wait(self.rules.exit_after_link)]
             }
             (Event::Failed(reason), Phase::Up) => self.kill(Some(reason)),
-            // Ignore all other events: the process is already exiting, and the cause of its exit can no longer change.
+            // Ignore all other events: the process is already exiting, and the cause of its exit
+            // can no longer change.
             _ => Vec::new(),
         }
     }
 
-    /// Whether all reports of the boot have arrived, even if the last one came too late for [`Action::ReportStart`].
+    /// Whether all reports of the boot have arrived, even if the last one came too late for
+    /// [`Action::ReportStart`].
     pub(crate) fn has_booted(&self) -> bool {
         self.rules.boot_reports == 0
     }
@@ -215,7 +222,8 @@ impl StateMachine {
 
     fn examine_next(&self) -> Option<Action> {
         Some(Action::Examine(match self.queue.front()? {
-            // A healthy server keeps running after these signals, so use the check that disturbs it least.
+            // A healthy server keeps running after these signals, so use the check that disturbs it
+            // least.
             Request::Signal(Signal::Hup | Signal::Usr1 | Signal::Usr2) => CheckDepth::Gentle,
             _ => CheckDepth::Thorough,
         }))
@@ -225,8 +233,9 @@ impl StateMachine {
         let signal = match condition {
             Condition::Ending => None,
             Condition::InCrashHandler(signal) => Some(signal),
-            // `Suspect` means that the process showed signs of a crash. It has not exited during the check, so deliver
-            // the request. The signs, or the failure of the check, are incidents of their own.
+            // `Suspect` means that the process showed signs of a crash. It has not exited during
+            // the check, so deliver the request. The signs, or the failure of the check, are
+            // incidents of their own.
             Condition::Healthy | Condition::Suspect | Condition::Unknown => {
                 let mut actions = self
                     .queue
@@ -259,8 +268,8 @@ impl StateMachine {
                 self.delivered.kill = true;
                 self.kill(None)
             }
-            // Ask for a stop only after the boot is complete. A booting process is killed instead: it has no work to
-            // finish, and may not read the request.
+            // Ask for a stop only after the boot is complete. A booting process is killed instead:
+            // it has no work to finish, and may not read the request.
             Request::Stop(why) if self.rules.boot_reports == 0 => {
                 self.record_stop(
                     why.clone(),
@@ -321,7 +330,8 @@ impl StateMachine {
             .as_ref()
             .is_some_and(|stop| stop.why == Reason::ScopeEnded);
         match &mut self.phase {
-            // Kill a suspended process without further waiting, because nothing will resume it once its test has ended.
+            // Kill a suspended process without further waiting, because nothing will resume it once
+            // its test has ended.
             Phase::Stopping {
                 is_first_wait: true,
             } if is_suspended && is_final_stop => {
@@ -333,7 +343,8 @@ impl StateMachine {
                 *first = false;
                 vec![Action::Wait(self.rules.grace.saturating_sub(FIRST_CHECK))]
             }
-            // The test has asked only that nothing survives it, so this kill is a part of its request.
+            // The test has asked only that nothing survives it, so this kill is a part of its
+            // request.
             Phase::Stopping { .. } if is_final_stop && !self.rules.has_shutdown => {
                 self.enqueue(Request::Abandon(Reason::ScopeEnded))
             }
@@ -347,9 +358,9 @@ impl StateMachine {
                 vec![Action::Wait(KILLED)]
             }
             Phase::Disconnected { .. } => self.kill(Some(Reason::ConnectionClosed)),
-            // Close the control connection only now that SIGKILL has had time to act. If it were closed earlier, the
-            // peer could see the end of its input and exit by itself. The close is still useful now, because it can end
-            // a process that the signal could not kill.
+            // Close the control connection only now that SIGKILL has had time to act. If it were
+            // closed earlier, the peer could see the end of its input and exit by itself. The close
+            // is still useful now, because it can end a process that the signal could not kill.
             Phase::Killing {
                 is_first_wait: first @ true,
                 ..
@@ -366,7 +377,8 @@ impl StateMachine {
     }
 
     fn exited(&mut self, exit: Reason) -> Vec<Action> {
-        // The process exited with status 0 while a stop request was still in the queue. Count that stop as successful.
+        // The process exited with status 0 while a stop request was still in the queue. Count that
+        // stop as successful.
         if let (Reason::Exited(0), Some(Request::Stop(why))) = (&exit, self.queue.front()) {
             self.record_stop(why.clone(), false);
         }

@@ -12,7 +12,8 @@ pub(crate) fn of(name: &str, options: &StartOptions) -> String {
         .unwrap_or_else(|| "node".to_owned())
 }
 
-/// Returns the file name of the peer's program. A node that runs the origin's own executable has none.
+/// Returns the file name of the peer's program. A node that runs the origin's own executable has
+/// none.
 pub(crate) fn program(options: &StartOptions) -> Option<String> {
     if options.erlang.is_some() {
         return Some("erl".to_owned());
@@ -30,8 +31,8 @@ pub(crate) fn program(options: &StartOptions) -> Option<String> {
     )
 }
 
-/// Returns a text that is equal for peers that run the same program. It includes the first argument that is no option, which
-/// may be a script or a subcommand.
+/// Returns a text that is equal for peers that run the same program. It includes the first argument
+/// that is no option, which may be a script or a subcommand.
 pub(crate) fn role(options: &StartOptions) -> String {
     let words = options
         .program

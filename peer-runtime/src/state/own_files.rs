@@ -1,5 +1,5 @@
-//! Copies the files listed in the option `files` into a peer's directory. Files that the peer has written or deleted
-//! there are left as they are.
+//! Copies the files listed in the option `files` into a peer's directory. Files that the peer has
+//! written or deleted there are left as they are.
 
 use std::collections::HashMap;
 use std::io;
@@ -22,17 +22,18 @@ const NAMED: usize = 5;
 /// A record of the files that have been copied into a peer's directory.
 #[derive(Default)]
 pub(crate) struct Copied {
-    /// The host connection through which the files were last copied. A new connection has a new directory, which makes
-    /// this record obsolete.
+    /// The host connection through which the files were last copied. A new connection has a new
+    /// directory, which makes this record obsolete.
     host: Weak<HostConnection>,
     /// The options that the last copy used.
     options: Weak<Resolved>,
-    /// The copied files, by their path relative to the peer's directory. If one of them is missing, the peer has
-    /// deleted it.
+    /// The copied files, by their path relative to the peer's directory. If one of them is missing,
+    /// the peer has deleted it.
     paths: HashMap<PathBuf, FileSource>,
 }
 
-/// The source path of a copied file on this machine, and its modification time. For a link, only its target.
+/// The source path of a copied file on this machine, and its modification time. For a link, only
+/// its target.
 type FileSource = (PathBuf, Option<SystemTime>);
 
 fn source(file: &CopiedFile) -> FileSource {
@@ -47,12 +48,13 @@ fn source(file: &CopiedFile) -> FileSource {
 
 /// Describes the files that were not copied.
 pub(crate) struct KeptFiles {
-    /// The note to show on the console, if the peer's directory keeps its own version of some files.
+    /// The note to show on the console, if the peer's directory keeps its own version of some
+    /// files.
     pub(crate) note: Option<String>,
     /// The symbolic links that cannot be copied.
     pub(crate) left_out: Vec<PathBuf>,
-    /// The first file that the test has changed or added since the last copy, but that was not copied. The peer
-    /// therefore lacks the version of that file that the test intended.
+    /// The first file that the test has changed or added since the last copy, but that was not
+    /// copied. The peer therefore lacks the version of that file that the test intended.
     pub(crate) outdated: Option<PathBuf>,
 }
 
@@ -64,8 +66,8 @@ fn invalid(options: &Resolved, error: &io::Error) -> Error {
     Error::option("files", format!("{:?}", options.given.files), error)
 }
 
-/// Copies the files, unless an earlier start with the same options has already copied them. Returns what was
-/// skipped. Runs on the I/O thread.
+/// Copies the files, unless an earlier start with the same options has already copied them. Returns
+/// what was skipped. Runs on the I/O thread.
 pub(crate) async fn copy(
     options: &Arc<Resolved>,
     copied: &Mutex<Copied>,

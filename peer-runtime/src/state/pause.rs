@@ -20,10 +20,12 @@ impl Pause {
     }
 
     pub(crate) async fn begin(&self, process: &Process) -> io::Result<()> {
-        // Set the flag first, so that anyone who finds the process stopped also sees that it was paused.
+        // Set the flag first, so that anyone who finds the process stopped also sees that it was
+        // paused.
         self.is_paused.store(true, Ordering::Release);
         if let Err(error) = process.pause().await {
-            // Undo the partial pause, because some of the peer's processes may already have stopped.
+            // Undo the partial pause, because some of the peer's processes may already have
+            // stopped.
             self.end(process).await?;
             return Err(error);
         }

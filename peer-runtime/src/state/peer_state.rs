@@ -6,8 +6,8 @@ use peer_base::diag::reason::Reason;
 
 /// The state of a peer, which [`Peer::state`](crate::Peer::state) returns.
 ///
-/// Mirrors OTP's `peer_state()`. A peer is `Booting` until it has started, and then `Running`. It is `Down` as soon as
-/// the first reason for going down is recorded.
+/// Mirrors OTP's `peer_state()`. A peer is `Booting` until it has started, and then `Running`. It
+/// is `Down` as soon as the first reason for going down is recorded.
 ///
 /// ```
 /// use peer::prelude::*;

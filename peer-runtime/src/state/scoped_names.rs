@@ -1,5 +1,5 @@
-//! Gives each peer a name that is unique within its scope. That name is used in the console, in reports, at barriers,
-//! and for the peer's directory.
+//! Gives each peer a name that is unique within its scope. That name is used in the console, in
+//! reports, at barriers, and for the peer's directory.
 //!
 //! A name is reserved together with its host, so peers on different hosts may have the same name.
 
@@ -18,8 +18,9 @@ pub struct ScopedNames(Mutex<HashMap<String, Vec<Located>>>);
 type Located = (Option<HostLocation>, NodeId);
 
 impl ScopedNames {
-    /// Returns the identity of a peer. The scoped name is `name`, or `name@host` if a peer on another host used `name`
-    /// first. A later peer with the same name and location gets the same identity, and therefore the same directory.
+    /// Returns the identity of a peer. The scoped name is `name`, or `name@host` if a peer on
+    /// another host used `name` first. A later peer with the same name and location gets the same
+    /// identity, and therefore the same directory.
     pub(crate) fn of(
         &self,
         name: &str,

@@ -1,5 +1,5 @@
-//! The history of a peer's activities, such as calls and barriers. Only the report of a failed test shows the
-//! history, so a passing test formats none of it.
+//! The history of a peer's activities, such as calls and barriers. Only the report of a failed test
+//! shows the history, so a passing test formats none of it.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -24,8 +24,8 @@ pub(crate) struct History {
     pub(crate) first_ready: Mutex<Option<Instant>>,
     /// When the test asked the peer to stop.
     pub(crate) stops: Mutex<Vec<Instant>>,
-    /// Whether the peer has received a cast, which is a call without a reply. If so, the peer may be running a function
-    /// that no caller waits for.
+    /// Whether the peer has received a cast, which is a call without a reply. If so, the peer may
+    /// be running a function that no caller waits for.
     pub(crate) has_cast: AtomicBool,
 }
 
@@ -66,8 +66,8 @@ impl History {
         if all.len() == KEPT {
             all.pop_front();
         }
-        // Record an exit with a duration of zero. The origin may learn of the exit only after the test has failed, and
-        // the test's timeline omits activities that end after its failure.
+        // Record an exit with a duration of zero. The origin may learn of the exit only after the
+        // test has failed, and the test's timeline omits activities that end after its failure.
         let took = if matches!(kind, ActivityKind::End) {
             Duration::ZERO
         } else {
@@ -86,8 +86,8 @@ impl History {
         self.stops.lock().push(Instant::now());
     }
 
-    /// Prepends `old`, the history of the process that a restart has replaced. `life` is the time span during which
-    /// that process ran.
+    /// Prepends `old`, the history of the process that a restart has replaced. `life` is the time
+    /// span during which that process ran.
     pub(crate) fn inherit(&self, old: &Self, life: Range<Instant>, has_crashed: bool) {
         *self.crashed.lock() = old
             .crashed

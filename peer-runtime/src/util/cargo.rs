@@ -1,8 +1,9 @@
 //! What cargo and nextest have built, and where.
 //!
-//! Cargo documents its variables, its metadata and the layout of the target directory, and these are the sources to
-//! prefer. The layout of the build directory, which contains the test executables, is private and changed in Cargo 1.100.
-//! `private_layout` describes both versions, for what has no other source.
+//! Cargo documents its variables, its metadata and the layout of the target directory, and these
+//! are the sources to prefer. The layout of the build directory, which contains the test
+//! executables, is private and changed in Cargo 1.100. `private_layout` describes both versions,
+//! for what has no other source.
 
 mod bin_build;
 mod directories;

@@ -41,7 +41,8 @@ pub(crate) struct CopiedFile {
     pub(crate) to: PathBuf,
     /// Whether to create the file if the peer's directory lacks it.
     pub(crate) adds: bool,
-    /// If the copy is a symbolic link, its target, which is relative and stays inside the peer's directory.
+    /// If the copy is a symbolic link, its target, which is relative and stays inside the peer's
+    /// directory.
     pub(crate) link: Option<PathBuf>,
 }
 
@@ -52,7 +53,8 @@ pub(crate) struct Listing {
     pub(crate) left_out: Vec<PathBuf>,
 }
 
-/// Lists the files in `paths`, and recurses into directories. The error names the path that cannot be read.
+/// Lists the files in `paths`, and recurses into directories. The error names the path that cannot
+/// be read.
 pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Listing> {
     let (mut files, mut links) = (Vec::new(), Vec::new());
     for path in paths {
@@ -83,7 +85,8 @@ fn add_links(
     paths: &[PathBuf],
     files: &mut Vec<CopiedFile>,
 ) -> Vec<PathBuf> {
-    // Directories with the same name are merged. A link in one of them must not replace anything of another one.
+    // Directories with the same name are merged. A link in one of them must not replace anything of
+    // another one.
     let places = files
         .iter()
         .map(|file| &*file.to)
@@ -153,8 +156,8 @@ pub(crate) enum Placed {
     Missing,
 }
 
-/// Creates those directories of `paths` that `directory` lacks, with their permissions. A database may need an empty
-/// directory, and refuse one that other users can read.
+/// Creates those directories of `paths` that `directory` lacks, with their permissions. A database
+/// may need an empty directory, and refuse one that other users can read.
 pub(crate) fn copy_directories(paths: &[PathBuf], directory: &Path) -> io::Result<()> {
     fn copy(from: &Path, to: &Path) -> io::Result<()> {
         // The owner must be able to add the files.
@@ -220,7 +223,8 @@ pub(crate) struct Modes {
     pub(crate) directories: u32,
 }
 
-/// Compares `content` with what is at `path`. If nothing is there, and `new` is set, creates the file.
+/// Compares `content` with what is at `path`. If nothing is there, and `new` is set, creates the
+/// file.
 pub(crate) fn place(
     content: &mut impl Read,
     path: &Path,
@@ -232,8 +236,8 @@ pub(crate) fn place(
     ) {
         (Err((ErrorKind::NotFound, _)), Some(modes)) => modes,
         (Err((ErrorKind::NotFound, _)), None) => return Ok(Placed::Missing),
-        // Compare only regular files, because opening a fifo would block. A file that cannot be read counts as
-        // different.
+        // Compare only regular files, because opening a fifo would block. A file that cannot be
+        // read counts as different.
         (Ok(_), _) if path.is_file() && is_equal(content, path).unwrap_or(false) => {
             return Ok(Placed::Equal);
         }
@@ -253,8 +257,8 @@ pub(crate) fn place(
         .open(path)?;
     let written = io::copy(content, &mut file)
         .and_then(|_| file.set_permissions(Permissions::from_mode(modes.file)));
-    // Remove a partly written file, which the next start would otherwise keep. If the removal also fails, report the
-    // write error, which is more informative.
+    // Remove a partly written file, which the next start would otherwise keep. If the removal also
+    // fails, report the write error, which is more informative.
     written
         .map(|()| Placed::Equal)
         .inspect_err(|_| drop(fs::remove_file(path)))

@@ -1,7 +1,9 @@
-//! Turns the crash reports in the output of one process into incidents, and knows whether they announce its end.
+//! Turns the crash reports in the output of one process into incidents, and knows whether they
+//! announce its end.
 //!
-//! A report is no proof that the process ends, so it only delays a request such as a stop. If the process then dies in
-//! the way that fits the report, its death counts as announced before the request, and the request does not excuse it.
+//! A report is no proof that the process ends, so it only delays a request such as a stop. If the
+//! process then dies in the way that fits the report, its death counts as announced before the
+//! request, and the request does not excuse it.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -69,8 +71,8 @@ impl Announcements {
         }
     }
 
-    /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that have begun, or `None`
-    /// if no report has begun or changed.
+    /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that
+    /// have begun, or `None` if no report has begun or changed.
     pub(crate) fn read(&mut self, source: Source, bytes: &[u8]) -> Option<Vec<Arc<PrintedCrash>>> {
         let (stream, mut all, mut begun) = (source as usize, Vec::new(), Vec::new());
         match bytes {
@@ -141,8 +143,8 @@ impl Announcements {
         }
     }
 
-    /// Records that the origin requests the end of the process. What the process prints from now on may follow from
-    /// that request.
+    /// Records that the origin requests the end of the process. What the process prints from now on
+    /// may follow from that request.
     pub(crate) fn record_end_request(&mut self) {
         self.is_asked = true;
     }
@@ -157,14 +159,16 @@ impl Announcements {
         self.reset.is_some_and(|since| since.elapsed() < RESET)
     }
 
-    /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and abort afterwards.
+    /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and
+    /// abort afterwards.
     pub(crate) fn may_be_panicking(&self) -> bool {
         self.panic
             .as_ref()
             .is_some_and(|it| is_recent(Some(it.at)) && !it.is_received.load(Ordering::Acquire))
     }
 
-    /// Whether the first report was a panic or an exception outside of a call, which the process has survived.
+    /// Whether the first report was a panic or an exception outside of a call, which the process
+    /// has survived.
     pub(crate) fn has_survived_first_error(&self) -> bool {
         let is_accounted_for = |it: &PrintedCrash| {
             it.is_received.load(Ordering::Acquire) || it.is_fatal.load(Ordering::Acquire)
@@ -195,7 +199,8 @@ impl Announcements {
         ))
     }
 
-    /// Returns the report of the crash of which the process has just died with `exit`. It may have survived an older one.
+    /// Returns the report of the crash of which the process has just died with `exit`. It may have
+    /// survived an older one.
     pub(crate) fn fatal(&self, exit: &Reason) -> Option<&Arc<PrintedCrash>> {
         let (printed, report) = self.explaining(exit)?;
         (is_recent(Some(printed.at)) || self.is_doomed_by(&report)).then_some(printed)
@@ -210,8 +215,8 @@ impl Announcements {
         self.has_halted || is_before_request && self.fatal(exit).is_some()
     }
 
-    /// Whether a server has died without a report, but clearly of its own error. For a tool, or in a boot, such an error
-    /// is a normal result.
+    /// Whether a server has died without a report, but clearly of its own error. For a tool, or in
+    /// a boot, such an error is a normal result.
     pub(crate) fn has_failed_unasked(&self, exit: &Reason) -> bool {
         let has_error = is_recent(self.error_line) || self.is_in_reset();
         !self.is_asked && (exit.shows_crash_signal() || *exit == Reason::Exited(1) && has_error)

@@ -1,11 +1,12 @@
-//! Caveats: reasons why a passing test proves less than it seems to. A passing test prints a line for each caveat.
+//! Caveats: reasons why a passing test proves less than it seems to. A passing test prints a line
+//! for each caveat.
 //!
-//! An injected fault, for example, may turn out to have no effect. So the code that injects the fault raises a
-//! [`Caveat`] immediately, and withdraws it when the fault takes effect. Because the caveat is raised first, an early
-//! return or a dropped future cannot lose it.
+//! An injected fault, for example, may turn out to have no effect. So the code that injects the
+//! fault raises a [`Caveat`] immediately, and withdraws it when the fault takes effect. Because the
+//! caveat is raised first, an early return or a dropped future cannot lose it.
 //!
-//! A history, a fault of a disk or a clock, and each fault in the list of a nemesis raise a caveat when they begin.
-//! A caveat that is not withdrawn is an incident.
+//! A history, a fault of a disk or a clock, and each fault in the list of a nemesis raise a caveat
+//! when they begin. A caveat that is not withdrawn is an incident.
 
 use std::fmt;
 use std::panic::RefUnwindSafe;
@@ -28,7 +29,8 @@ pub enum Doubt {
         what: String,
         last: Option<String>,
     },
-    /// Without any fault in effect, the clients had only a few successes within the time of a recovery.
+    /// Without any fault in effect, the clients had only a few successes within the time of a
+    /// recovery.
     Trickle {
         successes: usize,
         operations: usize,
@@ -44,13 +46,16 @@ pub enum Doubt {
     TriggerNotFired(String),
     /// The nemesis asked for this role, and never got a node.
     RoleNotFound(String),
-    /// The default faults of the nemesis had no power loss, because only some nodes have disks, and this one has none.
+    /// The default faults of the nemesis had no power loss, because only some nodes have disks, and
+    /// this one has none.
     PowerLossLeftOut(String),
     /// No fault of the nemesis's lane with these faults overlapped a fault of another lane.
     LaneAlone(String),
-    /// A schedule file has `fault` begin during the faults `during`, but they were not in effect then.
+    /// A schedule file has `fault` begin during the faults `during`, but they were not in effect
+    /// then.
     OverlapMissed { fault: String, during: String },
-    /// A node went down after the end of a custom fault that allowed it to, while another fault could have delayed it.
+    /// A node went down after the end of a custom fault that allowed it to, while another fault
+    /// could have delayed it.
     LeftLate {
         node: String,
         fault: String,
@@ -83,20 +88,25 @@ pub enum Doubt {
     NoTear(String),
     /// The workload of an exploration recorded no acknowledgement.
     NothingAcknowledged,
-    /// This file in the test's directory changed during the workload of an exploration, and is on no disk.
+    /// This file in the test's directory changed during the workload of an exploration, and is on
+    /// no disk.
     StrayFile(PathBuf),
     /// An exploration skipped this many crash states, including all states of `whole_syncs` syncs.
     StatesSkipped { states: usize, whole_syncs: usize },
-    /// The nemesis injected power losses, but each one happened before any node had synced a file in its directory.
+    /// The nemesis injected power losses, but each one happened before any node had synced a file
+    /// in its directory.
     NothingSynced,
-    /// A power loss did not affect a file that the node syncs, because the file is outside the node's directory.
+    /// A power loss did not affect a file that the node syncs, because the file is outside the
+    /// node's directory.
     FileOutside { node: String, path: PathBuf },
-    /// A power loss did not affect a file, because the node opened that file for synchronous writes.
+    /// A power loss did not affect a file, because the node opened that file for synchronous
+    /// writes.
     ExemptFile { node: String, path: PathBuf },
-    /// No page of this file stayed dropped, because the node shifted the file's data before or after a failed sync.
+    /// No page of this file stayed dropped, because the node shifted the file's data before or
+    /// after a failed sync.
     SparedPages { node: String, path: PathBuf },
-    /// A node was restarted with a changed version of a file in its start option `files`. The new version was not
-    /// copied, because that option never overwrites a file.
+    /// A node was restarted with a changed version of a file in its start option `files`. The new
+    /// version was not copied, because that option never overwrites a file.
     FileNotCopied { node: String, path: PathBuf },
     /// The start option `files` has left out a symbolic link.
     LinkNotCopied { node: String, path: PathBuf },
@@ -289,8 +299,8 @@ impl fmt::Display for Doubt {
     }
 }
 
-/// A warning that a passing test may prove less than it seems to. It is printed unless it is withdrawn. Clones refer to
-/// the same warning.
+/// A warning that a passing test may prove less than it seems to. It is printed unless it is
+/// withdrawn. Clones refer to the same warning.
 #[derive(Clone)]
 pub struct Caveat(Arc<CaveatState>);
 
@@ -305,7 +315,8 @@ impl Caveat {
         Self::unless(doubt, || false)
     }
 
-    /// Creates a caveat for an effect that causes no event. It counts as withdrawn while `is_refuted` returns true.
+    /// Creates a caveat for an effect that causes no event. It counts as withdrawn while
+    /// `is_refuted` returns true.
     pub fn unless(
         doubt: Doubt,
         is_refuted: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static,

@@ -9,26 +9,28 @@ use crate::options::Signal;
 /// The exit reason of a process that SIGKILL killed.
 pub(crate) const KILLED: Reason = Reason::Killed(9);
 
-/// The exit reasons that count as success after any stop request. Death by SIGTERM is included, because the request may
-/// have been sent as SIGTERM.
+/// The exit reasons that count as success after any stop request. Death by SIGTERM is included,
+/// because the request may have been sent as SIGTERM.
 const GRACEFUL: [Reason; 3] = [
     Reason::Exited(0),
     Reason::Killed(15),
     Reason::Exited(128 + 15),
 ];
 
-/// How a process exited, and which requests (signal, kill or stop) it had received before it exited.
+/// How a process exited, and which requests (signal, kill or stop) it had received before it
+/// exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ending {
     /// The exit status, or the failure that made the origin give up on the process.
     pub exit: Reason,
     pub(crate) requests: Requests,
-    /// Whether the process had announced this end before any request to end it, for example with an uncaught exception.
+    /// Whether the process had announced this end before any request to end it, for example with an
+    /// uncaught exception.
     pub(crate) is_announced: bool,
 }
 
-/// The requests that reached a process before it began to exit. Later requests are not recorded, so they cannot excuse
-/// a crash.
+/// The requests that reached a process before it began to exit. Later requests are not recorded, so
+/// they cannot excuse a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Requests {
     /// The signals that the test sent, each once.
@@ -71,15 +73,17 @@ pub(crate) enum Cause {
 impl Ending {
     pub(crate) fn cause(&self) -> Cause {
         match (&self.requests.stop, &self.exit) {
-            // The origin itself stopped the process, because the command that checks its readiness could not run.
+            // The origin itself stopped the process, because the command that checks its readiness
+            // could not run.
             (_, Reason::Stopped) => Cause::Requested,
             (_, exit) if self.requests.may_end && !exit.shows_crash_signal() => Cause::Requested,
             _ if self.overtook_requests() => Cause::Crash,
             _ if self.is_by_kill() || self.is_by_signal() => Cause::Requested,
             (None, Reason::Exited(0)) => Cause::Finished,
             (None, _) | (Some(_), Reason::HostLost(_)) => Cause::Crash,
-            // `exit` runs the destructors of C libraries while other threads still use those libraries. So a crash
-            // signal after the node has begun to halt may not be the node's fault.
+            // `exit` runs the destructors of C libraries while other threads still use those
+            // libraries. So a crash signal after the node has begun to halt may not be the node's
+            // fault.
             (Some(stop), exit) if exit.shows_crash_signal() && !stop.has_halted => {
                 Cause::FailedStop
             }
@@ -98,8 +102,8 @@ impl Ending {
         }
     }
 
-    /// Forgets a stop of the test that never reached the process, if the process has crashed meanwhile. SIGKILL may have
-    /// come from the stop itself.
+    /// Forgets a stop of the test that never reached the process, if the process has crashed
+    /// meanwhile. SIGKILL may have come from the stop itself.
     pub(crate) fn withdraw_stop(&mut self) {
         let may_be_crash =
             matches!(self.exit, Reason::Exited(_) | Reason::Killed(_)) && self.exit != KILLED;
@@ -134,7 +138,8 @@ impl Ending {
     }
 }
 
-/// The exits that show a death by `signal`. A shell reports it as exit status 128 plus the signal's number.
+/// The exits that show a death by `signal`. A shell reports it as exit status 128 plus the signal's
+/// number.
 pub(crate) fn deaths_by(signal: Signal) -> [Reason; 2] {
     let number = signal.number();
     [Reason::Killed(number), Reason::Exited(128 + number)]

@@ -1,4 +1,5 @@
-//! An injected fault that lasts for a period of time, such as a partition. Reports show it as a band on the timeline.
+//! An injected fault that lasts for a period of time, such as a partition. Reports show it as a
+//! band on the timeline.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -36,7 +37,8 @@ impl FaultBand {
         self.0.nodes == [node]
     }
 
-    /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
+    /// The part of the fault that lies between `since` and now, or `None` if the fault ended before
+    /// `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
         let BandRecord {
             text,

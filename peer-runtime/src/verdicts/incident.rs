@@ -1,4 +1,5 @@
-//! An incident: anything abnormal that this library has seen in a peer, or a check that tested nothing.
+//! An incident: anything abnormal that this library has seen in a peer, or a check that tested
+//! nothing.
 
 use std::fmt;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ pub enum Incident {
         reason: Reason,
         crashes: Option<Crashes>,
     },
-    /// A peer of the node `node` crashed. The time `started` tells the processes of that node apart.
+    /// A peer of the node `node` crashed. The time `started` tells the processes of that node
+    /// apart.
     Inner {
         node: Arc<str>,
         started: Instant,

@@ -1,7 +1,8 @@
 //! The list of a scope's incidents.
 //!
-//! The list holds exits, printed crash reports, lost errors, leaks and caveats. It stores facts and not verdicts,
-//! because a later observation or a call of `allow` can change a verdict. So each query judges the entries again.
+//! The list holds exits, printed crash reports, lost errors, leaks and caveats. It stores facts and
+//! not verdicts, because a later observation or a call of `allow` can change a verdict. So each
+//! query judges the entries again.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -28,8 +29,8 @@ mod scope_end;
 #[cfg(test)]
 mod tests;
 
-/// How many of the oldest and of the newest warnings of one kind are kept. A server that catches its panics can cause any
-/// number of them.
+/// How many of the oldest and of the newest warnings of one kind are kept. A server that catches
+/// its panics can cause any number of them.
 const KEPT: usize = 128;
 
 pub struct Incidents {
@@ -43,7 +44,8 @@ struct List {
     limit: usize,
     policy: Policy,
     end: ScopeEnd,
-    /// The node and the source location of each panic that the test received before its report arrived.
+    /// The node and the source location of each panic that the test received before its report
+    /// arrived.
     early_receipts: VecDeque<(String, String)>,
     /// The peers whose last start has failed, newest first.
     failed_starts: VecDeque<String>,
@@ -56,7 +58,8 @@ struct Entry {
     added: Instant,
     /// The tests that could use the peer at that time. Each is added when it ends.
     users: Vec<Sharer>,
-    /// Whether this is the first report of its node since the end of the scope failed a wait of that node.
+    /// Whether this is the first report of its node since the end of the scope failed a wait of
+    /// that node.
     follows_wait: bool,
     /// For a warning of one check of an exploration, what that check has found.
     in_check: Option<Concern>,
@@ -96,8 +99,8 @@ impl Incidents {
         self.list.lock().end.handover.get_or_insert(handover);
     }
 
-    /// Records that the stop at the exit of the executable begins. It happens during no test, so only the owner of the
-    /// scope can allow the warnings that it causes.
+    /// Records that the stop at the exit of the executable begins. It happens during no test, so
+    /// only the owner of the scope can allow the warnings that it causes.
     pub(crate) fn begin_last_stop(&self) {
         self.list
             .lock()
@@ -116,7 +119,8 @@ impl Incidents {
         self.insert(warning.incident, concern);
     }
 
-    /// Records which crashes the process of `node` that `started` then has not noticed so far, and withdraws the others.
+    /// Records which crashes the process of `node` that `started` then has not noticed so far, and
+    /// withdraws the others.
     pub(crate) fn set_inner(
         &self,
         node: &Arc<str>,
@@ -196,7 +200,8 @@ impl Incidents {
         caveat
     }
 
-    /// Keeps all further caveats about faults out of this scope's verdict. The caller must judge them.
+    /// Keeps all further caveats about faults out of this scope's verdict. The caller must judge
+    /// them.
     pub fn defer_fault_caveats(&self) {
         self.list.lock().deferred.get_or_insert_default();
     }
@@ -213,7 +218,8 @@ impl Incidents {
         list.deferred.clone().unwrap_or_else(all)
     }
 
-    /// Records that the test has received a panic as an error. The node has printed that panic exactly once.
+    /// Records that the test has received a panic as an error. The node has printed that panic
+    /// exactly once.
     pub(crate) fn panic_received(&self, node: &str, location: &str) {
         let mut list = self.list.lock();
         let is_it = |it: &&Arc<PrintedCrash>| {
@@ -291,7 +297,8 @@ impl Incidents {
             .extend(teardown.map(|first| (first, Instant::now())));
     }
 
-    /// Records that tests may use all peers of the scope from now on, as after the init hook of a group.
+    /// Records that tests may use all peers of the scope from now on, as after the init hook of a
+    /// group.
     pub(crate) fn opened(&self) {
         self.list.lock().end.is_open = true;
     }
@@ -320,7 +327,8 @@ impl Incidents {
         self.list.lock().is_fatal(exit)
     }
 
-    /// Adds a user to the incidents since `since`. `user` receives the peer of an incident, and its users so far.
+    /// Adds a user to the incidents since `since`. `user` receives the peer of an incident, and its
+    /// users so far.
     pub(crate) fn share(
         &self,
         since: Instant,
@@ -340,7 +348,8 @@ impl Incidents {
         }
     }
 
-    /// Returns the incidents since `since` that are not silent, oldest first. `policy` applies beside the scope's own.
+    /// Returns the incidents since `since` that are not silent, oldest first. `policy` applies
+    /// beside the scope's own.
     pub fn judged(&self, since: Instant, context: Context, policy: Policy) -> Vec<Judged> {
         let list = self.list.lock();
         let during = &list.entries[list.entries.partition_point(|entry| entry.added < since)..];
@@ -350,8 +359,9 @@ impl Incidents {
             .collect()
     }
 
-    /// Returns the incidents that are not silent and that no earlier call has returned, except those for which `waits`
-    /// is true. It omits the exits that have taken the scope down, which are reported at once.
+    /// Returns the incidents that are not silent and that no earlier call has returned, except
+    /// those for which `waits` is true. It omits the exits that have taken the scope down, which
+    /// are reported at once.
     pub fn settle(&self, context: Context, waits: impl Fn(&Judged) -> bool) -> Vec<Judged> {
         let (mut list, mut all) = (self.list.lock(), Vec::new());
         for at in 0..list.entries.len() {
@@ -384,7 +394,8 @@ impl Incidents {
         self.unsettled().iter().any(Judged::fails)
     }
 
-    /// Returns the exits of linked peers that a failed test should consider, in the order in which they were reported.
+    /// Returns the exits of linked peers that a failed test should consider, in the order in which
+    /// they were reported.
     pub fn exits(&self) -> Vec<Arc<UnexpectedExit>> {
         let is_linked =
             |exit: &UnexpectedExit| !matches!(exit.peer.bond, Bond::Starting | Bond::Unlinked);
@@ -486,7 +497,8 @@ impl List {
         }
     }
 
-    /// Removes the silent entries that cannot explain a failure, and the middle of each long series of warnings.
+    /// Removes the silent entries that cannot explain a failure, and the middle of each long series
+    /// of warnings.
     fn shrink(&mut self) {
         let (now, mut counts, mut seen) = (Instant::now(), HashMap::new(), HashMap::new());
         let kinds: Vec<_> = self
@@ -502,7 +514,8 @@ impl List {
             let kind = kinds.next().flatten();
             let number = *seen.entry(kind).and_modify(|seen| *seen += 1).or_insert(1);
             match (&entry.incident, kind) {
-                // A test can excuse each of these separately, so any one of them may decide its verdict.
+                // A test can excuse each of these separately, so any one of them may decide its
+                // verdict.
                 (_, Some(None | Some(Warning::History | Warning::Fault))) => true,
                 (Incident::Printed(_) | Incident::Lost(_), _) | (_, Some(_)) => {
                     number <= KEPT || number + KEPT > counts[&kind]

@@ -41,7 +41,8 @@ impl Drop for Grant {
     }
 }
 
-/// Counts the grants that make an exit count as requested. A peer has such a count, and so has each of its processes.
+/// Counts the grants that make an exit count as requested. A peer has such a count, and so has each
+/// of its processes.
 #[derive(Clone)]
 pub struct Exits(Count);
 
@@ -62,12 +63,14 @@ impl Exits {
 }
 
 impl Leniency {
-    /// Records that a fault may keep the peer from making progress, for example from becoming ready.
+    /// Records that a fault may keep the peer from making progress, for example from becoming
+    /// ready.
     pub fn hinder(&self) -> Grant {
         Grant::new(&self.hindrances)
     }
 
-    /// Runs `work`, and returns its result. Also returns whether there was a hindrance at any time meanwhile.
+    /// Runs `work`, and returns its result. Also returns whether there was a hindrance at any time
+    /// meanwhile.
     pub async fn watch<T>(&self, work: impl Future<Output = T>) -> (T, bool) {
         let mut changes = self.hindrances.subscribe();
         let was_hindered = *changes.borrow_and_update() > 0;
@@ -77,7 +80,8 @@ impl Leniency {
         )
     }
 
-    /// Completes when `limit` has passed without a hindrance. The time starts again after each hindrance.
+    /// Completes when `limit` has passed without a hindrance. The time starts again after each
+    /// hindrance.
     pub fn unhindered_for(&self, limit: Duration) -> impl Future<Output = ()> + Send + use<> {
         let (count, mut deadline) = (self.hindrances.clone(), Deadline::of_user(limit));
         async move {

@@ -1,4 +1,5 @@
-//! An error that may never reach the code of the test: that of a cast, of a dropped call, or of a lost message.
+//! An error that may never reach the code of the test: that of a cast, of a dropped call, or of a
+//! lost message.
 
 use std::fmt;
 use std::sync::Arc;
@@ -40,7 +41,8 @@ pub enum LostKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Receipt {
     Received,
-    /// A spawned task has got the error, and nothing has read it. The test may have asked only `is_err`.
+    /// A spawned task has got the error, and nothing has read it. The test may have asked only
+    /// `is_err`.
     Unknown,
     Lost,
 }

@@ -1,13 +1,15 @@
 //! Records what a test has observed about a peer, such as its exit status or a failed call.
 //!
-//! An error counts as an observation only if it reaches the test's own code. Some errors are *consumed* instead, which
-//! means that the test never sees them: a history records them, or the nemesis or a cleanup receives them.
-//! `is_for_test` is the only place that decides whether an error reaches the test or is consumed.
+//! An error counts as an observation only if it reaches the test's own code. Some errors are
+//! *consumed* instead, which means that the test never sees them: a history records them, or the
+//! nemesis or a cleanup receives them. `is_for_test` is the only place that decides whether an
+//! error reaches the test or is consumed.
 //!
-//! An error cannot be tracked to its final receiver: a history receives it only as text, and often after user code has
-//! wrapped it or another task has passed it on. So the decision depends on which code is polling the failing future,
-//! and on whether a history operation or a cleanup is in progress in the scope. In case of doubt, the error is no
-//! observation, and the crash fails the test.
+//! An error cannot be tracked to its final receiver: a history receives it only as text, and often
+//! after user code has wrapped it or another task has passed it on. So the decision depends on
+//! which code is polling the failing future, and on whether a history operation or a cleanup is in
+//! progress in the scope. In case of doubt, the error is no observation, and the crash fails the
+//! test.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,8 +23,8 @@ pub use polling::Consuming;
 
 /// Information about a process that the test's own code has received.
 ///
-/// The results of these operations tell the test nothing: stopping, killing, signalling, pausing or restarting a peer,
-/// and writing to its input.
+/// The results of these operations tell the test nothing: stopping, killing, signalling, pausing or
+/// restarting a peer, and writing to its input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Observation {
     /// `gone()` returned why the peer is down.
@@ -33,10 +35,11 @@ pub enum Observation {
     ExitStatus,
     /// The test read the output of the peer, or ended its input.
     Output,
-    /// An operation failed because the peer is down: a remote call, a wait for a line of output, or a wait at a
-    /// barrier.
+    /// An operation failed because the peer is down: a remote call, a wait for a line of output, or
+    /// a wait at a barrier.
     Error,
-    /// The test tried to stop, kill, signal or restart the process, whether or not that request arrived in time.
+    /// The test tried to stop, kill, signal or restart the process, whether or not that request
+    /// arrived in time.
     Attempt,
 }
 
@@ -78,17 +81,18 @@ thread_local! {
     static POLLER: Cell<Poller> = const { Cell::new(Poller::Unknown) };
 }
 
-/// Counts the operations in progress that consume errors instead of passing them to the test. These are the history
-/// operations and the cleanups of one scope.
+/// Counts the operations in progress that consume errors instead of passing them to the test. These
+/// are the history operations and the cleanups of one scope.
 #[derive(Debug, Default)]
 pub struct Consumers {
     all: AtomicUsize,
-    /// The number of operations in progress that the test body began directly, with `Client::invoke`.
+    /// The number of operations in progress that the test body began directly, with
+    /// `Client::invoke`.
     of_body: AtomicUsize,
 }
 
-/// Whether the test's own code will see an error that is returned to the current caller. Returns `false` if that is
-/// uncertain.
+/// Whether the test's own code will see an error that is returned to the current caller. Returns
+/// `false` if that is uncertain.
 pub(crate) fn is_for_test(consumers: &Consumers) -> bool {
     match POLLER.get() {
         Poller::Library => false,
@@ -104,8 +108,8 @@ mod tests {
     use super::*;
     use peer_base::util::threads::block_on;
 
-    /// Whether an error reaches the test's own code, for each of three receivers of the error: the test body, a
-    /// history, and a spawned task.
+    /// Whether an error reaches the test's own code, for each of three receivers of the error: the
+    /// test body, a history, and a spawned task.
     fn reaches(consumers: &Consumers) -> [bool; 3] {
         [Poller::Body, Poller::Library, Poller::Unknown]
             .map(|by| block_on(by.runs(async { is_for_test(consumers) })))

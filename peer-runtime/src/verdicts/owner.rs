@@ -1,5 +1,5 @@
-//! The events that are reported to the owner of a peer, which is its scope. A node reports events about itself in the
-//! same way.
+//! The events that are reported to the owner of a peer, which is its scope. A node reports events
+//! about itself in the same way.
 //!
 //! Peers and nodes do not depend on scopes. They reach their owner only through these traits.
 
@@ -36,15 +36,18 @@ pub enum PeerEvent<'a> {
     Lost(&'a LostError),
     /// The test has injected a fault that lasts for a period of time, such as a partition.
     Band(&'a FaultBand),
-    /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. The text describes the exit.
+    /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. The text describes the
+    /// exit.
     Crashed(String),
-    /// A warning that the test may check less than it seems to, for example because an injected fault had no effect.
-    /// The warning is printed even if the test passes.
+    /// A warning that the test may check less than it seems to, for example because an injected
+    /// fault had no effect. The warning is printed even if the test passes.
     Caveat(Caveat),
-    /// The end of the peer has been observed, or the peer has reported on the crashes of its own peers.
+    /// The end of the peer has been observed, or the peer has reported on the crashes of its own
+    /// peers.
     VerdictMayChange,
-    /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
-    /// a result, the receiver of this event records that error in `observations`.
+    /// The peer is down. The fields hold its full name, the reason and its last output. If a wait
+    /// at a barrier fails as a result, the receiver of this event records that error in
+    /// `observations`.
     Down {
         node: &'a str,
         reason: &'a Reason,

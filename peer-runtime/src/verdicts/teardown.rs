@@ -1,7 +1,8 @@
 //! Tells the teardown of a test from the drops in its middle.
 //!
-//! A guard that ends its peer in `Drop` runs before the test returns, so at that moment nothing says that the test is
-//! over. A series of such drops counts as the teardown if the end of the test follows it closely.
+//! A guard that ends its peer in `Drop` runs before the test returns, so at that moment nothing
+//! says that the test is over. A series of such drops counts as the teardown if the end of the test
+//! follows it closely.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -9,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 
-/// The longest pause between two drops of a teardown, and between its last drop and the end of the test.
+/// The longest pause between two drops of a teardown, and between its last drop and the end of the
+/// test.
 pub(crate) const GAP: Duration = Duration::from_secs(1);
 
 /// How long a series waits for a dropped peer to go down. The peer may have ignored a signal.
@@ -107,7 +109,8 @@ impl Teardown {
         server
     }
 
-    /// Takes the view of the series with which the test has returned, or else returns that of the series at `now`.
+    /// Takes the view of the series with which the test has returned, or else returns that of the
+    /// series at `now`.
     pub(crate) fn take_view(&self, now: Instant) -> Option<View> {
         let returned = self.0.lock().final_view.take();
         returned.or_else(|| self.series(now).view)

@@ -11,7 +11,8 @@ use super::warning::Policy;
 use crate::options::Crashes;
 use crate::output::last_words::{Explanation, explained};
 
-/// A peer exit that the test did not request, or that did not happen in the way that the test requested.
+/// A peer exit that the test did not request, or that did not happen in the way that the test
+/// requested.
 #[derive(Debug)]
 pub struct UnexpectedExit {
     /// The name of the peer.
@@ -41,7 +42,8 @@ impl UnexpectedExit {
         })
     }
 
-    /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the test knew by then.
+    /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the
+    /// test knew by then.
     pub(crate) fn plain_verdict(&self, time: Instant) -> Judgement {
         let peer = Traits {
             bond: Bond::Linked,
@@ -110,8 +112,8 @@ impl UnexpectedExit {
         )
     }
 
-    /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by then and the test had
-    /// not noticed.
+    /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by
+    /// then and the test had not noticed.
     pub fn may_explain(&self, time: Instant) -> bool {
         let is_unknown = match self.is_crash() {
             true => self.plain_verdict(time) == Judgement::Fails(None),

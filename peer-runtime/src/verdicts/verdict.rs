@@ -1,10 +1,12 @@
 //! Decides how an incident affects the result of its test.
 //!
-//! This module has every rule that decides this, and it reads only recorded facts. An incident is silent only if a rule
-//! here says that the test has asked for it. The book has the same rules as tables, in `docs/src/crashes.md`.
+//! This module has every rule that decides this, and it reads only recorded facts. An incident is
+//! silent only if a rule here says that the test has asked for it. The book has the same rules as
+//! tables, in `docs/src/crashes.md`.
 //!
-//! The facts are how the process ended, the test's requests and observations, how the peer is linked, and the policy.
-//! The nemesis and an exploration use the same function, each with its own `Context`.
+//! The facts are how the process ended, the test's requests and observations, how the peer is
+//! linked, and the policy. The nemesis and an exploration use the same function, each with its own
+//! `Context`.
 
 use std::sync::Arc;
 
@@ -26,7 +28,8 @@ pub(crate) enum Facts<'a> {
     Child {
         crashes: Option<Crashes>,
     },
-    /// A peer that a node had started crashed, and that node did not notice. `crashes` is the option of that node.
+    /// A peer that a node had started crashed, and that node did not notice. `crashes` is the
+    /// option of that node.
     Inner {
         crashes: Option<Crashes>,
         exit: &'a Reason,
@@ -52,7 +55,8 @@ pub(crate) struct End<'a> {
     pub(crate) peer: Traits,
     /// Whether the process began to exit after its scope had started to end.
     pub(crate) is_late: bool,
-    /// Whether the process began to exit after a guard had ended another server, as the test returned.
+    /// Whether the process began to exit after a guard had ended another server, as the test
+    /// returned.
     pub(crate) follows_teardown: bool,
     /// In the order of their first occurrence.
     pub(crate) observed: &'a [Observation],
@@ -62,8 +66,8 @@ pub(crate) struct End<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Traits {
     pub(crate) bond: Bond,
-    /// Whether the peer is a tool, which means that it has the option `program` but not `ready`. The exit status of a
-    /// tool is a result for the test to read.
+    /// Whether the peer is a tool, which means that it has the option `program` but not `ready`.
+    /// The exit status of a tool is a result for the test to read.
     pub(crate) is_tool: bool,
     /// The peer's own option `crashes`.
     pub(crate) crashes: Option<Crashes>,
@@ -116,7 +120,8 @@ pub enum Judgement {
     /// The test has requested, read or allowed the incident.
     Asked,
     Warns(Concern),
-    /// The incident fails the test. If it does so only because the policy forbids a warning, this holds that warning.
+    /// The incident fails the test. If it does so only because the policy forbids a warning, this
+    /// holds that warning.
     Fails(Option<Concern>),
 }
 
@@ -127,7 +132,8 @@ pub enum Concern {
     UnusualStop,
     /// All peers stop at the end of a scope, so one may fail just because another one has gone.
     InFinalStop,
-    /// Guards end their servers one after the other, so one may fail just because another one has gone.
+    /// Guards end their servers one after the other, so one may fail just because another one has
+    /// gone.
     InTeardown,
     InFirstBoot,
     Unlinked,
@@ -136,7 +142,8 @@ pub enum Concern {
     NotAsRequested,
     /// The option `crashes` or `peer_down` keeps the crash from failing the test.
     Tolerated,
-    /// The panic may be about a wait that the end of an earlier test has failed. It does not fail a strict test.
+    /// The panic may be about a wait that the end of an earlier test has failed. It does not fail a
+    /// strict test.
     AfterBrokenBarrier,
     Other(Warning),
 }
@@ -178,8 +185,8 @@ pub(crate) fn is_incident(ending: &Ending) -> bool {
     ending.cause() != Cause::Requested
 }
 
-/// Combines the verdicts of all `users` on one incident. Nothing shows which of them has caused it, so it is silent only
-/// if the `owner` or every user expects it.
+/// Combines the verdicts of all `users` on one incident. Nothing shows which of them has caused it,
+/// so it is silent only if the `owner` or every user expects it.
 pub(crate) fn of_users(
     judge: impl Fn(Policy) -> Judgement,
     owner: Policy,
@@ -284,7 +291,8 @@ fn of_end(end: End<'_>, context: Context, crashes: Crashes) -> Judgement {
     match (end.reading(), unread) {
         _ if context == Context::Nemesis && cause == Cause::Crash => FAILS,
         _ if end.takes_scope_down() => FAILS,
-        // A check may read an exit status and judge it itself, as for a repair tool. Nothing excuses death by a signal.
+        // A check may read an exit status and judge it itself, as for a repair tool. Nothing
+        // excuses death by a signal.
         (Some(_), FAILS) if context == Context::Recovery && end.ending.exit.is_own_status() => {
             Judgement::Asked
         }
@@ -336,12 +344,14 @@ fn of_lost(kind: LostKind, crashes: Crashes) -> Judgement {
 #[derive(Clone, Copy)]
 enum Reading {
     Expected,
-    /// The test had tried to end the process, so it expected the effect of that attempt, and not a crash.
+    /// The test had tried to end the process, so it expected the effect of that attempt, and not a
+    /// crash.
     AfterOwnAttempt,
 }
 
 impl End<'_> {
-    /// The verdict if the test has not read the end, and has set no policy. The first matching rule wins.
+    /// The verdict if the test has not read the end, and has set no policy. The first matching rule
+    /// wins.
     fn if_unread(&self) -> Judgement {
         let (
             Ending {
@@ -352,7 +362,8 @@ impl End<'_> {
         match self.ending.cause() {
             Cause::Requested => Judgement::Asked,
             Cause::Finished if is_tool || self.is_late || self.follows_teardown => Judgement::Asked,
-            // The error of the start has told the test. A test may expect that error, but hardly a crash behind it.
+            // The error of the start has told the test. A test may expect that error, but hardly a
+            // crash behind it.
             _ if bond == Bond::Starting => {
                 match *is_announced
                     || matches!(exit, Reason::Killed(_))
@@ -392,7 +403,8 @@ impl End<'_> {
                     Observation::Reason | Observation::State => shows_exit,
                     Observation::Output | Observation::Error | Observation::Attempt => false,
                 });
-        // Code that restarts whatever is down also reads the state first, and expects no crash signal.
+        // Code that restarts whatever is down also reads the state first, and expects no crash
+        // signal.
         let is_expected = |(at, observation): (usize, &Observation)| match attempt {
             Some(_)
                 if *observation == Observation::State && self.ending.exit.shows_crash_signal() =>

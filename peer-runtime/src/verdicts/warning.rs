@@ -9,16 +9,16 @@ use super::caveat::Doubt;
 use crate::options::Crashes;
 use crate::output::crashes::Kind;
 
-/// A kind of warning: a line such as `warning (panic): ..` that a passing test prints. In strict mode, a warning fails
-/// its test.
+/// A kind of warning: a line such as `warning (panic): ..` that a passing test prints. In strict
+/// mode, a warning fails its test.
 ///
-/// A test expects a kind of warning with [`allow`](crate::allow), or with `#[peer_test(allow = ["panic"])]`. The
-/// attribute takes the name of the kind in lower case. An allowed warning is silent. A group passes `strict` and
-/// `allow` on to its tests.
+/// A test expects a kind of warning with [`allow`](crate::allow), or with
+/// `#[peer_test(allow = ["panic"])]`. The attribute takes the name of the kind in lower case. An
+/// allowed warning is silent. A group passes `strict` and `allow` on to its tests.
 ///
-/// Warnings appear under libtest, nextest and `peer::main!()`. JSON and JUnit reports have them as the comments of the
-/// test. In strict mode under a nemesis, a warning about one of its nodes fails the test at once, so the workload must
-/// already be waiting for an exit that it expects.
+/// Warnings appear under libtest, nextest and `peer::main!()`. JSON and JUnit reports have them as
+/// the comments of the test. In strict mode under a nemesis, a warning about one of its nodes fails
+/// the test at once, so the workload must already be waiting for an exit that it expects.
 ///
 /// [`Crashes`] has the rules for crashes, guards and peers that several tests share.
 ///
@@ -28,16 +28,17 @@ use crate::output::crashes::Kind;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Warning {
-    /// A server exited with status 0, or a tool with another status, and the test neither requested nor read that.
+    /// A server exited with status 0, or a tool with another status, and the test neither requested
+    /// nor read that.
     ///
-    /// This kind also says that the node of a custom fault went down after that fault had ended, because another fault
-    /// may have delayed the exit.
+    /// This kind also says that the node of a custom fault went down after that fault had ended,
+    /// because another fault may have delayed the exit.
     Exit,
     /// A peer ended in an unusual way while it was being stopped, or its stop needed SIGKILL.
     /// [`Shutdown`](crate::Shutdown) lists the usual ends.
     ///
-    /// This kind also covers a peer that fails while the peers stop at the end of the test, or after a guard
-    /// has ended another server as the test returned.
+    /// This kind also covers a peer that fails while the peers stop at the end of the test, or
+    /// after a guard has ended another server as the test returned.
     Stop,
     /// A peer crashed, but that does not fail the test, for one of these reasons:
     /// - The peer is not linked, or the option `crashes` or `peer_down` tolerates its crash.
@@ -47,9 +48,9 @@ pub enum Warning {
     Crash,
     /// A peer printed a panic or an exception, and survived it.
     ///
-    /// A panic is silent if the test receives it as the error of a call. It is also silent in a node that was waiting
-    /// at a barrier when the test ended. If that node outlives the test, its first panic before another wait is
-    /// printed, but does not fail a strict run.
+    /// A panic is silent if the test receives it as the error of a call. It is also silent in a
+    /// node that was waiting at a barrier when the test ended. If that node outlives the test, its
+    /// first panic before another wait is printed, but does not fail a strict run.
     Panic,
     /// A child process of a peer crashed.
     Child,
@@ -57,63 +58,72 @@ pub enum Warning {
     Sanitizer,
     /// A peer leaked a process, a container, a pod or a job.
     ///
-    /// A peer that was killed by a signal had no time to end its children. For such a node, only the processes outside
-    /// its process group count. For such a program, only those count that cannot be killed.
+    /// A peer that was killed by a signal had no time to end its children. For such a node, only
+    /// the processes outside its process group count. For such a program, only those count that
+    /// cannot be killed.
     Leak,
     /// This library could not find out whether a peer was already crashing when the test ended it.
     Inspection,
-    /// [`eventually`](crate::eventually) or [`Ready::Check`](crate::Ready::Check) accepted an answer that may mean
-    /// "not yet", such as `Ok(None)`, or the answers of [`call_all`](crate::Nodes::call_all) with a `false` among them.
+    /// [`eventually`](crate::eventually) or [`Ready::Check`](crate::Ready::Check) accepted an
+    /// answer that may mean "not yet", such as `Ok(None)`, or the answers of
+    /// [`call_all`](crate::Nodes::call_all) with a `false` among them.
     Answer,
     /// A history proves less than it seems to:
     /// - It has operations that no `check` or `verdict` has seen.
-    /// - A client had no success after the last fault of the nemesis, or in the second half of `lasting`, and none
-    ///   later.
-    /// - Most operations failed during a whole recovery time of the nemesis, and fewer than 20 succeeded.
+    /// - A client had no success after the last fault of the nemesis, or in the second half of
+    ///   `lasting`, and none later.
+    /// - Most operations failed during a whole recovery time of the nemesis, and fewer than 20
+    ///   succeeded.
     /// - A client's last read of a set or a log was incomplete, and did not count.
-    /// - `finally` did not restart a peer that the test had killed, because another peer has taken its name.
+    /// - `finally` did not restart a peer that the test had killed, because another peer has taken
+    ///   its name.
     /// - Every read of the transactions returned an empty list.
     History,
     /// A fault never ran, or had no effect:
-    /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or silenced by
-    ///   another fault each time.
+    /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or
+    ///   silenced by another fault each time.
     /// - The event for which a fault waited never occurred.
-    /// - A role of the default faults or of a schedule with `repeat`, or any role in a campaign, never had a node.
+    /// - A role of the default faults or of a schedule with `repeat`, or any role in a campaign,
+    ///   never had a node.
     /// - The default faults had no power loss, because only some nodes have disks.
     /// - Faults that were to overlap did not.
     /// - A network fault met no traffic, or a disk fault met no sync or no write.
     /// - No process read a clock during its fault, or noticed a skip.
     /// - The simulated network was overloaded, and lost frames that no fault had dropped.
     /// - A power loss met an empty directory, or no node had synced a file in its directory.
-    /// - A power loss did not test a file that the node syncs outside its directory, or opens with `O_SYNC` or
-    ///   `O_DSYNC`.
+    /// - A power loss did not test a file that the node syncs outside its directory, or opens with
+    ///   `O_SYNC` or `O_DSYNC`.
     /// - No torn power loss of a node met an unsynced change.
-    /// - No page of a file stayed dropped, because the node shifted that file's data before or after a sync failed.
+    /// - No page of a file stayed dropped, because the node shifted that file's data before or
+    ///   after a sync failed.
     Fault,
     /// An exploration proves less than it seems to:
     /// - It skipped crash states, usually because its budget ended.
     /// - Its workload never called `acks.record`.
-    /// - A file in the test's `priv_dir()` changed during the workload, and is in no peer's directory.
+    /// - A file in the test's `priv_dir()` changed during the workload, and is in no peer's
+    ///   directory.
     Exploration,
     /// The option `files` left out a symbolic link, or a restart did not copy a changed file.
     Files,
-    /// The program of a peer is older than its sources, or [`cargo_bin`](crate::cargo_bin) cannot build it with the
-    /// features of the run.
+    /// The program of a peer is older than its sources, or [`cargo_bin`](crate::cargo_bin) cannot
+    /// build it with the features of the run.
     Outdated,
-    /// After a clock was changed, a process or a kind of timer did not follow it. Allowing [`Fault`](Self::Fault) also
-    /// allows this kind.
+    /// After a clock was changed, a process or a kind of timer did not follow it. Allowing
+    /// [`Fault`](Self::Fault) also allows this kind.
     Clock,
     /// No code of the test received an error, or a message was lost:
     /// - A cast could not run, or its function returned an `Err`.
-    /// - A call failed or returned an `Err` after its time-out, or its future was dropped without the result.
-    /// - A call that was passed to `tokio::spawn` failed, and nothing took the error from its `JoinHandle`. Its
-    ///   time-out does not count, because the function runs on.
-    /// - A message could not be encoded, exceeded `frame_limit`, was replaced in a full mailbox, or went to a test
-    ///   that was over.
+    /// - A call failed or returned an `Err` after its time-out, or its future was dropped without
+    ///   the result.
+    /// - A call that was passed to `tokio::spawn` failed, and nothing took the error from its
+    ///   `JoinHandle`. Its time-out does not count, because the function runs on.
+    /// - A message could not be encoded, exceeded `frame_limit`, was replaced in a full mailbox, or
+    ///   went to a test that was over.
     /// - A cast or a message went to a node that was booting, or that had gone down by itself.
     ///
-    /// A node causes no such warning once the test has killed or stopped it, or sent it a signal other than SIGHUP,
-    /// SIGUSR1 and SIGUSR2. Neither does a call that `eventually` or a history has given up.
+    /// A node causes no such warning once the test has killed or stopped it, or sent it a signal
+    /// other than SIGHUP, SIGUSR1 and SIGUSR2. Neither does a call that `eventually` or a history
+    /// has given up.
     Lost,
 }
 
@@ -170,7 +180,8 @@ impl Warning {
         )
     }
 
-    /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says nothing.
+    /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says
+    /// nothing.
     #[doc(hidden)]
     pub fn is_about_pass(self) -> bool {
         matches!(

@@ -33,34 +33,40 @@ pub fn postgres() -> Postgres {
     Postgres::default()
 }
 
-/// The options of a PostgreSQL database or server, from [`postgres`]. Supports PostgreSQL 12 and later.
+/// The options of a PostgreSQL database or server, from [`postgres`]. Supports PostgreSQL 12 and
+/// later.
 ///
 /// # The programs
-/// `PEER_POSTGRES_BIN` names the directory with `postgres`, `initdb` and `psql`. Without it, the first installation with
-/// the right [`version`](Self::version) is used: from `PATH`, and then from the usual places of Debian, Fedora,
-/// Homebrew, Postgres.app and conda.
+/// `PEER_POSTGRES_BIN` names the directory with `postgres`, `initdb` and `psql`. Without it, the
+/// first installation with the right [`version`](Self::version) is used: from `PATH`, and then from
+/// the usual places of Debian, Fedora, Homebrew, Postgres.app and conda.
 ///
-/// Under root, the server runs as the user `postgres`, or else as `nobody`. If that user cannot reach the programs, the
-/// server runs in a user namespace instead, which needs `unshare`.
+/// Under root, the server runs as the user `postgres`, or else as `nobody`. If that user cannot
+/// reach the programs, the server runs in a user namespace instead, which needs `unshare`.
 ///
 /// # The server
-/// It listens only on loopback, and on its address in a test network. Its superuser `postgres` has a random password. It
-/// uses UTF-8 and UTC, and sorts text by code point. `LANG`, `LC_*`, `PG*` and `~/.psqlrc` have no effect. The crash of
-/// a backend ends the whole server, and so fails its tests, unless you set `restart_after_crash`.
+/// It listens only on loopback, and on its address in a test network. Its superuser `postgres` has
+/// a random password. It uses UTF-8 and UTC, and sorts text by code point. `LANG`, `LC_*`, `PG*`
+/// and `~/.psqlrc` have no effect. The crash of a backend ends the whole server, and so fails its
+/// tests, unless you set `restart_after_crash`.
 ///
 /// # An existing server
-/// If `PEER_POSTGRES_URL` is set and not empty, [`database`](Self::database) uses that server, and needs only `psql`.
-/// The URL's user needs `CREATEDB`. `version` is checked, and `setting` and `files` are refused. To end the
-/// connections of other roles, the user needs `pg_signal_backend`; otherwise a database with such a connection stays.
+/// If `PEER_POSTGRES_URL` is set and not empty, [`database`](Self::database) uses that server, and
+/// needs only `psql`. The URL's user needs `CREATEDB`. `version` is checked, and `setting` and
+/// `files` are refused. To end the connections of other roles, the user needs `pg_signal_backend`;
+/// otherwise a database with such a connection stays.
 ///
-/// `PGHOST`, `PGPORT`, `PGUSER` and `PGPASSWORD` supply the parts that the URL lacks. Parameters that libpq does not
-/// know, such as `schema`, stay in [`Database::url`], but do not apply to migrations or to [`Database::sql`].
+/// `PGHOST`, `PGPORT`, `PGUSER` and `PGPASSWORD` supply the parts that the URL lacks. Parameters
+/// that libpq does not know, such as `schema`, stay in [`Database::url`], but do not apply to
+/// migrations or to [`Database::sql`].
 ///
-/// **Migrations run with all rights of the URL's user.** `CREATE`, `DROP` and `ALTER DATABASE` with a literal name are
-/// refused; write `ALTER DATABASE :DBNAME`. That check does not see computed statements or included files.
+/// **Migrations run with all rights of the URL's user.** `CREATE`, `DROP` and `ALTER DATABASE` with
+/// a literal name are refused; write `ALTER DATABASE :DBNAME`. That check does not see computed
+/// statements or included files.
 ///
-/// Otherwise, only the databases of this run are changed or dropped. Templates are dropped when the run ends. The
-/// database of a failed or killed test stays. So do the roles that your migrations create.
+/// Otherwise, only the databases of this run are changed or dropped. Templates are dropped when the
+/// run ends. The database of a failed or killed test stays. So do the roles that your migrations
+/// create.
 #[derive(Clone, Debug, Default)]
 #[must_use = "nothing starts until you call `database` or `start`"]
 pub struct Postgres {
@@ -78,8 +84,9 @@ impl Postgres {
         self
     }
 
-    /// Adds an SQL file, or a directory of migrations. They run once in a test run, and each test gets a copy of the
-    /// result. A relative path starts at the working directory, which cargo sets to the root of the package.
+    /// Adds an SQL file, or a directory of migrations. They run once in a test run, and each test
+    /// gets a copy of the result. A relative path starts at the working directory, which cargo sets
+    /// to the root of the package.
     ///
     /// | layout | applied, by number | left out |
     /// |---|---|---|
@@ -90,32 +97,37 @@ impl Postgres {
     /// | Postgrator, yoyo | `1.do.name.sql`, `1.name.sql` | `1.undo.name.sql`, `1.name.rollback.sql` |
     /// | pairs | `1_name.sql`, `1_name_up.sql` | `1_name_down.sql` or `1_name-down.sql` beside it |
     ///
-    /// Files without a number come last, by name. A directory without migrations is an error. So are numbered entries
-    /// that are not SQL, SQL in deeper directories, Flyway's baselines and callbacks, and `\connect`.
+    /// Files without a number come last, by name. A directory without migrations is an error. So
+    /// are numbered entries that are not SQL, SQL in deeper directories, Flyway's baselines and
+    /// callbacks, and `\connect`.
     ///
-    /// Each file runs in its own session of `psql`, so the output of `pg_dump` works. It runs in one transaction, unless
-    /// it has a line such as `-- no-transaction` or its own `COMMIT`. If the server refuses the transaction, as for
-    /// `CREATE INDEX CONCURRENTLY`, the file runs again without one. Sequences keep the steps of the first attempt.
+    /// Each file runs in its own session of `psql`, so the output of `pg_dump` works. It runs in
+    /// one transaction, unless it has a line such as `-- no-transaction` or its own `COMMIT`. If
+    /// the server refuses the transaction, as for `CREATE INDEX CONCURRENTLY`, the file runs again
+    /// without one. Sequences keep the steps of the first attempt.
     ///
-    /// No table records the migrations. If your service checks such a table when it starts, run your own tool, and call
-    /// [`Database::into_template`]. Roles belong to the whole server, so two sets of migrations cannot create the same one.
+    /// No table records the migrations. If your service checks such a table when it starts, run
+    /// your own tool, and call [`Database::into_template`]. Roles belong to the whole server, so
+    /// two sets of migrations cannot create the same one.
     pub fn migrations(mut self, path: impl Into<PathBuf>) -> Self {
         self.migrations.push(path.into());
         self
     }
 
-    /// Sets a parameter of the server, as in `setting("wal_level", "logical")`. The value needs no quotes.
+    /// Sets a parameter of the server, as in `setting("wal_level", "logical")`. The value needs no
+    /// quotes.
     ///
-    /// Settings that move the server's directory, its log or its addresses are refused. `port` works, but two runs then
-    /// collide. `unix_socket_directories` can only be `.`, the data directory.
+    /// Settings that move the server's directory, its log or its addresses are refused. `port`
+    /// works, but two runs then collide. `unix_socket_directories` can only be `.`, the data
+    /// directory.
     pub fn setting(mut self, name: &str, value: impl Display) -> Self {
         self.settings
             .set(&name.replace('-', "_"), value.to_string());
         self
     }
 
-    /// Adds files to the server's data directory, such as `pg_hba.conf`, `server.crt` and `server.key`. They keep their
-    /// names, belong to the server's user, and have the mode 600.
+    /// Adds files to the server's data directory, such as `pg_hba.conf`, `server.crt` and
+    /// `server.key`. They keep their names, belong to the server's user, and have the mode 600.
     ///
     /// A `pg_hba.conf` must admit `postgres` over TCP without TLS, by the method `trust` or `md5`.
     pub fn files<I: IntoIterator<Item: Into<PathBuf>>>(mut self, files: I) -> Self {
@@ -123,11 +135,12 @@ impl Postgres {
         self
     }
 
-    /// Changes the start options of the peer from [`start`](Self::start), as in `options(|it| it.disk(true))`.
-    /// [`database`](Self::database) refuses this option.
+    /// Changes the start options of the peer from [`start`](Self::start), as in
+    /// `options(|it| it.disk(true))`. [`database`](Self::database) refuses this option.
     ///
-    /// Use `arg` and `env_var`, since `args`, `env` and `files` would replace what the server needs. The server must
-    /// stay on this machine, and at the address that the test's network gives it.
+    /// Use `arg` and `env_var`, since `args`, `env` and `files` would replace what the server
+    /// needs. The server must stay on this machine, and at the address that the test's network
+    /// gives it.
     pub fn options(
         mut self,
         edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static,
@@ -138,11 +151,12 @@ impl Postgres {
 
     /// Creates a fresh database for the calling test, on the run's server.
     ///
-    /// All tests of a run with the same installation, settings and files share one server. By default, it takes 500
-    /// connections, never syncs and has no autovacuum.
+    /// All tests of a run with the same installation, settings and files share one server. By
+    /// default, it takes 500 connections, never syncs and has no autovacuum.
     ///
     /// # Errors
-    /// Fails if an option is refused, the programs are missing, the server does not start, or a migration fails.
+    /// Fails if an option is refused, the programs are missing, the server does not start, or a
+    /// migration fails.
     pub async fn database(self) -> Result<Database, Error> {
         if !self.edits.0.is_empty() {
             return Err(Error::new(
@@ -168,11 +182,12 @@ impl Postgres {
         template(server, migrations).await?.database().await
     }
 
-    /// Starts a server for the calling test alone, even if `PEER_POSTGRES_URL` is set. Its database `postgres` has the
-    /// migrations.
+    /// Starts a server for the calling test alone, even if `PEER_POSTGRES_URL` is set. Its database
+    /// `postgres` has the migrations.
     ///
-    /// The server joins the test's `network`, and follows its [`disks` and `clocks`](crate::test_options). It syncs as in
-    /// production, unless a setting says otherwise. Its initial files and the migrations survive every power loss.
+    /// The server joins the test's `network`, and follows its [`disks` and
+    /// `clocks`](crate::test_options). It syncs as in production, unless a setting says otherwise.
+    /// Its initial files and the migrations survive every power loss.
     ///
     /// # Errors
     /// The same as for [`database`](Self::database).

@@ -15,14 +15,16 @@ use crate::servers::hold::Hold;
 /// The time limit of a drop, which no limit of a test covers.
 const DROP_LIMIT: Duration = Duration::from_secs(60);
 
-/// A PostgreSQL database, from [`Postgres::database`](super::Postgres::database) or [`Template::database`].
+/// A PostgreSQL database, from [`Postgres::database`](super::Postgres::database) or
+/// [`Template::database`].
 ///
-/// It belongs to the test that has created it, so a helper may drop this value and return only a pool. When the test
-/// has passed, the database is dropped, even if it has connections. The report of a failed test names it.
+/// It belongs to the test that has created it, so a helper may drop this value and return only a
+/// pool. When the test has passed, the database is dropped, even if it has connections. The report
+/// of a failed test names it.
 ///
-/// To use one database in several tests, return it from a [shared function](crate::shared). It also stays if this value
-/// outlives its test in a static, and that test has not serialized it. On an existing server, nothing drops it then. A
-/// pool alone does not keep it.
+/// To use one database in several tests, return it from a [shared function](crate::shared). It also
+/// stays if this value outlives its test in a static, and that test has not serialized it. On an
+/// existing server, nothing drops it then. A pool alone does not keep it.
 ///
 /// `Debug` hides the password, but the serialized form has it.
 #[derive(Clone, Serialize, Deserialize)]
@@ -108,13 +110,15 @@ impl Database {
         }
     }
 
-    /// Returns the URL for a client, such as `postgres://postgres:PASSWORD@127.0.0.1:20000/NAME?sslmode=disable`. On an
-    /// existing server, it has the query of `PEER_POSTGRES_URL` instead.
+    /// Returns the URL for a client, such as
+    /// `postgres://postgres:PASSWORD@127.0.0.1:20000/NAME?sslmode=disable`. On an existing server,
+    /// it has the query of `PEER_POSTGRES_URL` instead.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Returns the name: `peer_`, the end of the test's path, and a random part. It never needs quotes.
+    /// Returns the name: `peer_`, the end of the test's path, and a random part. It never needs
+    /// quotes.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -134,23 +138,28 @@ impl Database {
         &self.server.url.user
     }
 
-    /// Returns the password of that user. It is empty if neither `PEER_POSTGRES_URL` nor `PGPASSWORD` has one.
+    /// Returns the password of that user. It is empty if neither `PEER_POSTGRES_URL` nor
+    /// `PGPASSWORD` has one.
     pub fn password(&self) -> &str {
         &self.server.url.password
     }
 
-    /// Runs statements in a new session of `psql`, and returns their rows: one on each line, with `|` between the
-    /// columns, and without a final line break. Each statement commits by itself, unless the text has a `BEGIN`.
+    /// Runs statements in a new session of `psql`, and returns their rows: one on each line, with
+    /// `|` between the columns, and without a final line break. Each statement commits by itself,
+    /// unless the text has a `BEGIN`.
     ///
     /// # Errors
-    /// Fails if the server cannot be reached, at the first statement that fails, or after ten minutes.
+    /// Fails if the server cannot be reached, at the first statement that fails, or after ten
+    /// minutes.
     pub async fn sql(&self, text: impl AsRef<str>) -> Result<String, Error> {
         self.psql().sql(text.as_ref()).await
     }
 
-    /// Turns the database into a template for others. This ends its connections, and forbids new ones.
+    /// Turns the database into a template for others. This ends its connections, and forbids new
+    /// ones.
     ///
-    /// Call it in a [shared function](crate::shared), so that your own code prepares a schema once in a run:
+    /// Call it in a [shared function](crate::shared), so that your own code prepares a schema once
+    /// in a run:
     ///
     /// ```no_run
     /// use peer::servers::{Template, postgres};
@@ -194,8 +203,8 @@ impl fmt::Debug for Database {
 pub struct Template(Database);
 
 impl Template {
-    /// Creates a copy for the calling test. The copy also has the template's `ALTER DATABASE .. SET`, and its
-    /// `GRANT` and `REVOKE .. ON DATABASE`.
+    /// Creates a copy for the calling test. The copy also has the template's
+    /// `ALTER DATABASE .. SET`, and its `GRANT` and `REVOKE .. ON DATABASE`.
     ///
     /// # Errors
     /// Fails if the server cannot be reached, or cannot create the database.
@@ -215,7 +224,8 @@ fn create(server: &Psql, name: &str, template: Option<&str>) -> String {
     let Some(template) = template else {
         return format!("CREATE DATABASE {name} TEMPLATE template0 {strategy}");
     };
-    // `TO` would quote a whole list as one element. `set_config` applies its value, so it suits only those lists.
+    // `TO` would quote a whole list as one element. `set_config` applies its value, so it suits
+    // only those lists.
     format!(
         r"CREATE DATABASE {name} TEMPLATE {template} {strategy};
         SELECT format(
@@ -235,8 +245,8 @@ fn create(server: &Psql, name: &str, template: Option<&str>) -> String {
     )
 }
 
-/// Forbids and ends the connections to a database, if it exists. `DROP DATABASE .. (FORCE)` needs version 13, and waits
-/// in steps of 100 ms.
+/// Forbids and ends the connections to a database, if it exists. `DROP DATABASE .. (FORCE)` needs
+/// version 13, and waits in steps of 100 ms.
 fn close(name: &str) -> String {
     format!(
         "DO $$ BEGIN

@@ -10,8 +10,9 @@ use super::name::random;
 use crate::servers::error::Error;
 use crate::{Reason, StartOptions};
 
-/// Runs `initdb` with an addition to its sample of `postgresql.conf`. Before version 16, nothing else configures the
-/// servers that `initdb` itself runs, and a kill would leave their files in `/dev/shm`.
+/// Runs `initdb` with an addition to its sample of `postgresql.conf`. Before version 16, nothing
+/// else configures the servers that `initdb` itself runs, and a kill would leave their files in
+/// `/dev/shm`.
 const SCRIPT: &str = r#"set -e
 PATH=$PATH:/usr/bin:/bin
 share=$("$0" --show --username=postgres data 2>&1 | sed -n 's/^share_path=//p')

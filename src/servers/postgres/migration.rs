@@ -6,7 +6,8 @@ use super::psql::{self, LIMIT, Psql};
 use super::{layout, script};
 use crate::servers::error::{Error, Result};
 
-/// The SQLSTATEs of a statement that refuses a transaction, of a `COMMIT` in a procedure, and of a new value of an enum.
+/// The SQLSTATEs of a statement that refuses a transaction, of a `COMMIT` in a procedure, and of a
+/// new value of an enum.
 const NEEDS_COMMITS: [&str; 3] = [":  25001: ", ":  2D000: ", ":  55P04: "];
 
 pub(super) async fn apply(database: &Psql, paths: &[PathBuf]) -> Result {
@@ -52,7 +53,8 @@ pub(super) async fn apply(database: &Psql, paths: &[PathBuf]) -> Result {
     Ok(())
 }
 
-/// Finds the line of `script` that an error quotes. The server counts lines from the start of the statement instead.
+/// Finds the line of `script` that an error quotes. The server counts lines from the start of the
+/// statement instead.
 fn quoted_line(error: &str, script: &str) -> Option<usize> {
     let quoted = error
         .split_once("\nLINE ")?

@@ -5,7 +5,8 @@ use std::hash::{BuildHasher, RandomState};
 /// PostgreSQL truncates longer names.
 const LONGEST: usize = 63;
 
-/// Returns 64 random bits as text. The keys of the hash come from the operating system, and differ for each call.
+/// Returns 64 random bits as text. The keys of the hash come from the operating system, and differ
+/// for each call.
 pub(super) fn random() -> String {
     format!("{:016x}", RandomState::new().hash_one(std::process::id()))
 }

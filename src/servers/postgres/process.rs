@@ -113,7 +113,8 @@ impl Config {
         ))
     }
 
-    /// Copies the additional files into a second directory `data`, which the option `files` lays over the first.
+    /// Copies the additional files into a second directory `data`, which the option `files` lays
+    /// over the first.
     fn stage_files(&self) -> Result<Option<PathBuf>> {
         if self.files.is_empty() {
             return Ok(None);

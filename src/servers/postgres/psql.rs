@@ -1,4 +1,5 @@
-//! Runs SQL through `psql`, which already knows every method of authentication and the syntax of dumps.
+//! Runs SQL through `psql`, which already knows every method of authentication and the syntax of
+//! dumps.
 
 use std::path::PathBuf;
 use std::process::Command;

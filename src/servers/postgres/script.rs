@@ -50,7 +50,8 @@ pub(super) fn up_section(file: &[u8]) -> Vec<u8> {
     script
 }
 
-/// Returns whether the script gets a transaction, or why it must not run. It catches accidents, and parses no quotes.
+/// Returns whether the script gets a transaction, or why it must not run. It catches accidents, and
+/// parses no quotes.
 pub(super) fn check(script: &str, is_existing: bool) -> Result<bool, String> {
     let code = script
         .to_ascii_lowercase()

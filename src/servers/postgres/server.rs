@@ -7,8 +7,8 @@ use crate::Peer;
 use crate::servers::error::Error;
 use crate::servers::launch::stands_for_peer;
 
-/// A PostgreSQL server that ends with its test, from [`Postgres::start`](super::Postgres::start). It has all methods of
-/// [`Peer`], and its data is in `data`, below [`Peer::priv_dir`].
+/// A PostgreSQL server that ends with its test, from [`Postgres::start`](super::Postgres::start).
+/// It has all methods of [`Peer`], and its data is in `data`, below [`Peer::priv_dir`].
 ///
 /// ```no_run
 /// # async fn test() -> peer::Result {
@@ -37,7 +37,8 @@ impl Server {
         }
     }
 
-    /// Returns the URL of the database `postgres`, with the user and the password. A restart does not change it.
+    /// Returns the URL of the database `postgres`, with the user and the password. A restart does
+    /// not change it.
     pub fn url(&self) -> &str {
         &self.url
     }

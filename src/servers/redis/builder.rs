@@ -43,19 +43,22 @@ pub fn redis() -> Redis {
 
 /// The options of a Redis or Valkey database or server, from [`redis`].
 ///
-/// `PEER_REDIS_BIN` names the directory with `redis-server` or `valkey-server`. Without it, they are searched in `PATH`,
-/// and in the usual places of Linux, Homebrew and conda.
+/// `PEER_REDIS_BIN` names the directory with `redis-server` or `valkey-server`. Without it, they
+/// are searched in `PATH`, and in the usual places of Linux, Homebrew and conda.
 ///
 /// # An existing server
-/// If `PEER_REDIS_URL` is set and not empty, [`database`](Self::database) leases a numbered database there, and flushes it
-/// when the test ends, also after a failure. It takes only a database without keys and clients, and never database 0 or
-/// that of the URL. If other tests hold all of them, it waits for up to ten minutes.
+/// If `PEER_REDIS_URL` is set and not empty, [`database`](Self::database) leases a numbered
+/// database there, and flushes it when the test ends, also after a failure. It takes only a
+/// database without keys and clients, and never database 0 or that of the URL. If other tests hold
+/// all of them, it waits for up to ten minutes.
 ///
-/// It begins at the highest number. Another application's database looks free while it is empty and has no client, and
-/// the keys that this application writes during the test are flushed, too. So prefer a server that only tests use.
+/// It begins at the highest number. Another application's database looks free while it is empty and
+/// has no client, and the keys that this application writes during the test are flushed, too. So
+/// prefer a server that only tests use.
 ///
-/// Channels, scripts and `FLUSHALL` are not isolated there. A killed test leaves its keys, and its database is not used
-/// again until you flush it. `version` is checked. `setting`, `options`, TLS and clusters are refused.
+/// Channels, scripts and `FLUSHALL` are not isolated there. A killed test leaves its keys, and its
+/// database is not used again until you flush it. `version` is checked. `setting`, `options`, TLS
+/// and clusters are refused.
 #[derive(Clone, Debug, Default)]
 #[must_use = "nothing starts until you call `database` or `start`"]
 pub struct Redis {
@@ -65,23 +68,26 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// Requires a major version, such as `7`, or a range, such as `7..`. Valkey counts with its own number. Default: any.
+    /// Requires a major version, such as `7`, or a range, such as `7..`. Valkey counts with its own
+    /// number. Default: any.
     pub fn version(mut self, versions: impl Into<Versions>) -> Self {
         self.versions = versions.into();
         self
     }
 
-    /// Adds a line to the server's `redis.conf`, as in `setting("maxmemory", "10mb")`. The lines have the order of the
-    /// calls, so a directive such as `rename-command` can repeat. The value of `requirepass` needs no quotes.
+    /// Adds a line to the server's `redis.conf`, as in `setting("maxmemory", "10mb")`. The lines
+    /// have the order of the calls, so a directive such as `rename-command` can repeat. The value
+    /// of `requirepass` needs no quotes.
     ///
-    /// Settings that move the server's directory, its log or its addresses are refused. `port` and `requirepass` also
-    /// change the URL.
+    /// Settings that move the server's directory, its log or its addresses are refused. `port` and
+    /// `requirepass` also change the URL.
     pub fn setting(mut self, name: &str, value: impl Display) -> Self {
         self.settings.push(name, value.to_string());
         self
     }
 
-    /// Changes the start options of the server, as [`Postgres::options`](crate::servers::Postgres::options) does.
+    /// Changes the start options of the server, as
+    /// [`Postgres::options`](crate::servers::Postgres::options) does.
     pub fn options(
         mut self,
         edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static,
@@ -90,11 +96,12 @@ impl Redis {
         self
     }
 
-    /// Gives the calling test an empty database. Without `PEER_REDIS_URL`, that is a whole server, which saves nothing.
+    /// Gives the calling test an empty database. Without `PEER_REDIS_URL`, that is a whole server,
+    /// which saves nothing.
     ///
     /// # Errors
-    /// Fails if an option is refused, the program is missing, the server does not start, or an existing server has no
-    /// free database.
+    /// Fails if an option is refused, the program is missing, the server does not start, or an
+    /// existing server has no free database.
     pub async fn database(self) -> Result<RedisDatabase, Error> {
         let Some(server) = Url::of_variable(URL, &["redis", "valkey"], 6379)? else {
             let (peer, url) = self.launch(StartOptions::new(), "").await?;
@@ -111,8 +118,9 @@ impl Redis {
 
     /// Starts a server for the calling test alone, even if `PEER_REDIS_URL` is set.
     ///
-    /// The server joins the test's `network`, and follows its [`disks` and `clocks`](crate::test_options). By default, it
-    /// has `appendonly yes` and `appendfsync always`, so its keys survive a kill and a power loss.
+    /// The server joins the test's `network`, and follows its [`disks` and
+    /// `clocks`](crate::test_options). By default, it has `appendonly yes` and
+    /// `appendfsync always`, so its keys survive a kill and a power loss.
     ///
     /// # Errors
     /// Fails if a setting is refused, the program is missing, or the server does not start.

@@ -1,4 +1,5 @@
-//! A blocking connection to Redis. A lease must stay connected, and end with its process, so `redis-cli` does not do.
+//! A blocking connection to Redis. A lease must stay connected, and end with its process, so
+//! `redis-cli` does not do.
 
 use std::io::{self, BufReader, ErrorKind, Write};
 use std::net::{TcpStream, ToSocketAddrs};

@@ -14,8 +14,9 @@ use crate::servers::url::Url;
 
 /// A Redis database, from [`Redis::database`](super::Redis::database).
 ///
-/// It belongs to the test that has asked for it, so a helper may drop this value. To use one database in several tests,
-/// return it from a [shared function](crate::shared). `Debug` hides the password, but the serialized form has it.
+/// It belongs to the test that has asked for it, so a helper may drop this value. To use one
+/// database in several tests, return it from a [shared function](crate::shared). `Debug` hides the
+/// password, but the serialized form has it.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct RedisDatabase {
     parts: Url,
@@ -56,7 +57,8 @@ impl RedisDatabase {
         self.parts.database.parse().unwrap_or_default()
     }
 
-    /// Sends one command on a new connection, and returns the values of the reply, one on each line. Nil is empty.
+    /// Sends one command on a new connection, and returns the values of the reply, one on each
+    /// line. Nil is empty.
     ///
     /// # Errors
     /// Fails if the server cannot be reached, replies with an error, or is silent for a minute.
@@ -78,7 +80,8 @@ impl fmt::Debug for RedisDatabase {
     }
 }
 
-/// A Redis server that ends with its test, from [`Redis::start`](super::Redis::start). It has all methods of [`Peer`].
+/// A Redis server that ends with its test, from [`Redis::start`](super::Redis::start). It has all
+/// methods of [`Peer`].
 #[derive(Clone, Debug)]
 pub struct RedisServer {
     peer: Peer,

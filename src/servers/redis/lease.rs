@@ -1,8 +1,8 @@
 //! Leases a numbered database of an existing server.
 //!
-//! A test holds database N if it has found itself the only subscriber of the channel `peer:lease:N`. Of two rivals, at
-//! least the later one sees both, and withdraws. A subscription needs no key, ends with its process, and is exempt from
-//! the server's idle time-out.
+//! A test holds database N if it has found itself the only subscriber of the channel
+//! `peer:lease:N`. Of two rivals, at least the later one sees both, and withdraws. A subscription
+//! needs no key, ends with its process, and is exempt from the server's idle time-out.
 
 use std::time::Duration;
 

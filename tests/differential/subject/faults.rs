@@ -117,7 +117,8 @@ pub(crate) fn block_signals() {
     }
 }
 
-/// Never returns. Its large frame keeps the signal frames of earlier faults above the stack pointer, and intact.
+/// Never returns. Its large frame keeps the signal frames of earlier faults above the stack
+/// pointer, and intact.
 pub(crate) fn idle(how: &str) {
     let unused = MaybeUninit::<[u8; 32 << 10]>::uninit();
     std::hint::black_box(&unused);

@@ -1,4 +1,5 @@
-//! The program that the differential suite runs. Its arguments select what it does, and it prints what it has observed.
+//! The program that the differential suite runs. Its arguments select what it does, and it prints
+//! what it has observed.
 #![allow(
     unsafe_code,
     clippy::undocumented_unsafe_blocks,

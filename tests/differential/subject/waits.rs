@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 use libc::c_int;
 
 const TIMEOUT: Duration = Duration::from_millis(300);
-/// The time-out of a call that a handled signal ends. A slow machine has this long to deliver the signal.
+/// The time-out of a call that a handled signal ends. A slow machine has this long to deliver the
+/// signal.
 const LONG_TIMEOUT: Duration = Duration::from_secs(8);
 /// Between two signals: far less than the time-out.
 const GAP: Duration = Duration::from_millis(20);
@@ -86,8 +87,9 @@ pub(crate) fn transfer(call: &str) {
     println!("{call}: {count} bytes, intact: {}", received == data);
 }
 
-/// Starts a thread that blocks all signals. Otherwise it could, as it starts, take a signal that has already woken the
-/// main thread. The main thread would then return early without a stop, which the tracer cannot see.
+/// Starts a thread that blocks all signals. Otherwise it could, as it starts, take a signal that
+/// has already woken the main thread. The main thread would then return early without a stop, which
+/// the tracer cannot see.
 fn spawn_masked<'a>(scope: &'a Scope<'a, '_>, run: impl FnOnce() -> io::Result<()> + Send + 'a) {
     unsafe {
         let (mut all, mut before) = (zeroed(), zeroed());

@@ -20,7 +20,8 @@ fn a_test_that_exits_the_process_fails() {
     }
 }
 
-/// Runs a test that fails, and then these tests of `tests/suites/hanging/crashing.rs`, in this order.
+/// Runs a test that fails, and then these tests of `tests/suites/hanging/crashing.rs`, in this
+/// order.
 fn crashing(tests: &[&str]) -> Ran {
     let names: Vec<String> = ["fails"]
         .iter()

@@ -130,7 +130,8 @@ async fn dropping_a_barrier_withdraws_the_participant(nodes: Nodes) -> peer::Res
     let mut own = pin!(peer::barrier("loaded").timeout(DEADLINE));
     own.as_mut().await?;
     assert_eq!((call.await??, other.await??), (Ok(()), Ok(())));
-    // A barrier forgets its options when its last participant withdraws, so the next ones may choose others.
+    // A barrier forgets its options when its last participant withdraws, so the next ones may
+    // choose others.
     nodes[1]
         .call(arrive_and_leave, ("loaded".to_owned(),))
         .await?;

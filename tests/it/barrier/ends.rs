@@ -10,7 +10,8 @@ async fn wait_and_say() {
     let mut barrier = Box::pin(peer::barrier("loaded"));
     arrive(&mut barrier.as_mut()).await;
     let (said, heard) = std::sync::mpsc::channel::<()>();
-    // Delays the end of the node until the error is printed. Then `said` is dropped, and this receives an error.
+    // Delays the end of the node until the error is printed. Then `said` is dropped, and this
+    // receives an error.
     peer::node::on_stop(move || assert!(heard.recv_timeout(DEADLINE).is_err()));
     peer::node::origin()
         .unwrap()
@@ -72,8 +73,8 @@ fn a_test_that_hangs_at_a_barrier_says_so() {
 #[peer_test]
 #[ignore = "run by `a_broken_link_is_reported_before_the_barrier`"]
 async fn driven_is_taken_down_at_a_barrier() -> peer::Result {
-    // These arguments make the crash report slow. If the barrier broke before the report, the test would fail with its
-    // error.
+    // These arguments make the crash report slow. If the barrier broke before the report, the test
+    // would fail with its error.
     let node = ct_peer!({ peer_down: PeerDown::Crash, args: vec!["a word"; 20_000] }).await?;
     let mut own = pin!(peer::barrier("loaded"));
     arrive(&mut own).await;

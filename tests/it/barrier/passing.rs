@@ -151,8 +151,8 @@ async fn a_node_that_goes_down_later_harms_nothing(nodes: Nodes) -> peer::Result
     Ok(())
 }
 
-/// Starts a peer of this node. The two meet at a barrier of their own, and the node meets the others at a barrier of
-/// the test.
+/// Starts a peer of this node. The two meet at a barrier of their own, and the node meets the
+/// others at a barrier of the test.
 #[remote]
 async fn with_a_peer_of_its_own() -> Met {
     let own = peer::start_link(()).await?;

@@ -1,4 +1,5 @@
-//! Nodes that run another executable, or this one behind a prefix: `exec`, `post_process_args`, `enter_booting`.
+//! Nodes that run another executable, or this one behind a prefix: `exec`, `post_process_args`,
+//! `enter_booting`.
 
 use std::ffi::OsString;
 use std::io::{BufRead, BufReader, Write};

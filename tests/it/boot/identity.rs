@@ -1,4 +1,5 @@
-//! What a node knows about itself: name, arguments, origin, environment, threads. Also how it halts.
+//! What a node knows about itself: name, arguments, origin, environment, threads. Also how it
+//! halts.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};

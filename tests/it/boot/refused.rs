@@ -182,7 +182,8 @@ const GARBAGE: [(&str, &[&str]); 7] = [
 #[peer_test(nodes = 1)]
 async fn an_executable_that_prints_garbage_where_frames_belong(nodes: Nodes) {
     for (garbage, said) in GARBAGE {
-        // With and without a pause, so that the garbage arrives after the magic bytes or together with them.
+        // With and without a pause, so that the garbage arrives after the magic bytes or together
+        // with them.
         for pause in ["", "sleep 0.01; "] {
             let script = format!(
                 "printf '{MAGIC}'; {pause}printf '{garbage}'; echo last words >&2; exec sleep 1000"
@@ -442,8 +443,8 @@ enum Side {
     Node,
 }
 
-/// Writes garbage into the control connection, bypassing the runtime. The connection consists of the pipes that are not
-/// standard I/O.
+/// Writes garbage into the control connection, bypassing the runtime. The connection consists of
+/// the pipes that are not standard I/O.
 #[remote]
 fn write_garbage_to(end: Side) {
     let stdio = [0, 1, 2].map(|fd| std::fs::read_link(format!("/proc/self/fd/{fd}")).unwrap());
@@ -462,7 +463,8 @@ fn write_garbage_to(end: Side) {
         };
         let is_wanted = flags.ends_with('1') == matches!(end, Side::Origin);
         if target.to_string_lossy().starts_with("pipe:") && !stdio.contains(&target) && is_wanted {
-            // Either end of a pipe can be reopened for writing. If that fails, the call of this function times out.
+            // Either end of a pipe can be reopened for writing. If that fails, the call of this
+            // function times out.
             let _ = std::fs::write(entry.path(), [0xff; 64]);
         }
     }

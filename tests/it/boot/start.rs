@@ -395,8 +395,8 @@ async fn a_port_is_free_again() -> peer::Result {
     let port = peer::free_port()?;
     for _ in 0..3 {
         let peer = ct_peer!({ connection: Connection::Tcp(port) }).await?;
-        // The origin closes the port when its peer has connected. A process that is being spawned holds a copy of the
-        // port until it executes.
+        // The origin closes the port when its peer has connected. A process that is being spawned
+        // holds a copy of the port until it executes.
         let connect =
             || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).map_err(|error| error.kind());
         let refused = async || matches!(connect(), Err(std::io::ErrorKind::ConnectionRefused));

@@ -1,4 +1,5 @@
-//! Panics in a node: the message and the place arrive at once, and the backtrace when the test asks for it.
+//! Panics in a node: the message and the place arrive at once, and the backtrace when the test asks
+//! for it.
 
 use std::fs;
 use std::panic::{set_hook, take_hook};
@@ -41,8 +42,8 @@ fn traced(connection: Connection) -> StartOptions {
 
 /// An executable that cannot resolve the names of a backtrace until the test allows it.
 ///
-/// Before the standard library resolves the first name, it opens `<executable>.dwp` for split debug information. Here
-/// that file is a fifo, so the open blocks.
+/// Before the standard library resolves the first name, it opens `<executable>.dwp` for split debug
+/// information. Here that file is a fifo, so the open blocks.
 struct Gated {
     executable: PathBuf,
     gate: Fifo,
@@ -59,7 +60,8 @@ impl Gated {
         Ok(Self { executable, gate })
     }
 
-    /// Fails unless the node is blocked at the gate or arrives there, which proves that it has resolved no name yet.
+    /// Fails unless the node is blocked at the gate or arrives there, which proves that it has
+    /// resolved no name yet.
     async fn is_still_resolving(&self, peer: &Peer) -> peer::Result {
         self.gate.open().await;
         Ok(peer.kill().await?)

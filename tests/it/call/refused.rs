@@ -277,7 +277,8 @@ async fn a_function_without_the_attribute_is_undef_before_anything_is_sent(
     let errors = [
         nodes[0].call(not_remote, (1,)).await.unwrap_err(),
         nodes[0].call(closure, (1,)).await.unwrap_err(),
-        // The origin itself finds that the function is missing, so the state of the node does not matter.
+        // The origin itself finds that the function is missing, so the state of the node does not
+        // matter.
         stopped.call(not_remote, (1,)).await.unwrap_err(),
     ];
     for error in errors {

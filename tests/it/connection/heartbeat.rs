@@ -28,8 +28,8 @@ async fn driven_a_node_that_gives_no_sign_of_life_is_given_up() -> peer::Result 
     Ok(())
 }
 
-/// Between processes of one machine a connection closes when either side ends. So it needs no heartbeats, and a node
-/// may be stopped for any time.
+/// Between processes of one machine a connection closes when either side ends. So it needs no
+/// heartbeats, and a node may be stopped for any time.
 #[peer_test]
 #[ignore = "run by `a_loopback_link_needs_no_heartbeats`"]
 async fn driven_a_loopback_link_needs_no_signs_of_life() -> peer::Result {

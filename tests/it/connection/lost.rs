@@ -1,4 +1,5 @@
-//! A peer never outlives its control connection, whatever it is doing, and whatever ends its origin.
+//! A peer never outlives its control connection, whatever it is doing, and whatever ends its
+//! origin.
 
 use std::net::TcpStream;
 use std::process::Stdio;
@@ -97,8 +98,8 @@ async fn driven_origin() -> peer::Result {
     std::future::pending().await
 }
 
-/// The number of reports: seven for each connection, one from the node that keeps its terminal, and one from the
-/// origin. The nodes that are stopping may report after the origin.
+/// The number of reports: seven for each connection, one from the node that keeps its terminal, and
+/// one from the origin. The nodes that are stopping may report after the origin.
 const REPORTS: usize = 2 * 7 + 2;
 
 #[peer_test]
@@ -124,7 +125,8 @@ async fn peer_never_outlives_its_control_connection() {
     }
 }
 
-/// Starts one peer, which boots forever if it has rows to load. Reports its pid, and waits to be killed.
+/// Starts one peer, which boots forever if it has rows to load. Reports its pid, and waits to be
+/// killed.
 #[peer_test(timetrap = "off")]
 #[ignore = "run by `peer_never_outlives_its_control_connection_while_booting_or_stopped_by_a_signal`"]
 async fn driven_origin_of_one() -> peer::Result {
@@ -189,8 +191,8 @@ async fn peer_never_outlives_its_control_connection_while_booting_or_stopped_by_
             }
             signal("KILL", own);
             if !booting {
-                // This fails if the peer has already ended: the kernel may continue a stopped process that has lost its
-                // parent.
+                // This fails if the peer has already ended: the kernel may continue a stopped
+                // process that has lost its parent.
                 let pid = rustix::process::Pid::from_raw(i32::try_from(peer).unwrap()).unwrap();
                 let _ = rustix::process::kill_process(pid, rustix::process::Signal::CONT);
             }

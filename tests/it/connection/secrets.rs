@@ -1,4 +1,5 @@
-//! What other users and other processes can see of a peer: no secret in arguments or environments, and nothing on disk.
+//! What other users and other processes can see of a peer: no secret in arguments or environments,
+//! and nothing on disk.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -18,7 +19,8 @@ use support::*;
 )]
 fn have_children() -> [u32; 2] {
     let mut shell = Command::new("sh");
-    // The grandchild prints its pid after its `exec`. During an `exec` a process has no environment for a moment.
+    // The grandchild prints its pid after its `exec`. During an `exec` a process has no environment
+    // for a moment.
     let script = "sh -c 'echo $$; sleep 1000; :' & wait";
     let mut child = shell
         .args(["-c", script])
@@ -116,8 +118,8 @@ async fn driven_in_an_empty_folder() -> peer::Result {
     Ok(())
 }
 
-/// Asserts that a folder contains only the locks of the node budget. They are fifos, which hold no data, and only their
-/// owner can open them.
+/// Asserts that a folder contains only the locks of the node budget. They are fifos, which hold no
+/// data, and only their owner can open them.
 fn has_locks_alone(folder: &Path) {
     let entries = |path: &Path| {
         std::fs::read_dir(path)

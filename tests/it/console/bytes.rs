@@ -159,8 +159,8 @@ fn any_bytes_may_be_printed() {
     }
 }
 
-/// Prints almost as much as a pipe holds while the origin is stopped, and aborts. Then the driving test continues the
-/// origin.
+/// Prints almost as much as a pipe holds while the origin is stopped, and aborts. Then the driving
+/// test continues the origin.
 #[remote]
 fn last_words_unheard(port: u16, origin: u32) {
     signal("STOP", origin);
@@ -171,7 +171,8 @@ fn last_words_unheard(port: u16, origin: u32) {
     while !is_stopped() {
         thread::yield_now();
     }
-    // Reports the pid of the origin, which the driving test must continue after the end of this process.
+    // Reports the pid of the origin, which the driving test must continue after the end of this
+    // process.
     hold_as(port, origin);
     raw(format!("{}the very last words", "many words\n".repeat(5000)).as_bytes());
     std::process::abort();

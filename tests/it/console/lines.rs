@@ -33,7 +33,8 @@ async fn the_last_output_arrives_however_a_node_ends() -> peer::Result {
     for connection in CONNECTIONS {
         for (end, reason) in &ends {
             let peer = ct_peer!({ connection: connection }).await?;
-            // The error waits for the line of the crash, which takes seconds to find on a busy machine.
+            // The error waits for the line of the crash, which takes seconds to find on a busy
+            // machine.
             let called = peer
                 .call(last_words_and, ((*end).to_owned(),))
                 .timeout(peer::UNLIMITED)
@@ -59,7 +60,8 @@ fn print_at_once(text: String) {
     std::io::stderr().write_all(text.as_bytes()).unwrap();
 }
 
-/// The origin reads the output of a function before its reply, so it reads the two parts separately.
+/// The origin reads the output of a function before its reply, so it reads the two parts
+/// separately.
 #[peer_test]
 async fn a_crash_notice_that_arrives_in_two_reads_is_not_output() -> peer::Result {
     let peer = peer::start(()).await?;
@@ -148,7 +150,8 @@ async fn inner_console() -> peer::Result {
     Ok(())
 }
 
-/// Runs one test of this executable, from a node. Returns whether it passed, and what it printed on standard error.
+/// Runs one test of this executable, from a node. Returns whether it passed, and what it printed on
+/// standard error.
 #[remote]
 pub(crate) fn run_test(name: String) -> (bool, String) {
     let arguments = [

@@ -114,7 +114,8 @@ async fn lines_have_their_exact_bytes() -> peer::Result {
 
 #[peer_test]
 async fn a_very_long_line_loses_nothing() -> peer::Result {
-    // Wherever the first piece ends, it is within the text, and within a character unless that is avoided.
+    // Wherever the first piece ends, it is within the text, and within a character unless that is
+    // avoided.
     let text = format!("<{}>", "€".repeat(20_000));
     let whole = format!(
         "{}{text}{}\n",

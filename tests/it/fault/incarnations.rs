@@ -1,4 +1,5 @@
-//! Restarts one peer many times, in a process of its own, so that no other test changes what is counted.
+//! Restarts one peer many times, in a process of its own, so that no other test changes what is
+//! counted.
 
 use std::process::Stdio;
 use std::sync::Once;
@@ -11,7 +12,8 @@ const ROUNDS: usize = 200;
 /// The bytes that each process prints.
 const OUTPUT: usize = 80 << 10;
 
-/// The allowed growth of memory: a quarter of all output. If the origin kept ended processes, it would grow by more.
+/// The allowed growth of memory: a quarter of all output. If the origin kept ended processes, it
+/// would grow by more.
 const GROWN: usize = ROUNDS * OUTPUT / 4;
 
 /// Resident memory, in bytes.
@@ -28,7 +30,8 @@ fn memory() -> usize {
         << 10
 }
 
-/// Descriptors and threads, without the one thread that watches requests. It starts when a test has run for 300 ms.
+/// Descriptors and threads, without the one thread that watches requests. It starts when a test has
+/// run for 300 ms.
 fn counts() -> (usize, usize) {
     let threads: Vec<_> = std::fs::read_dir("/proc/self/task")
         .unwrap()
@@ -68,7 +71,8 @@ async fn round(peer: &Peer, kills: bool) -> peer::Result {
 #[ignore = "run by `a_restart_in_a_loop_leaks_nothing`"]
 async fn driven_restarts() -> peer::Result {
     for connection in CONNECTIONS {
-        // A thread that a `Once` starts belongs to no test, so the output of the peer is printed, and not kept for a report.
+        // A thread that a `Once` starts belongs to no test, so the output of the peer is printed,
+        // and not kept for a report.
         let (options, mut start) = (StartOptions::new().connection(connection), None);
         Once::new().call_once(|| start = thread::spawn(move || peer::start(options)).join().ok());
         let (peer, beside) = (start.unwrap().await?, ct_peer!().await?);

@@ -168,7 +168,8 @@ fn halt_with(status: i32) {
     peer::node::halt(status);
 }
 
-/// The node dies and its connection closes, but its prefix goes on, like one that reaches another machine.
+/// The node dies and its connection closes, but its prefix goes on, like one that reaches another
+/// machine.
 #[peer_test]
 async fn a_kill_does_not_claim_a_node_that_died_behind_its_prefix() -> peer::Result {
     let exec = through_shell(r#""$@"; exec sleep 1000"#, "sh".as_ref());

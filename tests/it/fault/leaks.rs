@@ -54,7 +54,8 @@ async fn driven_leak_fails_what_should_panic() {
     panic!("no quorum");
 }
 
-/// A peer that still runs when the test ends is no leak. Neither is a child of a killed peer, which could not end it.
+/// A peer that still runs when the test ends is no leak. Neither is a child of a killed peer, which
+/// could not end it.
 #[peer_test(leaks = "fail")]
 #[ignore = "run by `leaks_are_reported`"]
 async fn driven_no_leak() -> peer::Result {
@@ -64,7 +65,8 @@ async fn driven_no_leak() -> peer::Result {
     Ok(())
 }
 
-/// A child that a peer has not ended is a leak, in any process group, and even if the peer runs until the test ends.
+/// A child that a peer has not ended is a leak, in any process group, and even if the peer runs
+/// until the test ends.
 #[peer_test(leaks = "fail")]
 #[ignore = "run by `leaks_are_reported`"]
 async fn driven_child_is_left() -> peer::Result {

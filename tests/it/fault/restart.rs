@@ -77,7 +77,8 @@ async fn messages_reach_the_process_of_now() -> peer::Result {
     peer.send("inbox", 2_u32);
     assert_eq!(peer.call(take, ()).await?, Some(2));
     let new: peer::Address<u32> = peer.call(open_inbox, ()).await?;
-    // This mailbox ended with its process. The messages are noted on the console, and have no other effect.
+    // This mailbox ended with its process. The messages are noted on the console, and have no other
+    // effect.
     old.send(3);
     peer.send(&old, 3_u32);
     new.send(4);

@@ -34,7 +34,8 @@ async fn a_node_gets_it_behind_a_prefix_that_stays() -> peer::Result {
             );
             assert!(peer.signal(signal).unwrap_err().is_noproc());
         }
-        // The signal must reach the node, not the shell. The shell then exits with the status of the node.
+        // The signal must reach the node, not the shell. The shell then exits with the status of
+        // the node.
         let exec = through_shell(
             r#""$@"; status=$?; echo "it ended" >&2; exit $status"#,
             "sh".as_ref(),

@@ -1,4 +1,5 @@
-//! When `stop()` returns, name, ports and descendants are gone: a thousand times in a row, while other threads spawn.
+//! When `stop()` returns, name, ports and descendants are gone: a thousand times in a row, while
+//! other threads spawn.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::fd::OwnedFd;
@@ -21,8 +22,8 @@ fn listen(port: u16) -> Result<(), String> {
         .map_err(|error| error.to_string())
 }
 
-/// Leases a port until this node ends. The origin does not lease it: processes that it is spawning could hold the port
-/// open.
+/// Leases a port until this node ends. The origin does not lease it: processes that it is spawning
+/// could hold the port open.
 #[remote]
 fn lease_port() -> u16 {
     peer::free_port().unwrap()
@@ -88,7 +89,8 @@ fn is_gone(what: &str, pid: u32) {
 
 #[peer_test(timetrap = "off")]
 async fn ports_are_free_when_stop_returns() -> peer::Result {
-    // Another node checks the port. Processes that other threads of this one are spawning could hold it open.
+    // Another node checks the port. Processes that other threads of this one are spawning could
+    // hold it open.
     let other = ct_peer!().await?;
     let port = other.call(lease_port, ()).await?;
     for round in 0..rounds(4, 100) {
@@ -120,8 +122,9 @@ async fn ports_are_free_when_stop_returns() -> peer::Result {
 
 /// Threads that spawn processes until [`end`](Self::end), one of them with `fork`, and one without.
 ///
-/// A test that uses them needs a process of its own. Each child holds all sockets of the process until it executes its
-/// program, and each `fork` write-protects all memory, so any other test in the process would take many times as long.
+/// A test that uses them needs a process of its own. Each child holds all sockets of the process
+/// until it executes its program, and each `fork` write-protects all memory, so any other test in
+/// the process would take many times as long.
 struct Spawning {
     stop: Arc<AtomicBool>,
     spawned: Arc<AtomicUsize>,
@@ -179,7 +182,8 @@ fn a_name_is_free_for_all_processes_when_stop_returns() {
     run(&mut driven!("driven_stops", unhurried)).passed();
 }
 
-/// It starts 200 nodes beside two threads that spawn without pause, which takes over a minute on a busy machine.
+/// It starts 200 nodes beside two threads that spawn without pause, which takes over a minute on a
+/// busy machine.
 #[peer_test(nodes = 1, timetrap = "5m")]
 #[ignore = "run by `a_name_is_free_for_all_processes_when_stop_returns`"]
 async fn driven_stops(nodes: Nodes) -> peer::Result {
@@ -189,7 +193,8 @@ async fn driven_stops(nodes: Nodes) -> peer::Result {
         for _ in 0..20 {
             let peer = ct_peer!({ name: name.clone(), connection: connection }).await?;
             assert!(!nodes[0].call(start_unless_in_use, (name.clone(),)).await?);
-            // The keeper spawns other peers during the stop. This must not delay the release of the name.
+            // The keeper spawns other peers during the stop. This must not delay the release of the
+            // name.
             let others: Vec<_> = (0..3).map(|_| tokio::spawn(peer::start_link(()))).collect();
             peer.stop().await?;
             assert!(nodes[0].call(start_unless_in_use, (name.clone(),)).await?);

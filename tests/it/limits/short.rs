@@ -1,4 +1,5 @@
-//! Too few descriptors or processes for all peers: some starts fail with an error, and the other peers work.
+//! Too few descriptors or processes for all peers: some starts fail with an error, and the other
+//! peers work.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
@@ -22,7 +23,8 @@ fn limit(resource: Resource, current: usize) {
     .unwrap();
 }
 
-/// Starts all peers at once, half of them over TCP. Returns those that started, and the errors of the others.
+/// Starts all peers at once, half of them over TCP. Returns those that started, and the errors of
+/// the others.
 async fn start_all() -> (Vec<Peer>, Vec<peer::Error>) {
     let starts: Vec<_> = (0..PEERS)
         .map(|number| {
@@ -41,7 +43,8 @@ async fn start_all() -> (Vec<Peer>, Vec<peer::Error>) {
     (peers, errors)
 }
 
-/// Asserts that only `peers` are running, that each of them works, and that the other starts failed because of `why`.
+/// Asserts that only `peers` are running, that each of them works, and that the other starts failed
+/// because of `why`.
 async fn only(peers: &[Peer], errors: &[peer::Error], why: &str) {
     let Some(last) = errors.last() else {
         panic!("{} peers, and there is no shortage", peers.len())

@@ -1,4 +1,5 @@
-//! A low soft limit on open files: the test process and its keeper make room, and peers keep the limit.
+//! A low soft limit on open files: the test process and its keeper make room, and peers keep the
+//! limit.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -9,7 +9,8 @@ use super::*;
 /// A frame with the message that the node `a@b` is started.
 const STARTED: &[u8] = b"\0\0\0\x05\x01\x03a@b";
 
-/// Connects callers one after the other. Each sends something that no peer sends, and must be disconnected.
+/// Connects callers one after the other. Each sends something that no peer sends, and must be
+/// disconnected.
 fn come(port: u16, strangers: usize) {
     for number in 0..strangers {
         let mut stranger = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
@@ -25,7 +26,8 @@ fn come(port: u16, strangers: usize) {
     }
 }
 
-// Each wait has its own deadline. A limit for all strangers together would only measure the load of the machine.
+// Each wait has its own deadline. A limit for all strangers together would only measure the load of
+// the machine.
 #[peer_test(timetrap = "off")]
 async fn a_thousand_strangers_stay_out() -> peer::Result {
     let late = Late::unhurried().await;
@@ -62,7 +64,8 @@ fn say_hello(port: u16, token: &[u8; 32]) -> bool {
 // The caller that the origin takes for the peer disconnects, which counts as a crash.
 #[peer_test(crashes = "ignore")]
 async fn one_caller_for_each_token() -> peer::Result {
-    // This process writes its boot specification to the fifo, and never connects. The test connects in its place.
+    // This process writes its boot specification to the fifo, and never connects. The test connects
+    // in its place.
     let mut late = Late::running(r#"cat > "$0"; exec sleep 1000"#, &[]).await;
     let fifo = late.fifo.clone();
     let token = token(&within("the boot specification", move || std::fs::read(fifo)).unwrap());

@@ -52,7 +52,8 @@ fn letter(number: u64) -> Letter {
 async fn mailboxes_are_reached_by_name_and_by_address() -> peer::Result {
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection }).await?;
-        // To the node: by name, before and after the mailbox is opened, and by address, in two ways.
+        // To the node: by name, before and after the mailbox is opened, and by address, in two
+        // ways.
         peer.send("inbox", letter(1));
         let address = peer.call(open, ("inbox".to_owned(),)).await?;
         peer.send("inbox", letter(2));
@@ -197,8 +198,8 @@ pub(crate) fn hold(path: PathBuf) {
 /// The peers that this node has started.
 static PEERS: Mutex<Vec<Peer>> = Mutex::new(Vec::new());
 
-/// Starts a linked and an unlinked peer of this node, which hold `fifo` open until they end. Returns their pids and
-/// names.
+/// Starts a linked and an unlinked peer of this node, which hold `fifo` open until they end.
+/// Returns their pids and names.
 #[remote]
 async fn start_peers(tcp: bool, fifo: PathBuf) -> Vec<(u32, String)> {
     let connection = if tcp {
@@ -301,7 +302,8 @@ async fn a_node_may_lose_a_peer() -> peer::Result {
     Ok(())
 }
 
-/// Starts a peer of this node, which sends a message to an address of the test, over two connections.
+/// Starts a peer of this node, which sends a message to an address of the test, over two
+/// connections.
 #[remote]
 async fn grand_peer_sends(to: peer::Address<Letter>) {
     let peer = peer::start_link(()).await.unwrap();

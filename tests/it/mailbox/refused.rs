@@ -64,7 +64,8 @@ async fn an_undeliverable_message_is_never_fatal(nodes: Nodes) -> peer::Result {
     let address = nodes[1].call(inbox, ()).await?;
     nodes[1].stop().await?;
     address.send(7);
-    // The first node does not know this address. It notes that on its console, and the sender gets no error.
+    // The first node does not know this address. It notes that on its console, and the sender gets
+    // no error.
     nodes[0].send(&address, 7_u32);
     nodes[0].call(send_to, (address,)).await?;
     goes_on(&nodes[0]).await;

@@ -115,7 +115,8 @@ async fn a_busy_sender_does_not_starve_other_calls() -> peer::Result {
         for _ in 0..20 {
             peer.cast(send_beside_noise, (noise.address(), numbers.address()));
             let listen = async { while noise.recv().await.is_ok() {} };
-            // The noise ends only when the numbers have arrived, and by a call that competes with it.
+            // The noise ends only when the numbers have arrived, and by a call that competes with
+            // it.
             let arrive = async {
                 numbers_arrive(&numbers).await?;
                 peer.call(be_quiet, ()).timeout(DEADLINE).await?;

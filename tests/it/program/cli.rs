@@ -1,5 +1,5 @@
-//! Tests of a command line tool, as people write them with `Command`: arguments, output, exit status, input, signals,
-//! environment and directory.
+//! Tests of a command line tool, as people write them with `Command`: arguments, output, exit
+//! status, input, signals, environment and directory.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;

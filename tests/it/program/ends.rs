@@ -174,8 +174,8 @@ fn driver_port() -> u16 {
     std::env::var("PEER_TEST_PORT").unwrap().parse().unwrap()
 }
 
-/// Starts one program that is ready, and one that is booting. Then the test passes, or fails if `PEER_TEST_FAILS` is
-/// set.
+/// Starts one program that is ready, and one that is booting. Then the test passes, or fails if
+/// `PEER_TEST_FAILS` is set.
 #[peer_test]
 #[ignore = "run by `nothing_of_it_survives_its_scope` and `nothing_of_it_survives_its_origin`"]
 async fn driven_scope() -> peer::Result {
@@ -196,8 +196,8 @@ async fn driven_scope() -> peer::Result {
     Ok(())
 }
 
-/// Runs the test above in its own process. Returns that process, and the connections of two programs and their
-/// children.
+/// Runs the test above in its own process. Returns that process, and the connections of two
+/// programs and their children.
 fn held_by_a_scope(line: &Lifeline, change: impl FnOnce(&mut Command)) -> (Child, Vec<Held>) {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args([

@@ -11,7 +11,8 @@ pub(super) fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-/// Starts a program without waiting. Asserts that the program becomes ready after `act`, and not earlier.
+/// Starts a program without waiting. Asserts that the program becomes ready after `act`, and not
+/// earlier.
 pub(super) async fn becomes_ready(options: StartOptions, act: impl FnOnce()) -> peer::Result<Peer> {
     let mut boots = BootNotices::new();
     let peer = peer::start_link(options.wait_boot(boots.tagged("server"))).await?;
@@ -82,7 +83,8 @@ async fn the_call_reads_well() -> peer::Result {
 async fn a_line_may_arrive_in_pieces_without_a_line_break() -> peer::Result {
     let folder = Folder::new();
     let fifo = folder.fifo("fifo");
-    // The text comes on standard error, after much other output, in two writes, and without a line break.
+    // The text comes on standard error, after much other output, in two writes, and without a line
+    // break.
     let script = r#"seq 100000; printf 'Ready Ready to' >&2; read -r line < "$1"; printf ' accept' >&2; exec sleep 1000"#;
     let options = shell(script, [text(&fifo)]).ready(Ready::Line("Ready to accept"));
     becomes_ready(options, || release(&fifo)).await?;
@@ -158,7 +160,8 @@ async fn a_file_of_an_earlier_run_does_not_count() -> peer::Result {
     let folder = Folder::new();
     let file = folder.path("ready");
     let script = r#"read -r line < "$1"; eval "$2"; echo written; exec sleep 1000"#;
-    // There is no file yet; the same file is written again; the file is replaced; the file gets a new time.
+    // There is no file yet; the same file is written again; the file is replaced; the file gets a
+    // new time.
     let writes = [
         r#"echo a > "$3""#,
         r#"echo a > "$3""#,
@@ -311,8 +314,8 @@ async fn a_probe_that_does_not_finish_is_reported_with_its_output() {
     .await;
 }
 
-/// Asserts that the start times out, and that its error has `words`. On a busy machine the program may not have run
-/// when the time is over, so the time doubles until the error has them.
+/// Asserts that the start times out, and that its error has `words`. On a busy machine the program
+/// may not have run when the time is over, so the time doubles until the error has them.
 pub(super) async fn times_out(options: StartOptions, words: &[&str]) -> peer::Error {
     let mut limit = SOON;
     loop {
@@ -475,7 +478,8 @@ async fn a_program_that_is_ready_just_before_its_exit_has_started() -> peer::Res
 #[ignore = "another test runs it"]
 async fn driven_daemon() -> peer::Result {
     let file = priv_dir()?.join("pid");
-    // This holds only once the daemon has been killed, so it cannot come before the exit of the parent.
+    // This holds only once the daemon has been killed, so it cannot come before the exit of the
+    // parent.
     let ready = Ready::Probe((
         "sh",
         [

@@ -36,7 +36,8 @@ fn server(socket: &str, ready: Ready) -> StartOptions {
     options.ready(ready)
 }
 
-/// Asserts that the server becomes ready when it listens, and not when it binds. The same after a restart.
+/// Asserts that the server becomes ready when it listens, and not when it binds. The same after a
+/// restart.
 async fn is_ready_when_it_listens(options: StartOptions) -> peer::Result {
     let (folder, mut boots) = (Folder::new(), peer::BootNotices::new());
     let fifo = folder.fifo("fifo");

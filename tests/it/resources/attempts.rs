@@ -47,7 +47,8 @@ fn nothing_is_kept_of_a_test_that_is_skipped() {
     assert!(!Path::new(&reported_once(&ran, "directory")).exists());
 }
 
-/// The driving test runs this group like nextest: each test in its own process, with the hooks of the group.
+/// The driving test runs this group like nextest: each test in its own process, with the hooks of
+/// the group.
 #[peer_group]
 mod group {
     use super::*;

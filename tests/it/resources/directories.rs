@@ -241,7 +241,8 @@ fn tests_and_runs_at_once_have_one_each() {
     assert_eq!(all.iter().collect::<HashSet<_>>().len(), 9, "{all:?}");
 }
 
-/// A test name may contain letters of any script. The node, its console and its directory keep them.
+/// A test name may contain letters of any script. The node, its console and its directory keep
+/// them.
 #[peer_test]
 async fn größe_測試() -> peer::Result {
     let node = ct_peer!({ own_dir: true, connection: Connection::Tcp(0) }).await?;

@@ -106,7 +106,8 @@ async fn a_node_has_a_part_of_the_directory_of_its_test(nodes: Nodes) -> peer::R
         assert_eq!(mode(&own), 0o700);
         assert_eq!(node.call(folder, ()).await?, std::env::current_dir()?);
         node.restart().await?;
-        // A peer of the node gets a part of that directory, even if the restarted node has not asked for its own.
+        // A peer of the node gets a part of that directory, even if the restarted node has not
+        // asked for its own.
         let (below, name) = node.call(of_its_peer, ()).await?;
         assert_eq!(below.canonicalize()?, own.join(name));
         assert_eq!(node.call(priv_dir, ()).await?.canonicalize()?, own);

@@ -26,9 +26,11 @@ fn listen(port: u16) -> bool {
     listener.map(std::mem::forget).is_ok()
 }
 
-/// The process that leases the port. The holder of a lease listens on an abstract socket of this name.
+/// The process that leases the port. The holder of a lease listens on an abstract socket of this
+/// name.
 ///
-/// Any other test may lease a port as soon as it is returned, so it is not enough that somebody holds a lease.
+/// Any other test may lease a port as soon as it is returned, so it is not enough that somebody
+/// holds a lease.
 fn holder(port: u16) -> Option<u32> {
     let name = SocketAddr::from_abstract_name(format!("peer-port/{port}")).unwrap();
     let connected = UnixStream::connect_addr(&name).ok()?;
@@ -59,7 +61,8 @@ fn have(ports: &[u16]) {
     let _ = stream.read(&mut [0]);
 }
 
-/// Receives the pid and the ports from [`have`]. That process keeps the ports until the stream is dropped.
+/// Receives the pid and the ports from [`have`]. That process keeps the ports until the stream is
+/// dropped.
 fn heard(listener: &TcpListener) -> (u32, Vec<u16>, TcpStream) {
     let listener = listener.try_clone().unwrap();
     let (stream, _) = within("a process with ports", move || listener.accept()).unwrap();

@@ -1,5 +1,5 @@
-//! Crashes and panics that the test did not cause. They head the report of a test that fails, and fail a test that did
-//! not notice them.
+//! Crashes and panics that the test did not cause. They head the report of a test that fails, and
+//! fail a test that did not notice them.
 //!
 //! The inner tests run in processes of their own, which print the reports.
 
@@ -21,7 +21,8 @@ const ENDS: [(&str, Option<Reason>, &str); 5] = [
     ("panic", None, "no leader"),
 ];
 
-/// The line about the exit or the panic that came before the failure and heads its report, if there is one.
+/// The line about the exit or the panic that came before the failure and heads its report, if there
+/// is one.
 fn earlier_event(summary: &Value) -> Option<&str> {
     summary["first_cause"]["summary"]
         .as_str()
@@ -184,7 +185,8 @@ fn the_exit_reason_comes_before_a_broken_link() {
     ] {
         let summary =
             failed_summary(driven!("driven_request_to_a_linked_program").env("PEER_TEST_END", end));
-        // The report may name the broken link or the failed request. The exit reason comes first in both cases.
+        // The report may name the broken link or the failed request. The exit reason comes first in
+        // both cases.
         says(&summary["cause"], &[&reason]);
     }
 }
@@ -220,7 +222,8 @@ async fn masks(nodes: &Nodes) -> peer::Result {
     Ok(())
 }
 
-/// A test does not notice a crash if it starts another peer, or formats the handle of the crashed one.
+/// A test does not notice a crash if it starts another peer, or formats the handle of the crashed
+/// one.
 #[peer_test]
 #[ignore = "run by `an_unnoticed_crash_fails_a_test_that_passes`"]
 async fn driven_overlooked() -> peer::Result {
@@ -585,7 +588,8 @@ fn a_consequence_of_a_failure_is_not_its_cause() {
 mod with_a_late_keeper {
     use super::*;
 
-    /// Pauses its keeper for two seconds and crashes. So the origin learns the exit status late, as on a busy machine.
+    /// Pauses its keeper for two seconds and crashes. So the origin learns the exit status late, as
+    /// on a busy machine.
     const SERVER: &str = "read _; kill -STOP $PPID; (sleep 2; kill -CONT $PPID) & kill -SEGV $$";
 
     #[init_per_group]

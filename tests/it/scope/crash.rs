@@ -1,4 +1,5 @@
-//! Links: which peers end with a test or a program, and how the crash of a peer ends a test or a program.
+//! Links: which peers end with a test or a program, and how the crash of a peer ends a test or a
+//! program.
 //!
 //! Other tests call the inner tests as functions. Inner tests that fail are ignored otherwise.
 
@@ -182,7 +183,8 @@ fn a_scope_that_has_ended_starts_nothing() {
             "{error}"
         );
     }
-    // No message can arrive any more, so receiving fails at once. It does not matter when the mailbox was opened.
+    // No message can arrive any more, so receiving fails at once. It does not matter when the
+    // mailbox was opened.
     for mailbox in [before, mailbox("after")] {
         let error = block_on(mailbox.recv()).unwrap_err();
         assert!(error.is_noconnection() && !error.is_timeout(), "{error}");

@@ -1,4 +1,5 @@
-//! Tests that end their nodes on purpose, in every order. None of these ends is reported as a crash.
+//! Tests that end their nodes on purpose, in every order. None of these ends is reported as a
+//! crash.
 
 use std::io::Read;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -92,7 +93,8 @@ fn lead() -> u16 {
     port
 }
 
-/// Prints `last_words` and exits when it loses its leader, as many servers do. A graceful stop waits for that exit.
+/// Prints `last_words` and exits when it loses its leader, as many servers do. A graceful stop
+/// waits for that exit.
 #[remote]
 #[expect(clippy::disallowed_methods, reason = "servers do this")]
 fn follow(leader: u16, last_words: String) {
@@ -114,7 +116,8 @@ async fn ignore_usr1() {
 /// The last words of a follower that only the loss of its leader can end.
 const LOST: &str = "lost the leader";
 
-/// Asserts that a driven test passed, and that this many followers exited after they had printed [`LOST`].
+/// Asserts that a driven test passed, and that this many followers exited after they had printed
+/// [`LOST`].
 #[track_caller]
 fn followers_exit(test: &str, followers: usize) {
     let text = support::run(&mut driven!(test)).passed().text();

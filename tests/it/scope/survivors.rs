@@ -1,4 +1,5 @@
-//! Nothing survives a scope, whether its test passes, fails, panics, times out, loses a linked peer, or aborts.
+//! Nothing survives a scope, whether its test passes, fails, panics, times out, loses a linked
+//! peer, or aborts.
 
 use std::io::Read;
 use std::thread;
@@ -9,7 +10,8 @@ use support::*;
 
 use crate::connection::lost::{hold_line, hold_line_by_child};
 
-/// Starts peers, which start children and peers of their own. Each of these processes holds a [`Lifeline`].
+/// Starts peers, which start children and peers of their own. Each of these processes holds a
+/// [`Lifeline`].
 async fn start_all() -> peer::Result {
     let port = driver_port();
     for connection in CONNECTIONS {
@@ -80,7 +82,8 @@ async fn driven_abort() {
     std::process::abort();
 }
 
-/// Runs after another test, in the same process. Reports, and waits until the driving test has checked the others.
+/// Runs after another test, in the same process. Reports, and waits until the driving test has
+/// checked the others.
 #[peer_test]
 #[ignore = "run by `nothing_survives_a_scope`"]
 async fn driven_z_afterwards() {

@@ -1,5 +1,5 @@
-//! `Shutdown::Graceful` for a node whose `main` goes on: the node ends as it does in production. The example prepares
-//! its end only after it has started, and the stop comes before that.
+//! `Shutdown::Graceful` for a node whose `main` goes on: the node ends as it does in production.
+//! The example prepares its end only after it has started, and the stop comes before that.
 
 use std::os::unix::process::ExitStatusExt;
 
@@ -19,8 +19,8 @@ fn waits_of_main(daemon: &Peer) -> Option<u64> {
 
 /// Stops the example while its `main` is busy, and asserts that the stop waits for it.
 ///
-/// Returns `None` if `main` did not stay busy: the kernel makes a thread wait while it moves one of its pages, and a
-/// stop gives `main` only a limited time after a wait.
+/// Returns `None` if `main` did not stay busy: the kernel makes a thread wait while it moves one of
+/// its pages, and a stop gives `main` only a limited time after a wait.
 async fn stopped_while_busy(way: &str, connection: Connection) -> peer::Result<Option<Peer>> {
     let files = Folder::new();
     let file = files.path("plan");
@@ -50,8 +50,8 @@ async fn stopped_while_busy(way: &str, connection: Connection) -> peer::Result<O
     Ok((!has_waited).then_some(daemon))
 }
 
-/// Stops the example before its `main` has prepared its end. Asserts that it prints `last`, and ends by `signal`, if
-/// any.
+/// Stops the example before its `main` has prepared its end. Asserts that it prints `last`, and
+/// ends by `signal`, if any.
 async fn ends(
     way: &str,
     connection: Connection,

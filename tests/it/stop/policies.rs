@@ -1,8 +1,8 @@
 //! The five shutdown policies, on a node whose threads are all blocked, and on a frozen one.
 //!
-//! OTP tests nodes that are blocked for 0.5 s and for 5 s. Here the control thread of a node always answers, so a
-//! blocked node stops at once. A frozen node (SIGSTOP) is killed when the time of its policy is over. When `stop`
-//! returns, the process is gone, except with `Close`.
+//! OTP tests nodes that are blocked for 0.5 s and for 5 s. Here the control thread of a node always
+//! answers, so a blocked node stops at once. A frozen node (SIGSTOP) is killed when the time of its
+//! policy is over. When `stop` returns, the process is gone, except with `Close`.
 
 use std::time::Duration;
 
@@ -45,7 +45,8 @@ async fn blocked(connection: Connection, shutdown: Shutdown) -> peer::Result<Pee
     let threads = std::thread::available_parallelism()?.get();
     for _ in 0..threads {
         peer.cast(block_the_runtime, (arrived.address(),));
-        // One at a time: a thread of tokio may take two tasks at once, and the second one would never start.
+        // One at a time: a thread of tokio may take two tasks at once, and the second one would
+        // never start.
         arrived.recv().await?;
     }
     for _ in 0..20 {
@@ -235,7 +236,8 @@ async fn a_graceful_stop_is_killed_after_its_limit(connection: Connection) -> pe
     let peer = ct_peer!({ connection: connection, shutdown: Shutdown::Graceful(SECOND) }).await?;
     let names = mailbox::<String>("names");
     peer.call(prepare, (names.address(), true)).await?;
-    // The last hook never ends. After the limit either the node ends itself, or the keeper kills it.
+    // The last hook never ends. After the limit either the node ends itself, or the keeper kills
+    // it.
     is_killed_by_stop(&peer).await?;
     assert_eq!(names_of_hooks(&names).await?, ["third", "second", "first"]);
     Ok(())

@@ -1,4 +1,5 @@
-//! A boot failure is reported at once. Everything that reports why a peer went down reports the first reason, always.
+//! A boot failure is reported at once. Everything that reports why a peer went down reports the
+//! first reason, always.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Times the checker against porcupine-rs: `cargo bench [--profile dev] -- [DIRECTORY..]`.
 //!
-//! Each directory has a `verdicts.tsv` with a header and the columns file, model and verdict (`true` for linearizable).
-//! The model `cas-register` reads Jepsen logs, and `kv` reads the key-value histories in Porcupine's `test_data`.
+//! Each directory has a `verdicts.tsv` with a header and the columns file, model and verdict
+//! (`true` for linearizable). The model `cas-register` reads Jepsen logs, and `kv` reads the
+//! key-value histories in Porcupine's `test_data`.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

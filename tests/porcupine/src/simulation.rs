@@ -44,7 +44,8 @@ pub struct Simulation {
     pub values: u64,
     /// The chance that a client gives up, before its request is executed and again after that.
     pub unknown: f64,
-    /// The chance that the store forgets a request after its reply, and that it denies one that it has executed.
+    /// The chance that the store forgets a request after its reply, and that it denies one that it
+    /// has executed.
     pub wrong: f64,
 }
 

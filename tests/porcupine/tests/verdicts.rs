@@ -1,4 +1,5 @@
-//! Seeded histories get the same verdict from a built-in checker, from a user's model, and from porcupine-rs.
+//! Seeded histories get the same verdict from a built-in checker, from a user's model, and from
+//! porcupine-rs.
 //!
 //! `HISTORIES=100000` compares more of them.
 

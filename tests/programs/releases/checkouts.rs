@@ -1,4 +1,5 @@
-//! A release is built from a complete checkout of its commit, whatever the layout and the settings are.
+//! A release is built from a complete checkout of its commit, whatever the layout and the settings
+//! are.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -8,8 +9,9 @@ use peer::prelude::*;
 use support::installed::installed;
 use support::*;
 
-/// Makes the repository `toy`. Release 1 has no workspace, and release 2 has the package `e2e`. The program prints what
-/// `git describe` said during its build, a file of a submodule, and a constant of a crate beside the repository.
+/// Makes the repository `toy`. Release 1 has no workspace, and release 2 has the package `e2e`. The
+/// program prints what `git describe` said during its build, a file of a submodule, and a constant
+/// of a crate beside the repository.
 const REPOSITORY: &str = r##"
 git() { command git -c user.name=toy -c user.email=toy@localhost -c protocol.file.allow=always "$@"; }
 package() { mkdir -p $1/src; printf '[package]\nname = "%s"\nedition = "2021"\n' $1 >$1/Cargo.toml; }

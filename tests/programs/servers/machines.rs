@@ -1,4 +1,5 @@
-//! Each version of PostgreSQL, as root and as an ordinary user, in an environment that would mislead its programs.
+//! Each version of PostgreSQL, as root and as an ordinary user, in an environment that would
+//! mislead its programs.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

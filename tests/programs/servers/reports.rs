@@ -11,7 +11,8 @@ use support::{Folder, command, says};
 
 use super::{postgres, whole_run};
 
-/// Runs a test of this file that fails, as nextest would, so that its shared servers may have other users.
+/// Runs a test of this file that fails, as nextest would, so that its shared servers may have other
+/// users.
 fn fail(name: &str, folder: &Folder) -> (PathBuf, Value) {
     installed("initdb", "postgresql");
     let mut command = dumping(command(std::env::current_exe().unwrap()), folder);

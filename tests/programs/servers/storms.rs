@@ -1,4 +1,5 @@
-//! No process, segment or temporary file of a server survives its run, whichever process is killed, and when.
+//! No process, segment or temporary file of a server survives its run, whichever process is killed,
+//! and when.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -45,7 +46,8 @@ fn read(pid: u32, file: &str) -> String {
         .into_owned()
 }
 
-/// The processes of a run. The servers overwrite their environment, but descend from a keeper that has the mark.
+/// The processes of a run. The servers overwrite their environment, but descend from a keeper that
+/// has the mark.
 fn processes(mark: &str) -> Vec<u32> {
     let all = fs::read_dir("/proc")
         .unwrap()

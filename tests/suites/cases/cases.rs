@@ -1,4 +1,5 @@
-//! Tests that `tests/harness/results.rs` runs under both harnesses. Those that fail on purpose are ignored.
+//! Tests that `tests/harness/results.rs` runs under both harnesses. Those that fail on purpose are
+//! ignored.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{LazyLock, Mutex};

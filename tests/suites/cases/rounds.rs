@@ -1,4 +1,5 @@
-//! Tests and groups with several rounds, for stock libtest. Each test prints the number of its round.
+//! Tests and groups with several rounds, for stock libtest. Each test prints the number of its
+//! round.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 

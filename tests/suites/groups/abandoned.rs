@@ -1,4 +1,5 @@
-//! Hooks and fixtures that block a thread forever, and blocked threads that hooks and tests leave behind.
+//! Hooks and fixtures that block a thread forever, and blocked threads that hooks and tests leave
+//! behind.
 
 use peer::prelude::*;
 

@@ -1,4 +1,5 @@
-//! Every condition that ends a repetition: met without a round, after one round, after two rounds, and never.
+//! Every condition that ends a repetition: met without a round, after one round, after two rounds,
+//! and never.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -6,7 +7,8 @@ use peer::prelude::*;
 
 use crate::trace;
 
-/// A group with a test and a nested group. Each of the two fails in the rounds that match its pattern.
+/// A group with a test and a nested group. Each of the two fails in the rounds that match its
+/// pattern.
 macro_rules! until {
     ($name:ident, $until:ident = $rounds:literal, $test:pat, $nested:pat) => {
         #[peer_group($until = $rounds)]

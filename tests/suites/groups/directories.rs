@@ -1,4 +1,5 @@
-//! Groups with a directory and hooks that fail. `tests/harness/reports.rs` checks the paths, which differ in each run.
+//! Groups with a directory and hooks that fail. `tests/harness/reports.rs` checks the paths, which
+//! differ in each run.
 
 use peer::prelude::*;
 

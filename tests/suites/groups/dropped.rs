@@ -1,4 +1,5 @@
-//! Fixtures are dropped with their group or test, in a runtime. If the drop panics or blocks, a failure is reported.
+//! Fixtures are dropped with their group or test, in a runtime. If the drop panics or blocks, a
+//! failure is reported.
 
 use std::time::Duration;
 

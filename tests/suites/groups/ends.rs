@@ -1,4 +1,5 @@
-//! End hooks that fail: `end_per_group` is a failure of its own, and `end_per_testcase` fails its test.
+//! End hooks that fail: `end_per_group` is a failure of its own, and `end_per_testcase` fails its
+//! test.
 
 use peer::prelude::*;
 

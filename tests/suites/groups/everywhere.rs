@@ -15,7 +15,8 @@ async fn for_ever() {
     std::future::pending().await
 }
 
-/// Arrives at a barrier, reports that to the rank `to` on the same connection, and waits at the barrier.
+/// Arrives at a barrier, reports that to the rank `to` on the same connection, and waits at the
+/// barrier.
 async fn arrives_at(barrier: peer::Barrier, rank: &Rank, to: usize) -> Result<(), peer::Error> {
     let mut barrier = pin!(barrier);
     let arrived = std::future::poll_fn(|cx| Poll::Ready(barrier.as_mut().poll(cx))).await;
@@ -81,7 +82,8 @@ async fn aborts_in_one_rank(rank: Rank) -> peer::Result {
     Ok(())
 }
 
-/// A connection between two ranks. Dropping it closes it, and waits until the other rank has seen that and failed.
+/// A connection between two ranks. Dropping it closes it, and waits until the other rank has seen
+/// that and failed.
 struct Connection(TcpStream);
 
 impl Drop for Connection {
@@ -144,7 +146,8 @@ async fn aborts_first(rank: Rank) -> peer::Result {
         connection.0.read_exact(&mut word)?;
         std::process::abort();
     }
-    // Creates the error before rank 0 aborts: an error that the abort causes could come after the report of the abort.
+    // Creates the error before rank 0 aborts: an error that the abort causes could come after the
+    // report of the abort.
     connection.0.read_exact(&mut word)?;
     let failed = lost();
     connection.0.write_all(&word)?;

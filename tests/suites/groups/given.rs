@@ -1,4 +1,5 @@
-//! Tests and hooks take fixtures by type, from the innermost init that returns one. A group shares a cluster.
+//! Tests and hooks take fixtures by type, from the innermost init that returns one. A group shares
+//! a cluster.
 
 use peer::prelude::*;
 

@@ -1,4 +1,5 @@
-//! Nodes that cannot boot, since no descriptors are left: not a fault of the test. Only `retries` repeat it.
+//! Nodes that cannot boot, since no descriptors are left: not a fault of the test. Only `retries`
+//! repeat it.
 //!
 //! The names are short, so that the names of nodes are not truncated.
 
@@ -10,8 +11,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::trace;
 
-/// More than the tests need at once, slots included, and few enough to open all. It is no usual default, because
-/// `peer` may raise the limit that the process started with.
+/// More than the tests need at once, slots included, and few enough to open all. It is no usual
+/// default, because `peer` may raise the limit that the process started with.
 const DESCRIPTORS: u64 = 1000;
 
 /// Holds all descriptors that this process may open, until it is dropped.
@@ -26,7 +27,8 @@ fn take_all() -> Full {
     Full(std::iter::from_fn(|| File::open("/dev/null").ok()).collect())
 }
 
-/// Prevents this process from opening descriptors until it is dropped, even if other threads close some.
+/// Prevents this process from opening descriptors until it is dropped, even if other threads close
+/// some.
 struct NoMore(Rlimit);
 
 fn no_more() -> NoMore {

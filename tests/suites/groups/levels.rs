@@ -4,7 +4,8 @@ use peer::prelude::*;
 
 use crate::trace;
 
-/// Two nested groups with all hooks. Each hook, and the inner test, traces its name and then runs its action, if any.
+/// Two nested groups with all hooks. Each hook, and the inner test, traces its name and then runs
+/// its action, if any.
 macro_rules! levels {
     ($name:ident, $test:expr $(, $hook:ident: $act:expr)*) => {
         #[peer_group(sequence, timetrap = "1s")]

@@ -1,4 +1,5 @@
-//! Groups that pass, fail, skip, hang and crash on purpose. `tests/harness/groups.rs` runs them as a user does.
+//! Groups that pass, fail, skip, hang and crash on purpose. `tests/harness/groups.rs` runs them as
+//! a user does.
 //!
 //! Each module is a scenario. The file that `TRACE` names records what happens in which order.
 #![allow(

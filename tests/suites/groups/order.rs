@@ -74,7 +74,8 @@ mod outer {
     }
 }
 
-/// All tests of a macro have the same place in the source, and run in the order in which the macro writes them.
+/// All tests of a macro have the same place in the source, and run in the order in which the macro
+/// writes them.
 macro_rules! written {
     ($($name:ident)*) => {
         #[peer_group(sequence)]

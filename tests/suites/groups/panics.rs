@@ -1,4 +1,5 @@
-//! Panics: the report of a failed test has those of its threads. A panic that belongs to no test is printed at once.
+//! Panics: the report of a failed test has those of its threads. A panic that belongs to no test is
+//! printed at once.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
 
@@ -45,7 +46,8 @@ async fn fails_by_itself() {
     ask_for_a_quorum();
 }
 
-/// A thread that the initializer of a static has started belongs to no test, so its panic is printed at once.
+/// A thread that the initializer of a static has started belongs to no test, so its panic is
+/// printed at once.
 #[peer_test]
 async fn on_a_thread_of_its_own() {
     let spawn = || {

@@ -1,4 +1,5 @@
-//! Tests that end the whole process, and one that fails before them. `tests/harness` runs them; they are ignored.
+//! Tests that end the whole process, and one that fails before them. `tests/harness` runs them;
+//! they are ignored.
 
 use peer::prelude::*;
 

@@ -1,5 +1,5 @@
-//! Tests that hang, because they await or block their threads. Each has a node with a child process. Other tests pass,
-//! and one ends the whole process.
+//! Tests that hang, because they await or block their threads. Each has a node with a child
+//! process. Other tests pass, and one ends the whole process.
 
 use std::io::Write;
 use std::process::Command;

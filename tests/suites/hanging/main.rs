@@ -1,4 +1,5 @@
-//! Tests that hang or end the whole process, under `peer::main!()`. `cargo test` does not run them; other tests do.
+//! Tests that hang or end the whole process, under `peer::main!()`. `cargo test` does not run them;
+//! other tests do.
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
 mod crashing;

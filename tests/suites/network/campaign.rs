@@ -23,7 +23,8 @@ fn panic_in_a_thread(is_gap: bool) {
     std::thread::spawn(panics).join().unwrap_err();
 }
 
-/// The first two rounds need each other. Three later ones fail, with two causes, and then a skip ends the campaign.
+/// The first two rounds need each other. Three later ones fail, with two causes, and then a skip
+/// ends the campaign.
 #[peer_test(nodes = 2, strict)]
 #[ignore = "other tests run it"]
 async fn two_causes(nodes: Nodes) -> peer::Result {
@@ -84,7 +85,8 @@ async fn recovers() -> peer::Result {
         .await
 }
 
-/// The first attempt fails before its nemesis. The history of the second round is vacuous, and the third round skips.
+/// The first attempt fails before its nemesis. The history of the second round is vacuous, and the
+/// third round skips.
 #[peer_test(nodes = 1, retries = 1, strict)]
 #[ignore = "other tests run it"]
 async fn unlucky(nodes: Nodes) -> peer::Result {

@@ -1,4 +1,5 @@
-//! 20 tests with a network beside 20 without. All use one runtime, which any of them may have started.
+//! 20 tests with a network beside 20 without. All use one runtime, which any of them may have
+//! started.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -1,4 +1,5 @@
-//! A suite that reserves slots, with a group that does so too. `cargo test` does not run it; other tests do.
+//! A suite that reserves slots, with a group that does so too. `cargo test` does not run it; other
+//! tests do.
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
 use peer::prelude::*;

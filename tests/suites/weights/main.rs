@@ -1,4 +1,5 @@
-//! Groups that reserve slots, under `peer::main!()`. `cargo test` does not run them; other tests do.
+//! Groups that reserve slots, under `peer::main!()`. `cargo test` does not run them; other tests
+//! do.
 #![allow(
     missing_docs,
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! Groups that share nodes. `tests/harness/slots.rs` runs them with a budget of four, and counts all nodes.
+//! Groups that share nodes. `tests/harness/slots.rs` runs them with a budget of four, and counts
+//! all nodes.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! The tests of `suite_whole` under the stock harness, where `peer::main!` only sets the time limit.
+//! The tests of `suite_whole` under the stock harness, where `peer::main!` only sets the time
+//! limit.
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
 mod whole;

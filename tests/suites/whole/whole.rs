@@ -1,4 +1,5 @@
-//! Hooks of a whole target, and its time limit. The variable `SUITE` selects what the hooks and tests do.
+//! Hooks of a whole target, and its time limit. The variable `SUITE` selects what the hooks and
+//! tests do.
 
 use std::fs::File;
 use std::io::Write;

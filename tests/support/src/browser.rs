@@ -21,8 +21,9 @@ impl Browser {
         is_dark: false,
     };
 
-    /// Loads a page, and returns the object that `function` of `script` returns there. The script can use the functions
-    /// of `browser.js`. Panics if the page is too wide, has a broken link, or has an element with the id `injected`.
+    /// Loads a page, and returns the object that `function` of `script` returns there. The script
+    /// can use the functions of `browser.js`. Panics if the page is too wide, has a broken link, or
+    /// has an element with the id `injected`.
     pub fn inspect(&self, page: &Path, script: &str, function: &str) -> Value {
         let (probed, profile) = (page.with_file_name("probed.html"), Folder::new());
         let script = format!(

@@ -8,7 +8,8 @@ use crate::suite::executable;
 
 /// The maximum number of nodes at once.
 pub const BUDGET: usize = 4;
-/// The maximum number of runs until the nodes have used the budget: a busy machine may start them one after the other.
+/// The maximum number of runs until the nodes have used the budget: a busy machine may start them
+/// one after the other.
 pub const RUNS: usize = 10;
 
 /// Makes a command use the budget in `folder`.
@@ -18,7 +19,8 @@ pub fn budgeted<'a>(command: &'a mut Command, folder: &Path) -> &'a mut Command 
         .env("PEER_JOBS", BUDGET.to_string())
 }
 
-/// Runs the commands until their nodes have used the budget, or all of it but one. Panics if they use more.
+/// Runs the commands until their nodes have used the budget, or all of it but one. Panics if they
+/// use more.
 pub fn fill_the_budget(commands: impl Fn() -> Vec<Command>) {
     let mut seen = Vec::new();
     while seen.len() < RUNS {
@@ -33,13 +35,14 @@ pub fn fill_the_budget(commands: impl Fn() -> Vec<Command>) {
     panic!("so many nodes at once in each run: {seen:?}");
 }
 
-/// Runs the commands as [`run_together`] does. Returns the largest number of nodes that ran at once.
+/// Runs the commands as [`run_together`] does. Returns the largest number of nodes that ran at
+/// once.
 pub fn most_nodes_of(commands: Vec<Command>, folder: &Path) -> usize {
     run_together(commands, folder).0
 }
 
-/// Runs the commands at the same time. Panics if one fails or selects no test, or if no node was counted. Returns the
-/// largest number of nodes that ran at once, and the output of each command.
+/// Runs the commands at the same time. Panics if one fails or selects no test, or if no node was
+/// counted. Returns the largest number of nodes that ran at once, and the output of each command.
 pub fn run_together(mut commands: Vec<Command>, folder: &Path) -> (usize, Vec<Ran>) {
     let mut running = Vec::new();
     for (number, command) in commands.iter_mut().enumerate() {

@@ -30,7 +30,8 @@ pub fn summary(folder: &Folder) -> Option<(PathBuf, Value)> {
     ))
 }
 
-/// Interrupts a campaign after it has shrunk its finding, and checks what it leaves. `runner` must run ignored tests.
+/// Interrupts a campaign after it has shrunk its finding, and checks what it leaves. `runner` must
+/// run ignored tests.
 pub fn an_interrupt_leaves_the_summary(mut runner: Command) {
     let folder = Folder::new();
     runner

@@ -5,12 +5,14 @@ use std::sync::LazyLock;
 
 use crate::process::{command, run, without_harness};
 
-/// A command that runs an ignored test of the calling module in its own process and shows its output.
+/// A command that runs an ignored test of the calling module in its own process and shows its
+/// output.
 ///
-/// Needed by tests that change state of the whole process, count its children or descriptors, or kill its keeper: other
-/// tests run concurrently in this process.
+/// Needed by tests that change state of the whole process, count its children or descriptors, or
+/// kill its keeper: other tests run concurrently in this process.
 ///
-/// The process has the time limit of [`command`]. With `unhurried` as second argument, it has only that of [`run`].
+/// The process has the time limit of [`command`]. With `unhurried` as second argument, it has only
+/// that of [`run`].
 #[macro_export]
 macro_rules! driven {
     ($test:expr) => {
@@ -29,7 +31,8 @@ pub fn test_name(module: &str, test: &str) -> String {
     }
 }
 
-/// The command of [`driven!`], for a test with its full name. Panics if there is no such test: a run of no tests passes.
+/// The command of [`driven!`], for a test with its full name. Panics if there is no such test: a
+/// run of no tests passes.
 pub fn driven(test: &str) -> Command {
     select(command(std::env::current_exe().unwrap()), test)
 }

@@ -62,8 +62,8 @@ pub fn location(code: &str) -> String {
     location_in("hanging/evidence.rs", &[code]).replace("tests/suites/hanging/", "")
 }
 
-/// Returns `FILE:LINE:` for a file in `tests/suites`. Each part of `code` is searched after the one before it, and the last
-/// one selects the line.
+/// Returns `FILE:LINE:` for a file in `tests/suites`. Each part of `code` is searched after the one
+/// before it, and the last one selects the line.
 #[track_caller]
 pub fn location_in(file: &str, code: &[&str]) -> String {
     let file = format!("tests/suites/{file}");

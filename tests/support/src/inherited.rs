@@ -1,7 +1,7 @@
 //! Files and sockets that must be closed before their next use.
 //!
-//! A child that another test spawns holds a copy of every descriptor of this process until it executes its program. So
-//! a descriptor may still be open after the test has dropped it.
+//! A child that another test spawns holds a copy of every descriptor of this process until it
+//! executes its program. So a descriptor may still be open after the test has dropped it.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -13,8 +13,8 @@ use tokio::net::TcpSocket;
 
 use crate::process::within;
 
-/// Unblocks a process that reads a line from `fifo`, and removes the fifo. A second reader could find a copy of the
-/// writing end, and then read the end of the file instead of waiting.
+/// Unblocks a process that reads a line from `fifo`, and removes the fifo. A second reader could
+/// find a copy of the writing end, and then read the end of the file instead of waiting.
 #[track_caller]
 pub fn release(fifo: &Path) {
     let path = fifo.to_owned();
@@ -25,7 +25,8 @@ pub fn release(fifo: &Path) {
     writer.write_all(b"go\n").unwrap();
 }
 
-/// Writes an executable file in a child process. The kernel does not execute a file that is open for writing.
+/// Writes an executable file in a child process. The kernel does not execute a file that is open
+/// for writing.
 #[track_caller]
 pub fn write_program(path: &Path, content: &str) {
     let write = r#"printf %s "$1" > "$0" && chmod 755 "$0""#;
@@ -54,7 +55,8 @@ pub fn copy_program(from: &Path, to: &Path) {
     );
 }
 
-/// Fails if a server could not bind this loopback port. It does not listen, so a copy of its socket blocks no server.
+/// Fails if a server could not bind this loopback port. It does not listen, so a copy of its socket
+/// blocks no server.
 pub fn can_bind(port: u16) -> io::Result<()> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;

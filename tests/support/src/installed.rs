@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-/// Returns the path of a program from this Debian package. If it is missing, the test is ignored; with `CI`, it fails.
+/// Returns the path of a program from this Debian package. If it is missing, the test is ignored;
+/// with `CI`, it fails.
 pub fn installed(program: &str, package: &str) -> PathBuf {
     installed_by(program, &format!("apt-get install {package}"))
 }

@@ -1,4 +1,5 @@
-//! A peer that becomes a node only when the test says so, and strangers on its control port until then.
+//! A peer that becomes a node only when the test says so, and strangers on its control port until
+//! then.
 
 use std::io::{ErrorKind, Read};
 use std::net::{Ipv4Addr, TcpStream};
@@ -29,7 +30,8 @@ impl Late {
         Self::running(WAITS, &[exe.to_str().unwrap()]).await
     }
 
-    /// Like [`start`](Self::start), but the boot has no time limit and sends no notice. [`release`] the fifo to end it.
+    /// Like [`start`](Self::start), but the boot has no time limit and sends no notice. [`release`]
+    /// the fifo to end it.
     pub async fn unhurried() -> Self {
         let exe = std::env::current_exe().unwrap();
         Self::new(WAITS, &[exe.to_str().unwrap()], |_| WaitBoot::No).await
@@ -85,7 +87,8 @@ pub fn hello(token: &[u8; 32]) -> Vec<u8> {
     bytes
 }
 
-/// Waits until the origin closes the connection. Returns `false` if the origin sends anything first.
+/// Waits until the origin closes the connection. Returns `false` if the origin sends anything
+/// first.
 #[track_caller]
 pub fn is_dropped(mut stranger: &TcpStream) -> bool {
     stranger.set_read_timeout(Some(DEADLINE)).unwrap();

@@ -1,4 +1,5 @@
-//! Connections that processes hold until they end. A test sees the end of a process without polling for it.
+//! Connections that processes hold until they end. A test sees the end of a process without polling
+//! for it.
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};

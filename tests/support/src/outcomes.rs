@@ -21,7 +21,8 @@ pub fn failed_summary(test: &mut Command) -> Value {
     summary
 }
 
-/// Runs a target with `peer::main!()`, and returns the JSON result of the first test or hook that fails.
+/// Runs a target with `peer::main!()`, and returns the JSON result of the first test or hook that
+/// fails.
 #[track_caller]
 pub fn failed_result(test: &mut Command) -> Value {
     let ran = run(test.args(["--format", "json"])).failed();
@@ -34,7 +35,8 @@ pub fn failed_result(test: &mut Command) -> Value {
         .expect(&ran.stdout)
 }
 
-/// Counts the lines that contain `pattern`, which is usually a typed value of the product. It may contain [`ANY`].
+/// Counts the lines that contain `pattern`, which is usually a typed value of the product. It may
+/// contain [`ANY`].
 pub fn lines_like(text: &str, pattern: impl ToString) -> usize {
     let pattern = pattern.to_string();
     let is_like = |line: &&str| {
@@ -76,7 +78,8 @@ pub fn is_crash_under_nemesis(failure: &Failure, node: &Peer, reason: &Reason) {
     );
 }
 
-/// Asserts that a nemesis failed because the cluster did not recover, and that its error has all of `parts`.
+/// Asserts that a nemesis failed because the cluster did not recover, and that its error has all of
+/// `parts`.
 #[track_caller]
 pub fn is_stall(failure: &Failure, parts: &[&str]) {
     assert!(

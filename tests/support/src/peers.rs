@@ -18,7 +18,8 @@ pub const CONNECTIONS: [Connection; 2] = [Connection::StandardIo, Connection::Tc
 /// A time-out for tests that wait until it expires.
 pub const SHORT: Duration = Duration::from_millis(300);
 
-/// Generates one test for each connection from every named async function, which takes the connection.
+/// Generates one test for each connection from every named async function, which takes the
+/// connection.
 #[macro_export]
 macro_rules! for_each_connection {
     ($($case:ident)*) => {
@@ -50,7 +51,8 @@ pub fn shell(script: &str) -> StartOptions {
         .wait_boot(WaitBoot::For(peer::UNLIMITED))
 }
 
-/// Runs this executable as a node through a shell. `script` gets `zero` as `$0` and the node's command line as `"$@"`.
+/// Runs this executable as a node through a shell. `script` gets `zero` as `$0` and the node's
+/// command line as `"$@"`.
 pub fn through_shell(script: &str, zero: &Path) -> peer::Exec {
     let this = std::env::current_exe().unwrap();
     ("sh", [Path::new("-c"), Path::new(script), zero, &this]).into()
@@ -96,7 +98,8 @@ pub async fn goes_on(peer: &Peer) {
     );
 }
 
-/// Waits for something that should happen at once. Tests assert no durations, since a busy machine may be slow.
+/// Waits for something that should happen at once. Tests assert no durations, since a busy machine
+/// may be slow.
 pub async fn soon<F: Future>(what: &str, future: F) -> F::Output {
     match tokio::time::timeout(DEADLINE, future).await {
         Ok(value) => value,
@@ -117,7 +120,8 @@ pub async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
 /// Whether a thread belongs to the test that has started it. It does not on the portable back end.
 pub const FOLLOWS_THREADS: bool = option_env!("PEER_BUILD_PORTABLE").is_none();
 
-/// Whether the process is reaped. The portable back end leaves that to process 1, so there a zombie is gone, too.
+/// Whether the process is reaped. The portable back end leaves that to process 1, so there a zombie
+/// is gone, too.
 pub fn is_gone(pid: u32) -> bool {
     if option_env!("PEER_BUILD_PORTABLE") == Some("1") {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
@@ -140,7 +144,8 @@ pub async fn gone(peer: &Peer) -> Reason {
     })
 }
 
-/// The last ten lines that the peer printed, taken from an error. They are complete once the peer is down.
+/// The last ten lines that the peer printed, taken from an error. They are complete once the peer
+/// is down.
 pub async fn last_words(peer: &Peer) -> String {
     let error = peer
         .apply::<(), _>("no_such_module", "no_such_function", ())
@@ -164,8 +169,8 @@ pub async fn printed(peer: &Peer, text: &str) {
     .await;
 }
 
-/// Polls a call once, which sends it. A spawned call is sent only when the test awaits something, and another call may
-/// be answered before that.
+/// Polls a call once, which sends it. A spawned call is sent only when the test awaits something,
+/// and another call may be answered before that.
 #[track_caller]
 pub fn sent<F: Future + Unpin>(mut call: F) -> F {
     let polled = Pin::new(&mut call).poll(&mut Context::from_waker(Waker::noop()));
@@ -184,7 +189,8 @@ impl Fifo {
         Self(path)
     }
 
-    /// Waits until all processes that have the fifo open for writing have ended. At least one must open it.
+    /// Waits until all processes that have the fifo open for writing have ended. At least one must
+    /// open it.
     pub fn end(&self) -> impl Future<Output = ()> + use<> {
         let path = self.0.clone();
         let read = tokio::task::spawn_blocking(move || std::fs::read(path));

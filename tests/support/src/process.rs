@@ -1,4 +1,5 @@
-//! Shared by the test targets: runs commands with a deadline, waits for processes, and creates temporary folders.
+//! Shared by the test targets: runs commands with a deadline, waits for processes, and creates
+//! temporary folders.
 
 use std::io::{ErrorKind, Read};
 use std::os::fd::OwnedFd;
@@ -64,7 +65,8 @@ impl Ran {
         format!("{}\n{}", self.stdout, self.stderr)
     }
 
-    /// Asserts that the command succeeded. A test run whose filter matches no test does not count as a success.
+    /// Asserts that the command succeeded. A test run whose filter matches no test does not count
+    /// as a success.
     #[track_caller]
     pub fn passed(self) -> Self {
         assert_eq!(self.code, Some(0), "{}", self.text());
@@ -121,7 +123,8 @@ pub fn says(text: impl ToString, parts: &[&str]) {
     }
 }
 
-/// A command for [`run`]. It is killed after 60 s, or after 20 min if `LIMITS_FULL` is set; its status is then 124.
+/// A command for [`run`]. It is killed after 60 s, or after 20 min if `LIMITS_FULL` is set; its
+/// status is then 124.
 pub fn command(program: impl AsRef<Path>) -> Command {
     let mut command = Command::new("timeout");
     let seconds = if std::env::var_os("LIMITS_FULL").is_some() {
@@ -149,7 +152,8 @@ pub fn without_harness(command: &mut Command) -> &mut Command {
     ] {
         command.env_remove(name);
     }
-    // The command gets its own budget of nodes. In a shared one it could wait for slots that this test holds.
+    // The command gets its own budget of nodes. In a shared one it could wait for slots that this
+    // test holds.
     command
         .env("PEER_JOBS", "256")
         .env("XDG_RUNTIME_DIR", scratch());
@@ -163,8 +167,8 @@ pub fn without_harness(command: &mut Command) -> &mut Command {
     command
 }
 
-/// Runs a command as [`Command::output`] does. After an hour, or a day if a variable makes the tests longer, it kills
-/// the command and panics.
+/// Runs a command as [`Command::output`] does. After an hour, or a day if a variable makes the
+/// tests longer, it kills the command and panics.
 #[track_caller]
 pub fn run(command: &mut Command) -> Ran {
     let is_scaled = SCALES.iter().any(|name| std::env::var_os(name).is_some());
@@ -178,8 +182,8 @@ pub fn run(command: &mut Command) -> Ran {
     )
 }
 
-/// Runs a command until it has exited and its output has ended. After `limit`, it kills the command and its
-/// descendants, and panics with the output so far.
+/// Runs a command until it has exited and its output has ended. After `limit`, it kills the command
+/// and its descendants, and panics with the output so far.
 #[track_caller]
 pub fn run_within(limit: Duration, command: &mut Command) -> Ran {
     let deadline = Instant::now() + limit;
@@ -192,7 +196,8 @@ pub fn run_within(limit: Duration, command: &mut Command) -> Ran {
     drop(child.stdin.take());
     let pid = Pid::from_child(&child);
     thread::spawn(move || {
-        // Does not reap the child, so its pid stays valid for a kill. `Child::wait` below reports any error.
+        // Does not reap the child, so its pid stays valid for a kill. `Child::wait` below reports
+        // any error.
         let _ = retry_on_intr(|| {
             waitid(
                 WaitId::Pid(pid),
@@ -235,9 +240,11 @@ pub fn run_within(limit: Duration, command: &mut Command) -> Ran {
     ran
 }
 
-/// Gives the streams that the caller has not set the defaults of [`Command::output`], which `spawn` does not apply.
+/// Gives the streams that the caller has not set the defaults of [`Command::output`], which `spawn`
+/// does not apply.
 fn with_default_streams(command: &mut Command) -> &mut Command {
-    // `Command` has no getters for its streams. Its alternate `Debug` format has a field for each one that is set.
+    // `Command` has no getters for its streams. Its alternate `Debug` format has a field for each
+    // one that is set.
     let fields = format!("{command:#?}");
     let is_set = |stream: &str| fields.contains(&format!("\n    {stream}: Some("));
     if !is_set("stdin") {
@@ -387,7 +394,8 @@ pub fn root() -> &'static Path {
         .unwrap()
 }
 
-/// The directory of the profile that contains this executable, such as `target/debug`, in either layout of cargo.
+/// The directory of the profile that contains this executable, such as `target/debug`, in either
+/// layout of cargo.
 pub fn profile_dir() -> PathBuf {
     let own = std::env::current_exe().unwrap();
     let below = own

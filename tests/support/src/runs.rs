@@ -1,4 +1,5 @@
-//! Starts suites whose tests hang, under any runner, interrupts them, and reads their output to the end.
+//! Starts suites whose tests hang, under any runner, interrupts them, and reads their output to the
+//! end.
 //!
 //! An interrupt goes to all processes of a run at once, as Ctrl-C on a terminal does.
 
@@ -31,7 +32,8 @@ pub struct Run {
     _folder: Folder,
 }
 
-/// Starts a runner with these tests. Runs with the same folder as `slots` share a budget of one node.
+/// Starts a runner with these tests. Runs with the same folder as `slots` share a budget of one
+/// node.
 ///
 /// If cargo starts the runner, this returns after the build, so that no deadline includes it.
 pub fn start(mut run: Command, tests: &[&str], slots: Option<&Path>) -> Run {
@@ -83,7 +85,8 @@ pub fn start(mut run: Command, tests: &[&str], slots: Option<&Path>) -> Run {
     run
 }
 
-/// Reads lines on a thread of its own and passes them to `say`, until the input ends or `say` returns `false`.
+/// Reads lines on a thread of its own and passes them to `say`, until the input ends or `say`
+/// returns `false`.
 pub fn read(from: impl Read + Send + 'static, say: impl FnMut(String) -> bool + Send + 'static) {
     thread::spawn(move || BufReader::new(from).lines().map_while(Result::ok).all(say));
 }
@@ -206,7 +209,8 @@ pub fn nothing_is_left(mark: &str) {
         .unwrap();
     let entry = format!("MARK={mark}\0").into_bytes();
     let is_marked = |pid: &u32| {
-        // The environment is unreadable if the process has ended or belongs to another user: it does not count.
+        // The environment is unreadable if the process has ended or belongs to another user: it
+        // does not count.
         let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         environment
             .windows(entry.len())
@@ -227,7 +231,8 @@ pub fn nothing_is_left(mark: &str) {
     }
 }
 
-/// Whether `text` contains `part`, other than within a longer word or number: `0.3s` does not mention `3s`.
+/// Whether `text` contains `part`, other than within a longer word or number: `0.3s` does not
+/// mention `3s`.
 pub fn mentions(text: &str, part: &str) -> bool {
     let is_of_word = |c: char| c.is_alphanumeric() || c == '_';
     text.match_indices(part).any(|(at, _)| {
@@ -246,7 +251,8 @@ pub fn lines_with<'a>(text: &'a str, parts: &[&str]) -> Vec<&'a str> {
         .collect()
 }
 
-/// Asserts that one line mentions all of `parts`. This finds a sentence by its data, whatever its wording is.
+/// Asserts that one line mentions all of `parts`. This finds a sentence by its data, whatever its
+/// wording is.
 #[track_caller]
 pub fn has_line(text: &str, parts: &[&str]) {
     assert!(
@@ -255,7 +261,8 @@ pub fn has_line(text: &str, parts: &[&str]) {
     );
 }
 
-/// How a report says that the harness has abandoned the blocked thread of a test. No field tells that.
+/// How a report says that the harness has abandoned the blocked thread of a test. No field tells
+/// that.
 pub const ABANDONED_AFTER: &str = "1s and was abandoned";
 
 /// Checks that the report says where each hanging test was, and that it has abandoned a thread.

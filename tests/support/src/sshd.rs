@@ -1,4 +1,5 @@
-//! A real server of `ssh` on a loopback port, with two users of its own: their login shells are bash and dash.
+//! A real server of `ssh` on a loopback port, with two users of its own: their login shells are
+//! bash and dash.
 
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
@@ -44,7 +45,8 @@ fn sh(script: &str) {
 }
 
 impl Sshd {
-    /// Starts the server on a loopback port. Ignores the test if it is not installed, or if this user may not start it.
+    /// Starts the server on a loopback port. Ignores the test if it is not installed, or if this
+    /// user may not start it.
     pub fn start() -> peer::Result<Self> {
         Self::start_at("127.0.0.1", None)
     }
@@ -75,7 +77,8 @@ impl Sshd {
         Ok(sshd)
     }
 
-    /// Connects the networks of two servers by a cable of their own: this machine may not forward packets.
+    /// Connects the networks of two servers by a cable of their own: this machine may not forward
+    /// packets.
     pub fn connect_to(&self, other: &Self) {
         let (one, two) = (self.server.id(), other.server.id());
         sh(&format!(
@@ -161,7 +164,8 @@ impl Sshd {
             "group",
             fs::read_to_string("/etc/group")? + "hu:x:4711:\nhd:x:4712:\n",
         )?;
-        // Not a peer: the keeper of this test would end what a lost connection leaves there, and hide it.
+        // Not a peer: the keeper of this test would end what a lost connection leaves there, and
+        // hide it.
         let mut command = Command::new("unshare");
         command
             .args(["--mount", "--propagation", "private"])
@@ -211,7 +215,8 @@ impl Sshd {
         ))
     }
 
-    /// Makes `ssh` in the path of a command know this server, and the `other` one by the name `other`.
+    /// Makes `ssh` in the path of a command know this server, and the `other` one by the name
+    /// `other`.
     pub fn configure<'a>(&self, other: &Self, command: &'a mut Command) -> &'a mut Command {
         let folder = self.folder.join("bin");
         let real = installed("ssh", "openssh-client");

@@ -28,12 +28,14 @@ const SUITES: [&str; 15] = [
 
 /// Returns a cargo command for these targets, with the profile of this executable.
 pub fn cargo(arguments: &[&str], targets: &[&str]) -> Command {
-    // Restores the default action of interrupts: a shell that runs these tests in the background makes them ignored.
+    // Restores the default action of interrupts: a shell that runs these tests in the background
+    // makes them ignored.
     let mut command = Command::new("env");
     command
         .arg("--default-signal=INT,TERM")
         .arg(std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()));
-    // Of the whole workspace, as the README runs the tests: for a part of it, cargo builds the dependencies again.
+    // Of the whole workspace, as the README runs the tests: for a part of it, cargo builds the
+    // dependencies again.
     command.args(arguments).args(["--workspace", "--locked"]);
     if !cfg!(debug_assertions) {
         command.arg("--release");
@@ -45,7 +47,8 @@ pub fn cargo(arguments: &[&str], targets: &[&str]) -> Command {
     command
 }
 
-/// Returns the executable of a suite. The first call builds all suites, so that no test waits for a build later.
+/// Returns the executable of a suite. The first call builds all suites, so that no test waits for a
+/// build later.
 pub fn executable(suite: &str) -> PathBuf {
     static BUILT: OnceLock<HashMap<String, PathBuf>> = OnceLock::new();
     let built = BUILT.get_or_init(|| {

@@ -1,4 +1,5 @@
-//! Words of the product that several targets need, because no typed value or stored field tells the outcome.
+//! Words of the product that several targets need, because no typed value or stored field tells the
+//! outcome.
 
 /// A peer ended although nobody had asked for that.
 pub const WENT_DOWN: &str = "went down";

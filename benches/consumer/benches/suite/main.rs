@@ -1,6 +1,7 @@
-//! The CPU time of 200 short tests that each start redis, on `peer` and on `Command`. It includes the servers.
-//! Also the CPU time of the last 500 of 2,000 plain tests in one process, and that of the first 500.
-//! And that of a plain test in its own process, with and without 56 MB of further symbol names.
+//! The CPU time of 200 short tests that each start redis, on `peer` and on `Command`. It includes
+//! the servers. Also the CPU time of the last 500 of 2,000 plain tests in one process, and that of
+//! the first 500. And that of a plain test in its own process, with and without 56 MB of further
+//! symbol names.
 
 mod ticks;
 

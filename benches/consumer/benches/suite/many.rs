@@ -4,7 +4,8 @@ mod ticks;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The tests that print the CPU time of the process. They enclose the first 500 tests and the last 500.
+/// The tests that print the CPU time of the process. They enclose the first 500 tests and the
+/// last 500.
 const PRINTING: [usize; 4] = [1, 501, 1500, 2000];
 
 fn body() {

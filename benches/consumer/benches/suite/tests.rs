@@ -1,4 +1,5 @@
-//! 200 short tests. Each starts a `Redis` of the suite that includes this file, and sends one command.
+//! 200 short tests. Each starts a `Redis` of the suite that includes this file, and sends one
+//! command.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -30,7 +30,8 @@ pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
     frames
 }
 
-/// The source location of the innermost user frame in a printed backtrace, ignoring the frames of any panic hook.
+/// The source location of the innermost user frame in a printed backtrace, ignoring the frames of
+/// any panic hook.
 pub fn users_location(backtrace: &str, root: &str) -> Option<Location> {
     let frames = parse(backtrace, root);
     let hook = frames
@@ -44,8 +45,9 @@ pub fn users_location(backtrace: &str, root: &str) -> Option<Location> {
         .location
 }
 
-/// Returns the complete backtrace if `whole` is set. Otherwise returns only the code that panicked: it omits the frames
-/// that handle the panic, and the outer frames through which this library or a runtime called that code.
+/// Returns the complete backtrace if `whole` is set. Otherwise returns only the code that panicked:
+/// it omits the frames that handle the panic, and the outer frames through which this library or a
+/// runtime called that code.
 pub fn text(backtrace: &str, whole: bool) -> String {
     let mut frames: Vec<Vec<&str>> = Vec::new();
     for line in backtrace.lines() {
@@ -69,8 +71,8 @@ pub fn text(backtrace: &str, whole: bool) -> String {
             && !name.contains("catch_unwind")
             && !name.contains("do_call")
     };
-    // Every backtrace of a panic contains functions such as `rust_begin_unwind`. If none is found, the backtrace has no
-    // function names.
+    // Every backtrace of a panic contains functions such as `rust_begin_unwind`. If none is found,
+    // the backtrace has no function names.
     let Some(last) = frames.iter().rposition(|frame| of_panic(frame[0])) else {
         return NO_SYMBOLS.to_owned();
     };

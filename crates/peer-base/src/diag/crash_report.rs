@@ -4,8 +4,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::diag::location::Location;
 
-/// Describes the source location at which a process crashed. For a peer on another host, the relay sends this report as
-/// the last field of a message. In that position, a report without its last fields can still be decoded.
+/// Describes the source location at which a process crashed. For a peer on another host, the relay
+/// sends this report as the last field of a message. In that position, a report without its last
+/// fields can still be decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashReport {
     /// The location of the crash in the user's code, as text: `at src/kv.rs:7:5`.

@@ -1,4 +1,5 @@
-//! Plain data that describes the possible reasons why a test's nodes do not answer. The harness ranks these reasons.
+//! Plain data that describes the possible reasons why a test's nodes do not answer. The harness
+//! ranks these reasons.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,12 +20,14 @@ pub struct Hang {
     pub stalls: Vec<Chain>,
     /// The unanswered requests, with the most likely cause of the failure first.
     pub requests: Vec<Request>,
-    /// The remote calls that have not returned. Each entry has the path of the called function and its wait chain.
+    /// The remote calls that have not returned. Each entry has the path of the called function and
+    /// its wait chain.
     pub calls: Vec<(String, Chain)>,
-    /// Wait chains whose first thread or task is in a suspicious wait. In a healthy server, such a wait is normally
-    /// brief.
+    /// Wait chains whose first thread or task is in a suspicious wait. In a healthy server, such a
+    /// wait is normally brief.
     pub suspects: Vec<Chain>,
-    /// The kinds of thread or task that seem to be missing on a node, because the other nodes have more of them.
+    /// The kinds of thread or task that seem to be missing on a node, because the other nodes have
+    /// more of them.
     pub missing: Vec<Missing>,
 }
 
@@ -46,25 +49,26 @@ impl Hang {
 pub struct Cycle {
     /// The threads and tasks in the cycle.
     pub members: Vec<Party>,
-    /// Other threads and tasks that wait for a lock in the cycle. They matter because a writer queued on an `RwLock`
-    /// blocks the lock's readers.
+    /// Other threads and tasks that wait for a lock in the cycle. They matter because a writer
+    /// queued on an `RwLock` blocks the lock's readers.
     pub waiters: Vec<Party>,
     /// An event that could still end a member's wait, if there is one.
     pub way_out: Option<WayOut>,
     /// Whether an unanswered request or call is waiting for this cycle.
     pub holds_up_request: bool,
-    /// `None` if the cycle still exists. Otherwise the cycle was found only in earlier snapshots of the nodes' heaps,
-    /// and this is the time between those snapshots and the failure.
+    /// `None` if the cycle still exists. Otherwise the cycle was found only in earlier snapshots of
+    /// the nodes' heaps, and this is the time between those snapshots and the failure.
     pub age: Option<Duration>,
 }
 
-/// An event that could end one of the waits in a cycle. A cycle with such an event is not necessarily a deadlock.
+/// An event that could end one of the waits in a cycle. A cycle with such an event is not
+/// necessarily a deadlock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum WayOut {
     /// The wait has a timeout.
     Timer,
-    /// The wait could be ended by another `select!` branch, another task in a `JoinSet`, or a permit that no task
-    /// holds.
+    /// The wait could be ended by another `select!` branch, another task in a `JoinSet`, or a
+    /// permit that no task holds.
     Other,
 }
 
@@ -79,15 +83,15 @@ pub struct Request {
     pub port_name: Option<String>,
     /// How long before the failure the client gave up, if the test did not fail at once.
     pub ended: Option<Duration>,
-    /// How long the request was observed to be unanswered. `None` if the request was detected only on the server's side
-    /// of the connection.
+    /// How long the request was observed to be unanswered. `None` if the request was detected only
+    /// on the server's side of the connection.
     pub waited: Option<Duration>,
     /// Whether the answer is known to have arrived after that time.
     pub is_answered: bool,
     /// The wait chain that holds up the answer.
     pub chain: Chain,
-    /// `None` if the chain still exists. Otherwise the chain was found only in earlier snapshots of the nodes' heaps,
-    /// and this is the time between those snapshots and the failure.
+    /// `None` if the chain still exists. Otherwise the chain was found only in earlier snapshots of
+    /// the nodes' heaps, and this is the time between those snapshots and the failure.
     pub age: Option<Duration>,
 }
 
@@ -110,22 +114,24 @@ pub enum End {
     Loop,
     /// The last party waits for a member of a wait cycle.
     Cycle,
-    /// The last party waits on a connection to the given node, and that node has not accepted the connection.
+    /// The last party waits on a connection to the given node, and that node has not accepted the
+    /// connection.
     Unaccepted(NodeId),
-    /// The last party waits on a connection to the given node, and that node has not read all the data sent to it.
+    /// The last party waits on a connection to the given node, and that node has not read all the
+    /// data sent to it.
     Unread(NodeId),
-    /// The last party waits on a connection to the given node. No user code that owns the connection was found on that
-    /// node.
+    /// The last party waits on a connection to the given node. No user code that owns the
+    /// connection was found on that node.
     Unseen(NodeId),
-    /// The last party waits on a connection whose other end is in no inspected process. These are its local and its
-    /// remote address.
+    /// The last party waits on a connection whose other end is in no inspected process. These are
+    /// its local and its remote address.
     Socket([SocketAddr; 2]),
     /// The last party waits on a connection to a child process of a node.
     Child(Child),
     /// The last party waits for a semaphore, and no thread or task was found to hold a permit.
     NoPermit,
-    /// The last party waits for a lock whose holder was not found. These threads, in no particular order, have the
-    /// lock's address on their stacks.
+    /// The last party waits for a lock whose holder was not found. These threads, in no particular
+    /// order, have the lock's address on their stacks.
     AnyOf(Vec<Party>),
 }
 
@@ -135,7 +141,8 @@ pub struct Child {
     pub node: NodeId,
     /// What the title of the process says.
     pub title: String,
-    /// Whether the title is known to name work in progress, such as a statement. Otherwise it may be a command line.
+    /// Whether the title is known to name work in progress, such as a statement. Otherwise it may
+    /// be a command line.
     pub is_busy: bool,
     /// The different titles of the node's other processes that work for the test.
     pub others: Vec<String>,
@@ -165,8 +172,8 @@ pub enum Activity {
     Spins,
     /// The party blocks a thread of an async runtime, so that the thread cannot run other tasks.
     BlocksRuntime,
-    /// The party made no observed progress. The `WaitKind` is `None` if the party waits for several things, or for
-    /// something unknown.
+    /// The party made no observed progress. The `WaitKind` is `None` if the party waits for several
+    /// things, or for something unknown.
     Waits(Option<WaitKind>),
     /// The party made no progress, although messages are queued in its channel.
     LeavesMessages,
@@ -183,7 +190,8 @@ pub enum Link {
     MayHold(WaitKind),
     /// This party owns the other end of the previous party's connection.
     Connection,
-    /// This party owns the listening socket that has not yet accepted the previous party's connection.
+    /// This party owns the listening socket that has not yet accepted the previous party's
+    /// connection.
     Listener,
 }
 
@@ -218,14 +226,15 @@ impl WaitKind {
         matches!(self, Self::Message | Self::Io | Self::Timer)
     }
 
-    /// Returns whether this kind of wait is contention for a resource, which is brief in most healthy servers.
+    /// Returns whether this kind of wait is contention for a resource, which is brief in most
+    /// healthy servers.
     pub fn is_contention(self) -> bool {
         matches!(self, Self::Lock | Self::FullChannel | Self::Permit)
     }
 }
 
-/// A kind of thread or task that seems to be missing on one node. All other nodes that run the same executable have
-/// more threads or tasks of this kind.
+/// A kind of thread or task that seems to be missing on one node. All other nodes that run the same
+/// executable have more threads or tasks of this kind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missing {
     /// The node that has fewer of these threads or tasks.

@@ -1,11 +1,11 @@
 //! The names inside other libraries that reports rely on, in one module for each library.
 //!
-//! Any release of a library may change a private name. So each module also lists public names that imply the private
-//! ones. If an executable has the public name without the private one, the report says that the library is
-//! [`Unrecognised`].
+//! Any release of a library may change a private name. So each module also lists public names that
+//! imply the private ones. If an executable has the public name without the private one, the report
+//! says that the library is [`Unrecognised`].
 //!
-//! A name with a `*` is a pattern for [`matches()`]. It stands for a public item that is defined in a private module. A
-//! name that begins with a digit is a part of a mangled symbol.
+//! A name with a `*` is a pattern for [`matches()`]. It stands for a public item that is defined in
+//! a private module. A name that begins with a digit is a part of a mangled symbol.
 
 pub mod h2;
 pub mod hyper;

@@ -1,12 +1,14 @@
-//! Recognises this library's own functions and types by their paths, in stacks and in debug information.
+//! Recognises this library's own functions and types by their paths, in stacks and in debug
+//! information.
 
-/// The crates of this library whose code runs in a node or a test, each with its top-level modules. An empty list
-/// matches all modules.
+/// The crates of this library whose code runs in a node or a test, each with its top-level modules.
+/// An empty list matches all modules.
 ///
-/// Modules are listed where the crate name is not enough, since a user's own crate may also be named `peer-node`.
+/// Modules are listed where the crate name is not enough, since a user's own crate may also be
+/// named `peer-node`.
 ///
-/// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their paths within the crate
-/// are the same.
+/// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their
+/// paths within the crate are the same.
 const CRATES: &[(&str, &[&str])] = &[
     ("peer_base", &["diag", "os", "util"]),
     ("peer_clock", &[]),
@@ -49,14 +51,15 @@ pub(crate) fn is_own_file(path: &str) -> bool {
     })
 }
 
-/// Whether `path` begins with one of this library's crates, followed by `module`. An empty `module` matches the whole
-/// crate.
+/// Whether `path` begins with one of this library's crates, followed by `module`. An empty `module`
+/// matches the whole crate.
 pub fn starts_with(path: &str, module: &str) -> bool {
     path.split_once("::")
         .is_some_and(|(name, rest)| is_own(name, rest) && rest.starts_with(module))
 }
 
-/// Like [`starts_with`], but at any position, such as in a generic argument or in `<T as Trait>::method`.
+/// Like [`starts_with`], but at any position, such as in a generic argument or in
+/// `<T as Trait>::method`.
 pub fn mentions(path: &str, module: &str) -> bool {
     let begins_word =
         |at: usize| !path[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':');

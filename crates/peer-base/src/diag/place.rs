@@ -6,18 +6,19 @@ use crate::diag::trace::{Trace, UserFrame};
 /// The maximum number of callers that a trace lists.
 const CALLERS: usize = 5;
 
-/// Returns the frames of an overflowed stack from the innermost recursive call outwards. Deeper frames are skipped:
-/// they happened to reach the stack limit, but did not cause the overflow.
+/// Returns the frames of an overflowed stack from the innermost recursive call outwards. Deeper
+/// frames are skipped: they happened to reach the stack limit, but did not cause the overflow.
 pub fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
     let recurs = |at: &usize| frames[*at].is_of_user() && frames[at + 1..].contains(&frames[*at]);
     &frames[(0..frames.len()).find(recurs).unwrap_or(0)..]
 }
 
-/// Extracts the frames of user code, and the name of the function that the innermost user frame called. Returns `None`
-/// if there are no user frames.
+/// Extracts the frames of user code, and the name of the function that the innermost user frame
+/// called. Returns `None` if there are no user frames.
 pub fn trace(frames: &[StackFrame]) -> Option<Trace> {
     let at = frames.iter().position(StackFrame::is_of_user)?;
-    // An inlined function may have no path. Omit bare names such as `poll` and `{async_fn#0}`, which are uninformative.
+    // An inlined function may have no path. Omit bare names such as `poll` and `{async_fn#0}`,
+    // which are uninformative.
     let name = |frame: &StackFrame| {
         Some(short_name(&frame.function))
             .filter(|name| !["", "poll"].contains(&name.as_str()) && !name.starts_with('{'))
@@ -37,7 +38,8 @@ pub fn trace(frames: &[StackFrame]) -> Option<Trace> {
         .filter(|frame| frame.is_of_user())
         .map(of_user)
         .collect();
-    // Remove duplicates: an attribute such as `#[instrument]` adds a wrapper function with the same source line.
+    // Remove duplicates: an attribute such as `#[instrument]` adds a wrapper function with the same
+    // source line.
     users.dedup();
     users.truncate(1 + CALLERS);
     Some(Trace {
@@ -46,7 +48,8 @@ pub fn trace(frames: &[StackFrame]) -> Option<Trace> {
     })
 }
 
-/// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
+/// Formats the innermost user frame and the function that it called:
+/// ``at src/kv.rs:7:5 in `Mutex::lock` ``.
 pub fn place(frames: &[StackFrame]) -> Option<String> {
     Some(trace(frames)?.place())
 }
@@ -58,8 +61,8 @@ pub fn path(frames: &[StackFrame]) -> Option<String> {
 
 /// Shortens a function path to `Type::method`, or to the bare name for a free function.
 pub fn short_name<'a>(function: &'a str) -> String {
-    // Returns the text before the first `mark` that is outside generic arguments. Generic arguments may contain the
-    // same marks, as in `block_on<kv::main::{async_block_env#0}>`.
+    // Returns the text before the first `mark` that is outside generic arguments. Generic arguments
+    // may contain the same marks, as in `block_on<kv::main::{async_block_env#0}>`.
     let before = |function: &'a str, mark| {
         let is_open = |text: &str| {
             text.matches('<').count() + text.matches("->").count() > text.matches('>').count()

@@ -25,19 +25,22 @@ pub enum Reason {
     Exited(i32),
     /// The signal with this number killed the peer's process.
     Killed(i32),
-    /// The control connection closed while the process was still running. The process was then killed.
+    /// The control connection closed while the process was still running. The process was then
+    /// killed.
     ConnectionClosed,
-    /// The peer stopped answering heartbeats. Heartbeats are used on connections that can become half-open.
+    /// The peer stopped answering heartbeats. Heartbeats are used on connections that can become
+    /// half-open.
     Silent,
     /// The peer violated the protocol. The text says how.
     Protocol(String),
-    /// The keeper, the process between the origin and its peers, was killed; its peers ended with it.
+    /// The keeper, the process between the origin and its peers, was killed; its peers ended with
+    /// it.
     KeeperLost,
-    /// The connection to the peer's host was lost. The text names the host and says why. The peer may keep running
-    /// until the host notices the loss and ends it.
+    /// The connection to the peer's host was lost. The text names the host and says why. The peer
+    /// may keep running until the host notices the loss and ends it.
     HostLost(String),
-    /// The origin could not read from the peer, for example because the origin had too few file descriptors. The text
-    /// says why.
+    /// The origin could not read from the peer, for example because the origin had too few file
+    /// descriptors. The text says why.
     Unheard(String),
     /// The peer's executable does not link this library, so the peer cannot become a node.
     NoNode,
@@ -46,22 +49,24 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Whether the process died from a processor trap, such as a segmentation fault, or has the status with which a
-    /// shell reports that. Such a crash counts as a failure even if the peer was asked to stop, or if another node has exited.
+    /// Whether the process died from a processor trap, such as a segmentation fault, or has the
+    /// status with which a shell reports that. Such a crash counts as a failure even if the peer
+    /// was asked to stop, or if another node has exited.
     #[doc(hidden)]
     pub fn is_trap(&self) -> bool {
         matches!(self, Self::Killed(signal) if os::is_trap(*signal))
             || matches!(self, Self::Exited(status @ 129..) if os::is_trap(status - 128))
     }
 
-    /// Whether the process died from a processor trap, or from another signal that reports its own error, such as
-    /// SIGABRT.
+    /// Whether the process died from a processor trap, or from another signal that reports its own
+    /// error, such as SIGABRT.
     #[doc(hidden)]
     pub fn is_crash_signal(&self) -> bool {
         matches!(self, Self::Killed(signal) if os::is_crash_signal(*signal))
     }
 
-    /// Whether this is a crash signal, or the status with which a shell reports one: 128 plus the signal's number.
+    /// Whether this is a crash signal, or the status with which a shell reports one: 128 plus the
+    /// signal's number.
     #[doc(hidden)]
     pub fn shows_crash_signal(&self) -> bool {
         self.is_crash_signal()

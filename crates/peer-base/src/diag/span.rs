@@ -1,4 +1,5 @@
-//! What reports show of a history: the operations that prove a consistency violation, and the pace of the workload.
+//! What reports show of a history: the operations that prove a consistency violation, and the pace
+//! of the workload.
 
 use serde::Serialize;
 
@@ -16,8 +17,9 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// The time in which the system went wrong: from the last two good replies before the wrong one, until that one. Two
-    /// are needed, because a successful write does not show that the state was still right.
+    /// The time in which the system went wrong: from the last two good replies before the wrong
+    /// one, until that one. Two are needed, because a successful write does not show that the state
+    /// was still right.
     pub fn period(&self) -> Option<RangeInclusive<Duration>> {
         let wrong = self.rows.iter().find(|row| row.kind == SpanKind::Wrong)?;
         let mut good = Vec::from_iter(
@@ -60,7 +62,8 @@ pub struct Period {
     pub slowest: Option<Duration>,
 }
 
-/// One client operation in a counterexample. Its times are measured from the start of the test attempt.
+/// One client operation in a counterexample. Its times are measured from the start of the test
+/// attempt.
 #[derive(Clone, Debug, Serialize)]
 pub struct Span {
     pub kind: SpanKind,

@@ -15,7 +15,8 @@ pub struct NodeStacks {
     pub node: String,
     /// The groups of threads and tasks, with suspects first.
     pub stacks: Vec<Stack>,
-    /// Whether the node is a Rust program. If it is not, nothing is known about what its threads do.
+    /// Whether the node is a Rust program. If it is not, nothing is known about what its threads
+    /// do.
     pub is_rust: bool,
     /// Notes on which information could not be collected, and why.
     pub notes: Vec<String>,
@@ -47,8 +48,8 @@ pub struct Stack {
     pub count: usize,
     /// Why these threads or tasks are suspects, such as `waits for a lock`. Empty if they are idle.
     pub evidence: Vec<&'static str>,
-    /// The user code's stack frames, innermost first. They are preceded by the library function that the user code
-    /// called. Empty if these threads or tasks run no user code.
+    /// The user code's stack frames, innermost first. They are preceded by the library function
+    /// that the user code called. Empty if these threads or tasks run no user code.
     pub frames: Vec<StackFrame>,
 }
 

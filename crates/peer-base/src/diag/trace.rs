@@ -26,7 +26,8 @@ impl Trace {
         self.frames.first()?.location.as_ref()
     }
 
-    /// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
+    /// Formats the innermost user frame and the function that it called:
+    /// ``at src/kv.rs:7:5 in `Mutex::lock` ``.
     pub fn place(&self) -> String {
         let at = match self.frames.first() {
             Some(UserFrame {

@@ -1,34 +1,36 @@
-//! Recognises a `Vec<u8>` in serde's generic code, so that a data format can copy all its bytes in one step.
+//! Recognises a `Vec<u8>` in serde's generic code, so that a data format can copy all its bytes in
+//! one step.
 //!
-//! Without this shortcut, serde visits each byte separately, which takes tens of nanoseconds in an unoptimized build.
-//! The casts cannot use `Any`, since serde's type parameters are not `'static`.
+//! Without this shortcut, serde visits each byte separately, which takes tens of nanoseconds in an
+//! unoptimized build. The casts cannot use `Any`, since serde's type parameters are not `'static`.
 
 use std::any::TypeId;
 use std::ptr;
 
 use serde::de::{Error, Visitor};
 
-/// Returns the bytes of `items`, the argument of a serializer's `collect_seq`, if it is a `&Vec<u8>` or a `&[u8]`.
+/// Returns the bytes of `items`, the argument of a serializer's `collect_seq`, if it is a
+/// `&Vec<u8>` or a `&[u8]`.
 pub fn bytes<I>(items: &I) -> Option<&[u8]> {
     let (id, items) = (typeid::of::<I>(), ptr::from_ref(items));
     if id == TypeId::of::<&Vec<u8>>() {
-        // SAFETY: the type ids show that `I` is `&Vec<u8>` with some lifetime. That lifetime outlives the borrow of
-        // `items`.
+        // SAFETY: the type ids show that `I` is `&Vec<u8>` with some lifetime. That lifetime
+        // outlives the borrow of `items`.
         Some(unsafe { *items.cast::<&Vec<u8>>() })
     } else if id == TypeId::of::<&[u8]>() {
-        // SAFETY: the type ids show that `I` is `&[u8]` with some lifetime. That lifetime outlives the borrow of
-        // `items`.
+        // SAFETY: the type ids show that `I` is `&[u8]` with some lifetime. That lifetime outlives
+        // the borrow of `items`.
         Some(unsafe { *items.cast::<&[u8]>() })
     } else {
         None
     }
 }
 
-/// Whether `V` is serde's own visitor for `Vec<u8>`. Checking the output type is not enough, since another visitor may
-/// build its `Vec<u8>` from other items.
+/// Whether `V` is serde's own visitor for `Vec<u8>`. Checking the output type is not enough, since
+/// another visitor may build its `Vec<u8>` from other items.
 ///
-/// Serde's visitor type is private, so this compares the type name. If serde renames the type, only the fast path is
-/// lost.
+/// Serde's visitor type is private, so this compares the type name. If serde renames the type, only
+/// the fast path is lost.
 pub fn is_visitor<V>() -> bool {
     let name = std::any::type_name::<V>();
     name.ends_with("::VecVisitor<u8>")
@@ -52,7 +54,8 @@ mod tests {
 
     use super::*;
 
-    /// A deserializer that yields bytes to the `Vec<u8>` visitor, and an error to any other visitor.
+    /// A deserializer that yields bytes to the `Vec<u8>` visitor, and an error to any other
+    /// visitor.
     struct Probe;
 
     impl<'de> Deserializer<'de> for Probe {

@@ -1,12 +1,13 @@
-//! Recognises a concrete type in generic code whose type parameter is not `'static`, and so cannot use `Any`.
+//! Recognises a concrete type in generic code whose type parameter is not `'static`, and so cannot
+//! use `Any`.
 
 use std::any::TypeId;
 use std::ptr;
 
 /// Returns whether `value` is `Ok(true)`, if it is a `Result<bool, E>` that holds `Ok`.
 pub fn ok_bool<T, E: 'static>(value: &T) -> Option<bool> {
-    // SAFETY: the type ids show that `T` is `Result<bool, E>`, apart from the lifetimes in `E`. Lifetimes do not affect
-    // the layout, and the error is never read.
+    // SAFETY: the type ids show that `T` is `Result<bool, E>`, apart from the lifetimes in `E`.
+    // Lifetimes do not affect the layout, and the error is never read.
     let result = is::<T, Result<bool, E>>()
         .then(|| unsafe { &*ptr::from_ref(value).cast::<Result<bool, E>>() })?;
     result.as_ref().ok().copied()

@@ -1,5 +1,5 @@
-//! Reads the kernel's process table. POSIX has no call for this, so each kernel has its own submodule with the same
-//! functions.
+//! Reads the kernel's process table. POSIX has no call for this, so each kernel has its own
+//! submodule with the same functions.
 
 #[cfg(target_os = "linux")]
 mod linux;

@@ -1,10 +1,10 @@
 //! The only module that names paths in `/proc`. proc(5) describes the files.
 //!
-//! It also parses the formats that have several users. This crate is part of users' servers, so a parser that only one
-//! feature needs stays with that feature.
+//! It also parses the formats that have several users. This crate is part of users' servers, so a
+//! parser that only one feature needs stays with that feature.
 //!
-//! Invalid UTF-8, which the name of a thread or of a mapped file may contain, is replaced. Everything here allocates,
-//! so a signal handler, or a child before `exec`, must not call it.
+//! Invalid UTF-8, which the name of a thread or of a mapped file may contain, is replaced.
+//! Everything here allocates, so a signal handler, or a child before `exec`, must not call it.
 
 mod fields;
 mod maps;
@@ -41,7 +41,8 @@ pub enum Proc {
 }
 
 impl Proc {
-    /// Selects a process that may be this one. In a pid namespace, `/proc` may know this process by another number.
+    /// Selects a process that may be this one. In a pid namespace, `/proc` may know this process by
+    /// another number.
     pub fn of(pid: u32) -> Self {
         if pid == std::process::id() {
             Self::Own
@@ -123,7 +124,8 @@ impl Proc {
         fs::read_link(self.path("ns/net"))
     }
 
-    /// Lists the TCP sockets of the network namespace. The kernel takes milliseconds for each address family.
+    /// Lists the TCP sockets of the network namespace. The kernel takes milliseconds for each
+    /// address family.
     pub fn tcp_table(self) -> Vec<TcpRow> {
         [true, false]
             .map(|is_ipv4| self.tcp_table_of_family(is_ipv4))
@@ -140,8 +142,8 @@ impl Proc {
             .collect()
     }
 
-    /// Lists the TCP connections of the network namespace that were closed in the last minute, each with a time after
-    /// which it was closed.
+    /// Lists the TCP connections of the network namespace that were closed in the last minute, each
+    /// with a time after which it was closed.
     pub fn closed_connections(self) -> Vec<tcp::Closed> {
         let closed = |name| tcp::closed(|| File::open(self.path(name)), std::time::Instant::now);
         ["net/tcp", "net/tcp6"].map(closed).concat()
@@ -158,7 +160,8 @@ impl Proc {
         numbers_in(&self.path("task")).into_iter()
     }
 
-    /// Lists the children that this one thread has started or adopted. Some kernels do not list children.
+    /// Lists the children that this one thread has started or adopted. Some kernels do not list
+    /// children.
     pub fn children(self) -> io::Result<Vec<u32>> {
         Ok(self
             .text("children")?
@@ -174,7 +177,8 @@ impl Proc {
             .map(u32::cast_signed)
     }
 
-    /// Returns the link to the file of a descriptor. It can be opened even after the file is deleted.
+    /// Returns the link to the file of a descriptor. It can be opened even after the file is
+    /// deleted.
     pub fn descriptor(self, fd: RawFd) -> PathBuf {
         self.path(&format!("fd/{fd}"))
     }
@@ -194,7 +198,8 @@ impl Proc {
             .ok()
     }
 
-    /// Lists the sockets as pairs of descriptor and inode number. Duplicated descriptors share an inode.
+    /// Lists the sockets as pairs of descriptor and inode number. Duplicated descriptors share an
+    /// inode.
     pub fn sockets(self) -> Vec<(RawFd, u64)> {
         self.descriptors()
             .filter_map(|fd| Some((fd, self.socket(fd)?)))
@@ -206,12 +211,14 @@ pub fn pids() -> Vec<u32> {
     numbers_in(Path::new("/proc"))
 }
 
-/// Reads counters of the whole machine: `stat`, `vmstat` or `meminfo`. A file that cannot be read has no fields.
+/// Reads counters of the whole machine: `stat`, `vmstat` or `meminfo`. A file that cannot be read
+/// has no fields.
 pub fn counters(name: &str) -> Fields {
     Fields(text(format!("/proc/{name}").as_ref()).unwrap_or_default())
 }
 
-/// Reads the table of System V shared memory. A process outside this pid namespace has the pid 0 there.
+/// Reads the table of System V shared memory. A process outside this pid namespace has the pid 0
+/// there.
 pub fn shared_memory() -> io::Result<String> {
     text(Path::new("/proc/sysvipc/shm"))
 }
@@ -228,7 +235,8 @@ pub fn set_sysctl(name: &str, value: &str) -> io::Result<()> {
 }
 
 fn bytes(path: &Path) -> io::Result<Vec<u8>> {
-    // The files report no size, so `fs::read` would need several small reads. `take` saves the request for the size.
+    // The files report no size, so `fs::read` would need several small reads. `take` saves the
+    // request for the size.
     let mut bytes = Vec::with_capacity(4 << 10);
     File::open(path)?.take(u64::MAX).read_to_end(&mut bytes)?;
     Ok(bytes)

@@ -2,10 +2,12 @@
 
 use std::time::SystemTime;
 
-/// The seccomp filter of a peer lets a system call run if these are the high 32 bits of its first argument.
+/// The seccomp filter of a peer lets a system call run if these are the high 32 bits of its first
+/// argument.
 pub const UNINTERCEPTED: u32 = u32::from_be_bytes(*b"peer");
 
-/// Reads the machine's wall clock. Use it for a time that a report compares with those of other processes.
+/// Reads the machine's wall clock. Use it for a time that a report compares with those of other
+/// processes.
 pub fn true_time() -> SystemTime {
     #[cfg(all(linux_backend, target_arch = "x86_64"))]
     {

@@ -1,11 +1,11 @@
 //! Reuses large byte buffers.
 //!
-//! Allocators return large blocks to the kernel. Each new large buffer therefore costs one page fault per page, which
-//! takes longer than transferring the buffer's bytes. This library cannot tune the allocator, which belongs to the
-//! program under test.
+//! Allocators return large blocks to the kernel. Each new large buffer therefore costs one page
+//! fault per page, which takes longer than transferring the buffer's bytes. This library cannot
+//! tune the allocator, which belongs to the program under test.
 //!
-//! So this module keeps a small pool of buffers, and frees it when there are no more large messages. Recycling is
-//! optional: dropping a buffer is correct, but slower.
+//! So this module keeps a small pool of buffers, and frees it when there are no more large
+//! messages. Recycling is optional: dropping a buffer is correct, but slower.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use super::threads;
 pub const LARGE: usize = 64 << 10;
 /// The maximum total capacity of the pooled buffers, in bytes.
 const POOLED: usize = 64 << 20;
-/// A reused buffer may be at most this many times larger than needed, since a message may hold on to it for a long
-/// time.
+/// A reused buffer may be at most this many times larger than needed, since a message may hold on
+/// to it for a long time.
 const OVERSIZE: usize = 32;
 /// The pool is freed after it has been unused for this long.
 const IDLE: Duration = Duration::from_millis(250);
@@ -39,7 +39,8 @@ impl Pool {
         is_watched: false,
     };
 
-    /// Removes the largest suitable buffer from the pool. Larger is better, since the message may keep growing.
+    /// Removes the largest suitable buffer from the pool. Larger is better, since the message may
+    /// keep growing.
     fn take(&mut self, needed: usize) -> Option<Vec<u8>> {
         let fitting = needed..=needed.saturating_mul(OVERSIZE);
         let index = self
@@ -61,15 +62,16 @@ impl Pool {
     }
 }
 
-/// Reserves space for `more` additional bytes. If `buffer` must grow to a large size, its contents move to a pooled
-/// buffer when one fits.
+/// Reserves space for `more` additional bytes. If `buffer` must grow to a large size, its contents
+/// move to a pooled buffer when one fits.
 pub fn reserve(buffer: &mut Vec<u8>, more: usize) {
     let needed = buffer.len() + more;
     if needed <= buffer.capacity() || needed < LARGE {
         return;
     }
     let Some(mut larger) = POOL.lock().take(needed) else {
-        // Add a margin, so that the buffer can later be reused for the same payload with a longer header.
+        // Add a margin, so that the buffer can later be reused for the same payload with a longer
+        // header.
         return buffer.reserve(more + LARGE);
     };
     larger.extend_from_slice(buffer);
@@ -81,8 +83,8 @@ pub fn extend(buffer: &mut Vec<u8>, bytes: &[u8]) {
     buffer.extend_from_slice(bytes);
 }
 
-/// Extends `buffer` with zeros to `length` bytes. This avoids `Vec::resize`, which writes one byte at a time in
-/// unoptimized builds.
+/// Extends `buffer` with zeros to `length` bytes. This avoids `Vec::resize`, which writes one byte
+/// at a time in unoptimized builds.
 pub fn grow(buffer: &mut Vec<u8>, length: usize) {
     const ZEROS: &[u8] = &[0; 4096];
     reserve(buffer, length.saturating_sub(buffer.len()));

@@ -1,4 +1,5 @@
-//! Whether this process is shutting down cleanly after an interrupt, and waits that are shorter in that case.
+//! Whether this process is shutting down cleanly after an interrupt, and waits that are shorter in
+//! that case.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -11,7 +12,8 @@ use tokio::sync::watch;
 use crate::util::io_thread;
 use crate::util::timeouts::Deadline;
 
-/// The limit of [`within`] after an interrupt. It is half of the grace period, and counts from the start of the wait.
+/// The limit of [`within`] after an interrupt. It is half of the grace period, and counts from the
+/// start of the wait.
 const HURRIED: Duration = Duration::from_secs(5);
 
 static INTERRUPTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::channel(false).0);
@@ -24,8 +26,8 @@ pub fn has_happened() -> bool {
     *INTERRUPTED.borrow()
 }
 
-/// Waits for `future`, with a `limit` that would not fit into the grace period of an interrupt. An interrupt before or
-/// during the wait lowers the limit to `HURRIED`.
+/// Waits for `future`, with a `limit` that would not fit into the grace period of an interrupt. An
+/// interrupt before or during the wait lowers the limit to `HURRIED`.
 pub async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
     io_thread::within(
         Deadline::after(limit),

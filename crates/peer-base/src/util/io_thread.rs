@@ -1,10 +1,10 @@
 //! The I/O thread runs the I/O and the timers of all peers of this process.
 //!
-//! Because of this thread, a caller that blocks its own runtime does not block any peer, and no public function needs a
-//! runtime. The thread starts on first use.
+//! Because of this thread, a caller that blocks its own runtime does not block any peer, and no
+//! public function needs a runtime. The thread starts on first use.
 //!
-//! Every thread can [`spawn`], wake and [`abort`] the tasks of the I/O thread, even in a thread-local destructor or in
-//! an exit handler.
+//! Every thread can [`spawn`], wake and [`abort`] the tasks of the I/O thread, even in a
+//! thread-local destructor or in an exit handler.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -25,7 +25,8 @@ pub fn handle() -> &'static Handle {
     PLANE.get_or_init(|| {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
-            // The runtime polls I/O and timers often, so that one busy peer does not delay the others.
+            // The runtime polls I/O and timers often, so that one busy peer does not delay the
+            // others.
             .event_interval(7)
             .build()
             .unwrap_or_else(|error| {
@@ -39,8 +40,8 @@ pub fn handle() -> &'static Handle {
     })
 }
 
-/// Runs `task` on the I/O thread. The task is boxed, so that tokio's large task code is not compiled once per future
-/// type.
+/// Runs `task` on the I/O thread. The task is boxed, so that tokio's large task code is not
+/// compiled once per future type.
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     spawn_boxed(Box::pin(task))
 }
@@ -57,14 +58,15 @@ pub fn abort(task: &AbortHandle) {
     tokio_context::with(&mut || task.abort());
 }
 
-/// Runs `task` on the I/O thread. The task continues if the returned future is dropped. The result is `None` if the
-/// task did not finish.
+/// Runs `task` on the I/O thread. The task continues if the returned future is dropped. The result
+/// is `None` if the task did not finish.
 pub fn run<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> impl Future<Output = Option<T>> {
     let (done, result) = oneshot::channel();
     spawn(async move {
-        // The send fails if the caller has dropped the returned future. The result is not needed in that case.
+        // The send fails if the caller has dropped the returned future. The result is not needed in
+        // that case.
         let _ = done.send(task.await);
     });
     async move { result.await.ok() }
@@ -77,8 +79,8 @@ pub async fn arrived() {
     tokio::task::yield_now().await;
 }
 
-/// Completes when `flag` is true or its sender is dropped. Use this instead of calling `wait_for` directly, which would
-/// compile a copy of `wait_for` for each closure.
+/// Completes when `flag` is true or its sender is dropped. Use this instead of calling `wait_for`
+/// directly, which would compile a copy of `wait_for` for each closure.
 pub async fn is_set(flag: &mut watch::Receiver<bool>) {
     // The error is ignored: `wait_for` fails only if the sender was dropped.
     let _ = flag.wait_for(|flag| *flag).await;
@@ -126,8 +128,8 @@ pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Outpu
     if let Some(value) = ended.await {
         return Some(value);
     }
-    // The deadline has passed, but data that arrived before it still counts. Let the I/O thread read that data, and
-    // then poll the future once more.
+    // The deadline has passed, but data that arrived before it still counts. Let the I/O thread
+    // read that data, and then poll the future once more.
     run(arrived()).await;
     std::future::poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(value) => Poll::Ready(Some(value)),
@@ -136,7 +138,8 @@ pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Outpu
     .await
 }
 
-/// Sleeps for `time`, on any executor. Use it for schedules and pacing, never as a substitute for waiting for an event.
+/// Sleeps for `time`, on any executor. Use it for schedules and pacing, never as a substitute for
+/// waiting for an event.
 pub async fn sleep(time: std::time::Duration) {
     within(Deadline::after(time), std::future::pending::<()>()).await;
 }

@@ -1,5 +1,5 @@
-//! Locks that ignore poisoning, so that one test's panic does not break all other tests, and `lock()` needs no
-//! `unwrap`.
+//! Locks that ignore poisoning, so that one test's panic does not break all other tests, and
+//! `lock()` needs no `unwrap`.
 
 use std::sync::{self, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
@@ -49,7 +49,8 @@ impl Condvar {
         self.0.wait(guard).unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits at most `limit` for `condition` to become false. Returns true if it did, and false on time-out.
+    /// Waits at most `limit` for `condition` to become false. Returns true if it did, and false on
+    /// time-out.
     pub fn wait_while_for<T>(
         &self,
         guard: MutexGuard<'_, T>,

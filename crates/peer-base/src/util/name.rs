@@ -12,8 +12,8 @@ use crate::util::truncate;
 pub const LONGEST: usize = 255;
 /// The longest name that `ct_peer!` makes, in bytes.
 const LONGEST_DERIVED: usize = 64;
-/// The number of bytes reserved for the unique suffix of a name that `ct_peer!` makes. The suffix has a counter below
-/// 100,000 and a process id, each after a hyphen.
+/// The number of bytes reserved for the unique suffix of a name that `ct_peer!` makes. The suffix
+/// has a counter below 100,000 and a process id, each after a hyphen.
 const UNIQUE: usize = "-99999-4194304".len();
 
 /// The prefixes of the names that this process has generated.
@@ -24,8 +24,8 @@ struct Prefix {
     is_chosen: bool,
 }
 
-/// Returns a node name that is unique on this machine, in the form `prefix-N-ospid`. `N` counts the names with this
-/// prefix, and `ospid` is the id of this process. The default prefix is `peer`.
+/// Returns a node name that is unique on this machine, in the form `prefix-N-ospid`. `N` counts the
+/// names with this prefix, and `ospid` is the id of this process. The default prefix is `peer`.
 ///
 /// Mirrors OTP's `random_name/0` and `random_name/1`.
 ///
@@ -40,8 +40,8 @@ pub fn random_name<'a>(prefix: impl Into<Option<&'a str>>) -> String {
         .map_or_else(|| numbered("peer", false), |prefix| numbered(prefix, true))
 }
 
-/// Returns the part of a node name that the user has chosen: the whole name, or the prefix of a [`random_name`]. A name
-/// that was derived from a test has no such part.
+/// Returns the part of a node name that the user has chosen: the whole name, or the prefix of a
+/// [`random_name`]. A name that was derived from a test has no such part.
 pub fn chosen_part(name: &str) -> Option<&str> {
     let unique = name
         .strip_suffix(&format!("-{}", std::process::id()))
@@ -52,7 +52,8 @@ pub fn chosen_part(name: &str) -> Option<&str> {
     }
 }
 
-/// Returns the name of a program, without the hash that Cargo appends to the names of test executables.
+/// Returns the name of a program, without the hash that Cargo appends to the names of test
+/// executables.
 pub fn of_program(path: &Path) -> String {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let is_hash =
@@ -63,8 +64,8 @@ pub fn of_program(path: &Path) -> String {
     }
 }
 
-/// Appends a counter and the process id to `prefix`. The counter is the number of names that this process has made with
-/// this prefix.
+/// Appends a counter and the process id to `prefix`. The counter is the number of names that this
+/// process has made with this prefix.
 fn numbered(prefix: &str, is_chosen: bool) -> String {
     let mut prefixes = PREFIXES.lock();
     let known = prefixes.entry(prefix.to_owned()).or_insert(Prefix {
@@ -75,10 +76,12 @@ fn numbered(prefix: &str, is_chosen: bool) -> String {
     format!("{prefix}-{}-{}", known.names, std::process::id())
 }
 
-/// Derives a peer name from a function, as Erlang's Common Test does. The name consists of the module, the function, a
-/// counter and the process id. `path` is the function's path as the compiler reports it.
+/// Derives a peer name from a function, as Erlang's Common Test does. The name consists of the
+/// module, the function, a counter and the process id. `path` is the function's path as the
+/// compiler reports it.
 pub fn from_function(path: &str) -> String {
-    // The macro defines a nested function named `here` and passes its path, so strip that last segment.
+    // The macro defines a nested function named `here` and passes its path, so strip that last
+    // segment.
     let parts: Vec<String> = path
         .strip_suffix("::here")
         .unwrap_or(path)
@@ -92,12 +95,14 @@ pub fn from_function(path: &str) -> String {
     )
 }
 
-/// Whether this character is kept in a name that is derived from a function. Letters of all scripts are kept.
+/// Whether this character is kept in a name that is derived from a function. Letters of all scripts
+/// are kept.
 pub(crate) fn is_of_word(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '_' | '-')
 }
 
-/// A file name for the path of a test, such as `suite-quick-boots` for `suite::quick::boots`. Has at most `longest` bytes.
+/// A file name for the path of a test, such as `suite-quick-boots` for `suite::quick::boots`. Has
+/// at most `longest` bytes.
 pub fn for_file(path: &str, longest: usize) -> String {
     let name: String = path
         .replace("::", "-")
@@ -153,7 +158,8 @@ pub fn give(name: &str) {
     let _ = GIVEN.set(name.to_owned());
 }
 
-/// Returns the full name of this process: its node name if it is a node, and otherwise `<package>-<ospid>@<host>`.
+/// Returns the full name of this process: its node name if it is a node, and otherwise
+/// `<package>-<ospid>@<host>`.
 pub fn own() -> String {
     GIVEN
         .get()
@@ -179,7 +185,8 @@ pub fn own_path() -> PathBuf {
 }
 
 fn origin_name() -> String {
-    // Cargo sets `CARGO_PKG_NAME` for the programs that it runs. Other programs are named after their executable.
+    // Cargo sets `CARGO_PKG_NAME` for the programs that it runs. Other programs are named after
+    // their executable.
     let package = std::env::var("CARGO_PKG_NAME").ok().or_else(|| {
         let exe = std::env::current_exe().ok()?;
         Some(exe.file_stem()?.to_string_lossy().into_owned())
@@ -190,8 +197,8 @@ fn origin_name() -> String {
     format!("{package}-{}", std::process::id())
 }
 
-/// Reserves a peer's name, so that no other thread of this process can use it. The keeper process separately prevents
-/// other processes from using the name.
+/// Reserves a peer's name, so that no other thread of this process can use it. The keeper process
+/// separately prevents other processes from using the name.
 #[derive(Debug)]
 pub struct Reservation {
     name: String,
@@ -230,8 +237,8 @@ pub fn is_short(error: &io::Error) -> bool {
     )
 }
 
-/// Returns the name of the socket that reserves a node name, in at most 107 bytes. A long node name is shortened to a
-/// prefix plus its FNV-1a hash, which is the same in all builds.
+/// Returns the name of the socket that reserves a node name, in at most 107 bytes. A long node name
+/// is shortened to a prefix plus its FNV-1a hash, which is the same in all builds.
 pub fn socket_name(name: &str) -> Vec<u8> {
     let mut socket = b"peer-node/".to_vec();
     if name.len() <= LONGEST_DERIVED {

@@ -1,7 +1,9 @@
-//! Makes the output of other programs safe to print, by keeping its control characters from reaching the terminal.
+//! Makes the output of other programs safe to print, by keeping its control characters from
+//! reaching the terminal.
 //!
-//! A node's output could hide lines, move the cursor, or switch to another screen. Control characters are therefore
-//! escaped in Rust syntax (`\u{1b}`). Line feeds and tabs are kept, and so are colors if the output is colored.
+//! A node's output could hide lines, move the cursor, or switch to another screen. Control
+//! characters are therefore escaped in Rust syntax (`\u{1b}`). Line feeds and tabs are kept, and so
+//! are colors if the output is colored.
 
 use std::borrow::Cow;
 
@@ -13,14 +15,14 @@ pub fn text(text: &str) -> Cow<'_, str> {
     sanitize(text, false)
 }
 
-/// Escapes control characters and keeps colors. Colors are reset at the end of each line, so that they do not affect
-/// the next line.
+/// Escapes control characters and keeps colors. Colors are reset at the end of each line, so that
+/// they do not affect the next line.
 pub fn colored(text: &str) -> Cow<'_, str> {
     sanitize(text, true)
 }
 
-/// In a GitHub Actions job, inserts a space into anything that the runner would interpret as a workflow command: `##[`
-/// anywhere, and `::` at the start of a line, even after white space.
+/// In a GitHub Actions job, inserts a space into anything that the runner would interpret as a
+/// workflow command: `##[` anywhere, and `::` at the start of a line, even after white space.
 pub fn for_job(text: &str) -> Cow<'_, str> {
     if !crate::util::setting::is_on("GITHUB_ACTIONS") {
         return Cow::Borrowed(text);
@@ -36,7 +38,8 @@ pub fn for_job(text: &str) -> Cow<'_, str> {
     text.split_inclusive('\n').map(broken).collect()
 }
 
-/// Hides the value of `-setcookie Cookie` and `-setcookie Node Cookie` in a command line or a list of arguments.
+/// Hides the value of `-setcookie Cookie` and `-setcookie Node Cookie` in a command line or a list
+/// of arguments.
 pub fn without_cookies(text: &str) -> String {
     let mut hidden = 0;
     let mut words = Vec::new();
@@ -89,7 +92,8 @@ fn push_line(mut line: &str, keep_colors: bool, out: &mut String) {
     }
 }
 
-/// Whether `c` is a control character other than tab, or a bidirectional formatting character, which can disguise text.
+/// Whether `c` is a control character other than tab, or a bidirectional formatting character,
+/// which can disguise text.
 fn is_unsafe(c: char) -> bool {
     (c.is_control() && c != '\t') || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -168,8 +172,8 @@ mod tests {
         for text in (0..6).flat_map(texts) {
             let (without, with) = (plain(&text), colored(&text));
             assert!(!without.contains(is_control), "{text:?}: {without:?}");
-            // Sanitizing `with` again would change it if it still had a control character, or a color that is not
-            // reset.
+            // Sanitizing `with` again would change it if it still had a control character, or a
+            // color that is not reset.
             assert_eq!(
                 (plain(&with), colored(&with)),
                 (without.clone(), with.clone()),

@@ -1,7 +1,7 @@
 //! The one parser for the values of environment variables and flags.
 //!
-//! Letter case and surrounding white space are ignored, and an empty variable counts as unset. A parser's error
-//! describes the valid values, and [`variable`] adds the variable's name.
+//! Letter case and surrounding white space are ignored, and an empty variable counts as unset. A
+//! parser's error describes the valid values, and [`variable`] adds the variable's name.
 
 use std::fmt::{self, Display};
 use std::ops::RangeInclusive;
@@ -63,11 +63,12 @@ pub fn text(name: &str) -> Option<String> {
         .filter(|text| !text.is_empty())
 }
 
-/// Returns the file that a variable names. If the variable names a directory, returns the file `default` in it.
+/// Returns the file that a variable names. If the variable names a directory, returns the file
+/// `default` in it.
 pub fn file(name: &str, default: &str) -> Option<PathBuf> {
     let typed = text(name)?;
-    // Cargo runs a test in its package directory, but the user typed the path in the shell's directory. So try the path
-    // relative to `PWD` first.
+    // Cargo runs a test in its package directory, but the user typed the path in the shell's
+    // directory. So try the path relative to `PWD` first.
     let of_shell = std::env::var_os("PWD").map(|directory| Path::new(&directory).join(&typed));
     let path = of_shell
         .filter(|path| path.exists())
@@ -91,7 +92,8 @@ pub fn scaled(limit: Duration) -> Result<Duration, InvalidVariable> {
     Ok(Duration::try_from_secs_f64(limit.as_secs_f64() * factor).unwrap_or(Duration::MAX))
 }
 
-/// Like [`scaled`], for the limit of a boot or a stop. A factor below 1 must not make a healthy peer miss that.
+/// Like [`scaled`], for the limit of a boot or a stop. A factor below 1 must not make a healthy
+/// peer miss that.
 pub fn extended(limit: Duration) -> Duration {
     scaled(limit).unwrap_or(limit).max(limit)
 }
@@ -111,8 +113,8 @@ pub fn variable<T, E: Display>(
     })
 }
 
-/// Whether a variable is set to any value that does not mean "off". [`invalid_switches`] reports misspelled values of
-/// this crate's own switches.
+/// Whether a variable is set to any value that does not mean "off". [`invalid_switches`] reports
+/// misspelled values of this crate's own switches.
 pub fn is_on(name: &str) -> bool {
     text(name).is_some_and(|text| !is_off(&text))
 }
@@ -170,8 +172,8 @@ pub fn one_of<T: Copy>(text: &str, choices: &[(&'static str, T)]) -> Result<T, E
         .ok_or_else(|| Expected::OneOf(choices.iter().map(|(name, _)| *name).collect()))
 }
 
-/// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros accept the same
-/// values.
+/// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros
+/// accept the same values.
 pub fn duration(text: &str) -> Result<Duration, Expected> {
     if is_off(text) {
         return Ok(Duration::MAX);
@@ -186,7 +188,8 @@ pub fn duration(text: &str) -> Result<Duration, Expected> {
         .ok_or(Expected::Time)
 }
 
-/// Parses a time such as `1m 30s`. It adds the terms itself, because humantime can panic if their sum overflows.
+/// Parses a time such as `1m 30s`. It adds the terms itself, because humantime can panic if their
+/// sum overflows.
 pub fn time_with_units(text: &str) -> Option<Duration> {
     let terms = text
         .trim_end()

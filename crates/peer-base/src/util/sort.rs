@@ -1,7 +1,8 @@
 //! A stable sort that compiles to little code.
 //!
-//! Users build these crates without optimization, and the standard library's sort is compiled again for each call site.
-//! For the same reason, they use a B-tree only where the order of its keys matters.
+//! Users build these crates without optimization, and the standard library's sort is compiled again
+//! for each call site. For the same reason, they use a B-tree only where the order of its keys
+//! matters.
 
 use std::cmp::Ordering;
 
@@ -22,7 +23,8 @@ fn swaps(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usiz
     let mut sources: Vec<usize> = (0..length).collect();
     sources.sort_by(|one, other| compare(*one, *other));
     let mut swaps = Vec::new();
-    // Follow each cycle of the permutation once. A position that has its item becomes its own source.
+    // Follow each cycle of the permutation once. A position that has its item becomes its own
+    // source.
     for start in 0..length {
         let mut at = start;
         loop {

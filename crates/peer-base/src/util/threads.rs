@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Builder, Thread};
 
-/// The stack size of a thread that executes remote calls. It equals the usual stack size of a main thread.
+/// The stack size of a thread that executes remote calls. It equals the usual stack size of a main
+/// thread.
 pub const CALL_STACK: usize = 8 << 20;
 
 /// The code that a new thread runs before its own closure.
@@ -18,7 +19,8 @@ thread_local! {
     static SPAWNS_OWN: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether the thread that is being spawned is one of this library. Such a thread belongs to no test.
+/// Whether the thread that is being spawned is one of this library. Such a thread belongs to no
+/// test.
 pub fn is_spawning_own() -> bool {
     SPAWNS_OWN.get()
 }
@@ -30,15 +32,16 @@ fn own<T>(spawn: impl FnOnce() -> T) -> T {
     spawned
 }
 
-/// Runs `run` on a new thread named `name`. The closure is boxed, so that std's thread code is not compiled once per
-/// closure type.
+/// Runs `run` on a new thread named `name`. The closure is boxed, so that std's thread code is not
+/// compiled once per closure type.
 pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
     own(|| Builder::new().name(name.to_owned()).spawn(run)).map(drop)
 }
 
-/// Runs `run` on a new thread, and waits for its result. Use it when the current thread is panicking or its
-/// thread-locals are destroyed. Returns `None` if no thread can be started, or if `run` panics.
+/// Runs `run` on a new thread, and waits for its result. Use it when the current thread is
+/// panicking or its thread-locals are destroyed. Returns `None` if no thread can be started, or if
+/// `run` panics.
 pub fn run_apart<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
@@ -59,8 +62,8 @@ pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::R
         .map(drop)
 }
 
-/// Blocks the calling thread until `future` completes. Unlike tokio's `block_on`, this also works on a thread that
-/// belongs to a runtime.
+/// Blocks the calling thread until `future` completes. Unlike tokio's `block_on`, this also works
+/// on a thread that belongs to a runtime.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut future = pin!(future);

@@ -1,5 +1,5 @@
-//! Deadlines, their clock, and the durations that several modules share. Other durations are defined where they are
-//! used.
+//! Deadlines, their clock, and the durations that several modules share. Other durations are
+//! defined where they are used.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -9,12 +9,12 @@ use tokio::time::MissedTickBehavior;
 use crate::util::mutex::Mutex;
 use crate::util::setting;
 
-/// A time-out that never expires, like OTP's `infinity`. Every function of this crate that takes a time-out accepts
-/// this value.
+/// A time-out that never expires, like OTP's `infinity`. Every function of this crate that takes a
+/// time-out accepts this value.
 ///
-/// Calls, barriers and waits for output take their limit with `.timeout(limit)`. `recv` has the variant
-/// `recv_within`. `eventually` and `agree` have no default, and always take a limit. The `timetrap` of the
-/// test applies in addition to all of these.
+/// Calls, barriers and waits for output take their limit with `.timeout(limit)`. `recv` has the
+/// variant `recv_within`. `eventually` and `agree` have no default, and always take a limit. The
+/// `timetrap` of the test applies in addition to all of these.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -25,37 +25,39 @@ pub const UNLIMITED: Duration = Duration::MAX;
 
 /// How long a peer may take from its start until it reports `started`.
 pub const BOOT: Duration = Duration::from_secs(15);
-/// How long a remote call may take, from the first poll of its future until the reply arrives. This is also the
-/// time-out for receiving a message from a mailbox.
+/// How long a remote call may take, from the first poll of its future until the reply arrives. This
+/// is also the time-out for receiving a message from a mailbox.
 pub const CALL: Duration = Duration::from_secs(5);
-/// How long a participant waits at a barrier for all others to arrive. This is shorter than the time limit of a whole
-/// test (`TIMETRAP`), since the barrier's error is more informative.
+/// How long a participant waits at a barrier for all others to arrive. This is shorter than the
+/// time limit of a whole test (`TIMETRAP`), since the barrier's error is more informative.
 pub const BARRIER: Duration = Duration::from_secs(30);
-/// How long resolving the symbols of a backtrace may take, for a panic, a crash or a hang. The first backtrace of a
-/// process needs up to a second, and far longer on a busy machine.
+/// How long resolving the symbols of a backtrace may take, for a panic, a crash or a hang. The
+/// first backtrace of a process needs up to a second, and far longer on a busy machine.
 pub const BACKTRACE: Duration = Duration::from_secs(30);
 /// How long `Shutdown::Halt` waits for the process to exit before killing it.
 pub const HALT: Duration = Duration::from_secs(5);
-/// How long a server may take to exit after its control connection has closed. A server may close all its descriptors,
-/// as a daemon does, and fail only later. This delay lets the origin see the exit status of such a failure. It must be
-/// shorter than [`CALL`].
+/// How long a server may take to exit after its control connection has closed. A server may close
+/// all its descriptors, as a daemon does, and fail only later. This delay lets the origin see the
+/// exit status of such a failure. It must be shorter than [`CALL`].
 pub const EXIT_AFTER_SERVER_LINK: Duration = Duration::from_secs(3);
-/// How long the I/O thread may take to read the pending input after a test has failed. Reading normally takes far less
-/// time.
+/// How long the I/O thread may take to read the pending input after a test has failed. Reading
+/// normally takes far less time.
 pub const READ: Duration = Duration::from_secs(1);
 /// How long a process may take to exit after SIGKILL.
 pub const KILLED: Duration = Duration::from_secs(5);
 /// How long the keeper may take to answer a request. An answer normally takes far less time.
 pub const KEEPER_ANSWER: Duration = Duration::from_secs(15);
-/// The total time for all cleanup after an interrupt. Each cleanup step gets half of the remaining time.
+/// The total time for all cleanup after an interrupt. Each cleanup step gets half of the remaining
+/// time.
 pub const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
-/// The tolerance for comparing a file's modification time with the recorded start time of a process.
+/// The tolerance for comparing a file's modification time with the recorded start time of a
+/// process.
 pub const FILE_TIME: Duration = Duration::from_millis(100);
-/// How long the harness waits for a blocked test thread after an interrupt. This is also the minimum time limit of each
-/// cleanup step.
+/// How long the harness waits for a blocked test thread after an interrupt. This is also the
+/// minimum time limit of each cleanup step.
 pub const BLOCKED_INTERRUPTED: Duration = Duration::from_millis(500);
-/// Returns the time limit for a cleanup step that starts now. `at` is the time of the interrupt, on the clock of
-/// [`now`].
+/// Returns the time limit for a cleanup step that starts now. `at` is the time of the interrupt, on
+/// the clock of [`now`].
 pub fn interrupt_grace(at: Instant) -> Duration {
     whole_tenths(INTERRUPT_GRACE.saturating_sub(now() - at) / 2).max(BLOCKED_INTERRUPTED)
 }
@@ -65,10 +67,11 @@ pub fn whole_tenths(duration: Duration) -> Duration {
     TENTH
         .saturating_mul(u32::try_from(duration.as_millis() / TENTH.as_millis()).unwrap_or(u32::MAX))
 }
-/// The delay between the orderly exit of a process and the moment when the keeper kills its idle descendants.
+/// The delay between the orderly exit of a process and the moment when the keeper kills its idle
+/// descendants.
 pub const LEAVE: Duration = Duration::from_millis(100);
-/// The polling interval for conditions that have no notification. It is used in the keeper, and in a node that waits
-/// for its `main`.
+/// The polling interval for conditions that have no notification. It is used in the keeper, and in
+/// a node that waits for its `main`.
 pub const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// How long an origin may spend asking the nodes of a failed test what they were doing.
 pub const QUESTIONS: Duration = Duration::from_secs(5);
@@ -80,16 +83,16 @@ pub const LOOK_AT_CRASH: Duration = Duration::from_secs(5);
 pub const PROGRESS: Duration = Duration::from_millis(200);
 /// How long the threads of a node may take to stop so that their stacks can be captured.
 pub const STOPPED: Duration = Duration::from_millis(500);
-/// The delay before checking again on processes that still run after SIGSTOP. It applies only if the previous check
-/// found no new process.
+/// The delay before checking again on processes that still run after SIGSTOP. It applies only if
+/// the previous check found no new process.
 pub const STOP_POLL: Duration = Duration::from_millis(1);
 /// How long a paused peer and all its descendants may take to stop after SIGSTOP.
 pub const PAUSED: Duration = Duration::from_secs(5);
-/// How long the descendants of a process may take to exit after the process itself has exited. The keeper itself stops
-/// waiting for them earlier, after [`KILLED`].
+/// How long the descendants of a process may take to exit after the process itself has exited. The
+/// keeper itself stops waiting for them earlier, after [`KILLED`].
 pub const GONE: Duration = Duration::from_secs(10);
-/// How long an origin or a relay may take to report that an exited process is gone. Both wait for the descendants of
-/// the process, and symbolize the stack of a crash.
+/// How long an origin or a relay may take to report that an exited process is gone. Both wait for
+/// the descendants of the process, and symbolize the stack of a crash.
 pub const EXIT_REPORT: Duration = GONE.saturating_add(BACKTRACE);
 /// The time-out for one attempt to connect to a peer's TCP port.
 pub const ANSWER: Duration = Duration::from_secs(1);
@@ -99,20 +102,23 @@ pub const ACCEPT_AGAIN: Duration = Duration::from_millis(10);
 pub const LAST_WORDS: Duration = Duration::from_secs(2);
 /// How long EPMD, the Erlang port mapper, may take to answer a request.
 pub const EPMD: Duration = Duration::from_secs(5);
-/// How long a node may stay silent on an Erlang distribution connection before it counts as down. The actual limit
-/// varies by up to 25%. This is OTP's `net_ticktime`.
+/// How long a node may stay silent on an Erlang distribution connection before it counts as down.
+/// The actual limit varies by up to 25%. This is OTP's `net_ticktime`.
 const TICKTIME: Duration = Duration::from_secs(60);
 /// The shortest `net_ticktime` that OTP accepts.
 pub const SHORTEST_TICKTIME: Duration = Duration::from_secs(4);
 /// The interval between heartbeats on connections that can become half-open.
 const HEARTBEAT: Duration = Duration::from_secs(5);
-/// The heartbeat interval while a debugger may stop nodes. It is so long that heartbeats are effectively off.
+/// The heartbeat interval while a debugger may stop nodes. It is so long that heartbeats are
+/// effectively off.
 const HEARTBEAT_DEBUGGED: Duration = Duration::from_secs(24 * 60 * 60);
-/// The environment variable that sets `HEARTBEAT`, in milliseconds. Only the tests of this project use it.
+/// The environment variable that sets `HEARTBEAT`, in milliseconds. Only the tests of this project
+/// use it.
 const HEARTBEAT_MS: &str = "PEER_INTERNAL_HEARTBEAT_MS";
 /// How many heartbeats may be missed before the link counts as lost.
 pub const HEARTBEATS_MISSED: u32 = 3;
-/// The running times at which the harness prints its first three notices that a test is still running.
+/// The running times at which the harness prints its first three notices that a test is still
+/// running.
 pub(crate) const LONG_TEST: [Duration; 3] = [
     Duration::from_secs(10),
     Duration::from_secs(30),
@@ -120,8 +126,9 @@ pub(crate) const LONG_TEST: [Duration; 3] = [
 ];
 /// The interval between further notices, after the last one in `LONG_TEST`.
 pub(crate) const LONG_TEST_EACH: Duration = Duration::from_secs(60);
-/// Returns the running time at which the next notice about a long test is due. `reports` is the number of notices so
-/// far. The schedule is `LONG_TEST`, and then one notice every `LONG_TEST_EACH`.
+/// Returns the running time at which the next notice about a long test is due. `reports` is the
+/// number of notices so far. The schedule is `LONG_TEST`, and then one notice every
+/// `LONG_TEST_EACH`.
 pub fn long(reports: u32) -> Duration {
     let [first, second, third] = LONG_TEST;
     match reports {
@@ -130,22 +137,22 @@ pub fn long(reports: u32) -> Duration {
         more => third.saturating_add(LONG_TEST_EACH.saturating_mul(more - 2)),
     }
 }
-/// The minimum time for which a bundle (the saved files of a failed test) is kept. This applies even if more than ten
-/// runs are stored, since the bundle's run may still be in progress.
+/// The minimum time for which a bundle (the saved files of a failed test) is kept. This applies
+/// even if more than ten runs are stored, since the bundle's run may still be in progress.
 pub const BUNDLES_KEPT: Duration = Duration::from_secs(60 * 60);
 
 /// How often the I/O thread reads the deadline clock.
 const TICK: Duration = Duration::from_millis(250);
-/// The longest expected gap between two readings of the deadline clock, even on a busy machine. A longer gap means that
-/// this process was stopped.
+/// The longest expected gap between two readings of the deadline clock, even on a busy machine. A
+/// longer gap means that this process was stopped.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
-/// The deadline clock, against which all deadlines are measured. It does not advance while this process is suspended,
-/// for example by Ctrl-Z or a debugger.
+/// The deadline clock, against which all deadlines are measured. It does not advance while this
+/// process is suspended, for example by Ctrl-Z or a debugger.
 #[derive(Debug)]
 struct Clock {
-    /// When the clock was last read. `None` in a process without an I/O thread, where this clock equals the machine's
-    /// clock.
+    /// When the clock was last read. `None` in a process without an I/O thread, where this clock
+    /// equals the machine's clock.
     looked: Option<Instant>,
     stood_still: Duration,
 }
@@ -162,8 +169,9 @@ pub fn now() -> Instant {
     if let Some(looked) = clock.looked {
         let since = now.saturating_duration_since(looked);
         if since > BETWEEN_LOOKS {
-            // The process was suspended, so leave the gap out of the clock, except for one `TICK`. Counting that tick
-            // lets deadlines pass eventually, even if the process rarely gets processor time.
+            // The process was suspended, so leave the gap out of the clock, except for one `TICK`.
+            // Counting that tick lets deadlines pass eventually, even if the process rarely gets
+            // processor time.
             clock.stood_still += since - TICK;
         }
         clock.looked = Some(now);
@@ -187,8 +195,8 @@ pub(crate) async fn keep_clock() {
 pub struct Deadline(Option<Instant>);
 
 impl Deadline {
-    /// Returns the deadline that is `timeout` from now. The deadline never passes if `timeout` is [`UNLIMITED`], or if
-    /// it would overflow the clock.
+    /// Returns the deadline that is `timeout` from now. The deadline never passes if `timeout` is
+    /// [`UNLIMITED`], or if it would overflow the clock.
     pub fn after(timeout: Duration) -> Self {
         if timeout == UNLIMITED {
             Self(None)
@@ -197,8 +205,8 @@ impl Deadline {
         }
     }
 
-    /// Returns the deadline for a time limit that a test can configure. The deadline never passes if `PEER_DEBUG`
-    /// selects a node for debugging.
+    /// Returns the deadline for a time limit that a test can configure. The deadline never passes
+    /// if `PEER_DEBUG` selects a node for debugging.
     pub fn of_user(limit: Duration) -> Self {
         Self::after(if debugged().is_some() {
             UNLIMITED
@@ -224,13 +232,14 @@ impl Deadline {
     /// Completes when the deadline has passed; needs the I/O thread's timer.
     pub async fn passed(self) {
         self.reached().await;
-        // Yield, so that data that has already arrived is read first. When this process resumes after a suspension, the
-        // runtime notices the expired timer one iteration before it notices such data.
+        // Yield, so that data that has already arrived is read first. When this process resumes
+        // after a suspension, the runtime notices the expired timer one iteration before it notices
+        // such data.
         tokio::task::yield_now().await;
     }
 
-    /// Like [`passed`](Self::passed), without the yield. Only the caller's runtime ends a yield, and `block_on` may be
-    /// blocking that runtime.
+    /// Like [`passed`](Self::passed), without the yield. Only the caller's runtime ends a yield,
+    /// and `block_on` may be blocking that runtime.
     pub(crate) async fn reached(self) {
         while !self.left().is_zero() {
             let _ = tokio::time::timeout(self.left(), std::future::pending::<()>()).await; // It always times out.
@@ -243,8 +252,8 @@ pub fn tenths(duration: Duration) -> String {
     format!("{:.1}s", duration.as_secs_f64())
 }
 
-/// Returns the value of `PEER_DEBUG`. The value selects the node to debug, by a substring of the node's name. While the
-/// variable is set, the deadlines of [`Deadline::of_user`] never pass.
+/// Returns the value of `PEER_DEBUG`. The value selects the node to debug, by a substring of the
+/// node's name. While the variable is set, the deadlines of [`Deadline::of_user`] never pass.
 pub fn debugged() -> Option<&'static str> {
     static DEBUGGED: LazyLock<Option<String>> =
         LazyLock::new(|| setting::text("PEER_DEBUG").filter(|part| !setting::is_off(part)));
@@ -256,7 +265,8 @@ pub fn keeper_answer() -> Duration {
     setting::extended(KEEPER_ANSWER)
 }
 
-/// Returns the time between two heartbeats. This is `HEARTBEAT`, unless a test overrides it or `PEER_DEBUG` is set.
+/// Returns the time between two heartbeats. This is `HEARTBEAT`, unless a test overrides it or
+/// `PEER_DEBUG` is set.
 pub fn heartbeat() -> Duration {
     if debugged().is_some() {
         HEARTBEAT_DEBUGGED
@@ -265,8 +275,8 @@ pub fn heartbeat() -> Duration {
     }
 }
 
-/// Returns the default `net_ticktime`. This is `TICKTIME`, or a much longer time if `PEER_DEBUG` is set, since a
-/// debugger may then pause a node.
+/// Returns the default `net_ticktime`. This is `TICKTIME`, or a much longer time if `PEER_DEBUG` is
+/// set, since a debugger may then pause a node.
 pub fn ticktime() -> Duration {
     if debugged().is_some() {
         HEARTBEAT_DEBUGGED
@@ -275,8 +285,8 @@ pub fn ticktime() -> Duration {
     }
 }
 
-/// Returns the heartbeat interval, ignoring `PEER_DEBUG`. It is used by an end of a connection that sends heartbeats
-/// but does not wait for any.
+/// Returns the heartbeat interval, ignoring `PEER_DEBUG`. It is used by an end of a connection that
+/// sends heartbeats but does not wait for any.
 pub fn beat() -> Duration {
     let asked = std::env::var(HEARTBEAT_MS)
         .ok()

@@ -1,8 +1,8 @@
 //! Lets a thread schedule tokio tasks after its thread-locals have been destroyed.
 //!
-//! That is the state of a thread in a thread-local destructor or in an exit handler. Tokio reads its own thread-local
-//! whenever it spawns, wakes or aborts a task, and versions before 1.35 panic if that thread-local is gone. A panic in
-//! such a place aborts the process.
+//! That is the state of a thread in a thread-local destructor or in an exit handler. Tokio reads
+//! its own thread-local whenever it spawns, wakes or aborts a task, and versions before 1.35 panic
+//! if that thread-local is gone. A panic in such a place aborts the process.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -12,8 +12,8 @@ use std::{io, panic, thread};
 
 use tokio::runtime::Handle;
 
-/// Calls `act` once, on a thread that still has tokio's thread-local, and waits for it. That is the calling thread if
-/// possible, and otherwise a new thread.
+/// Calls `act` once, on a thread that still has tokio's thread-local, and waits for it. That is the
+/// calling thread if possible, and otherwise a new thread.
 pub(super) fn with(act: &mut (dyn FnMut() + Send)) {
     let is_destroyed = Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed());
     // If no thread can be started, use the calling thread, which newer versions of tokio accept.
@@ -23,7 +23,8 @@ pub(super) fn with(act: &mut (dyn FnMut() + Send)) {
 }
 
 fn on_new_thread(act: &mut (dyn FnMut() + Send)) -> io::Result<()> {
-    // Join the thread here. The scope would wait by parking, and so consume a wake that is meant for a `block_on`.
+    // Join the thread here. The scope would wait by parking, and so consume a wake that is meant
+    // for a `block_on`.
     let joined = thread::scope(|scope| {
         thread::Builder::new()
             .spawn_scoped(scope, act)
@@ -32,8 +33,8 @@ fn on_new_thread(act: &mut (dyn FnMut() + Send)) -> io::Result<()> {
     joined.map_err(|payload| panic::resume_unwind(payload))
 }
 
-/// Wraps the future of a task, so that any thread can wake the task. A wake can come from any destructor, such as that
-/// of a channel's sender.
+/// Wraps the future of a task, so that any thread can wake the task. A wake can come from any
+/// destructor, such as that of a channel's sender.
 pub(super) fn wakeable(
     mut task: Pin<Box<dyn Future<Output = ()> + Send>>,
 ) -> impl Future<Output = ()> + Send {

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 /// Longer texts are shortened to this many bytes.
 pub const LIMIT: usize = 64 * 1024;
 
-/// Returns the text unchanged if it has at most [`LIMIT`] bytes. Otherwise returns its beginning and its end, with a
-/// note that says how many bytes were omitted.
+/// Returns the text unchanged if it has at most [`LIMIT`] bytes. Otherwise returns its beginning
+/// and its end, with a note that says how many bytes were omitted.
 pub fn text(text: &str) -> Cow<'_, str> {
     if text.len() <= LIMIT {
         return Cow::Borrowed(text);
@@ -22,7 +22,8 @@ pub fn text(text: &str) -> Cow<'_, str> {
     ))
 }
 
-/// Returns the longest prefix of `text` that has at most `longest` bytes and ends at a character boundary.
+/// Returns the longest prefix of `text` that has at most `longest` bytes and ends at a character
+/// boundary.
 pub fn start(text: &str, longest: usize) -> &str {
     // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
     let end = (0..=longest.min(text.len()))

@@ -1,4 +1,5 @@
-//! The table of the environment variables that users set, and the record of those that this process has used.
+//! The table of the environment variables that users set, and the record of those that this process
+//! has used.
 
 use std::sync::OnceLock;
 

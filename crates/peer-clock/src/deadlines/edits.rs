@@ -14,7 +14,8 @@ use crate::escapes;
 use crate::formula::SECOND;
 use crate::os::{caller, time};
 
-/// What a wait shares with its editors. It lives until the thread begins another wait, which may have the same registers.
+/// What a wait shares with its editors. It lives until the thread begins another wait, which may
+/// have the same registers.
 #[derive(Default)]
 pub(crate) struct Ticket {
     pub(crate) is_ending: AtomicBool,
@@ -22,7 +23,8 @@ pub(crate) struct Ticket {
     pub(crate) restarted_with: AtomicI64,
 }
 
-/// Ends a wait with the result of its time-out, or lets a countdown start again with the time that is left.
+/// Ends a wait with the result of its time-out, or lets a countdown start again with the time that
+/// is left.
 pub(crate) struct Shorten {
     pub(crate) errand: Errand,
     pub(crate) timed: TimedCall,
@@ -118,7 +120,8 @@ impl Editor for Prolong {
     }
 }
 
-/// Makes the next read of a timerfd fail with `ECANCELED`. Each thread of the process gets such an editor.
+/// Makes the next read of a timerfd fail with `ECANCELED`. Each thread of the process gets such an
+/// editor.
 pub(crate) struct Cancel {
     pub(crate) errand: Option<Errand>,
     pub(crate) fd: i32,

@@ -21,11 +21,13 @@ pub(crate) struct Members {
 
 #[derive(Default)]
 pub(crate) struct Thread {
-    /// A time since the boot at which the thread was alive, which tells it from a later one with the same id.
+    /// A time since the boot at which the thread was alive, which tells it from a later one with
+    /// the same id.
     seen: i64,
     /// The last timed wait, which may be over.
     pub(crate) wait: Option<Wait>,
-    /// Whether the thread ran during a skip, and so may have computed its next time-out from the earlier time.
+    /// Whether the thread ran during a skip, and so may have computed its next time-out from the
+    /// earlier time.
     pub(crate) is_outdated: bool,
 }
 
@@ -58,7 +60,8 @@ impl Members {
         })
     }
 
-    /// Returns the thread that has the number `id` in the pid namespace of `caller`, or `caller` if there is none.
+    /// Returns the thread that has the number `id` in the pid namespace of `caller`, or `caller` if
+    /// there is none.
     pub(crate) fn named_by(&mut self, caller: u32, id: u32) -> u32 {
         let ids = |tid| Some(Proc::Id(tid).status().ok()?.get("NSpid")?.to_owned());
         let Some(depth @ 1..) = ids(caller).map(|ids| ids.matches('\t').count()) else {

@@ -1,4 +1,5 @@
-//! Finds the timerfds among a node's descriptors, to shorten them for a skip or to cancel them for a jump.
+//! Finds the timerfds among a node's descriptors, to shorten them for a skip or to cancel them for
+//! a jump.
 
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
@@ -106,8 +107,8 @@ pub(crate) fn shorten(timers: &[OpenTimer], by: i64) {
     }
 }
 
-/// Calls `jump`, and cancels each timer with `TFD_TIMER_CANCEL_ON_SET`: its readers wake, and the next read fails.
-/// Returns the process of such a timer.
+/// Calls `jump`, and cancels each timer with `TFD_TIMER_CANCEL_ON_SET`: its readers wake, and the
+/// next read fails. Returns the process of such a timer.
 pub(crate) fn cancel(
     processes: &Processes,
     errands: &Arc<Errands>,

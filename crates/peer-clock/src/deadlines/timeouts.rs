@@ -1,4 +1,5 @@
-//! The system calls that wait for a limited time: where each has its limit, and what it returns at that limit.
+//! The system calls that wait for a limited time: where each has its limit, and what it returns at
+//! that limit.
 #![allow(non_upper_case_globals, reason = "the names of libc")]
 
 use libc::*;
@@ -13,7 +14,8 @@ pub(crate) enum Limit {
     Millis,
     /// The address of a duration.
     After,
-    /// The address of a duration, which an interruption replaces with the rest. Its fraction has this many nanoseconds.
+    /// The address of a duration, which an interruption replaces with the rest. Its fraction has
+    /// this many nanoseconds.
     Countdown(i64),
     /// The address of a time on this clock.
     At(clockid_t),
@@ -100,12 +102,14 @@ impl TimedCall {
         matches!(self.number, SYS_nanosleep | SYS_clock_nanosleep)
     }
 
-    /// Whether a thread with these registers is in this call, which the kernel may have resumed after a stop.
+    /// Whether a thread with these registers is in this call, which the kernel may have resumed
+    /// after a stop.
     pub(crate) fn is(&self, number: c_long, args: [u64; 6]) -> bool {
         [self.number, SYS_restart_syscall].contains(&number) && args == self.args
     }
 
-    /// Returns the call that waits for the same event as this one, but without its wall-clock deadline.
+    /// Returns the call that waits for the same event as this one, but without its wall-clock
+    /// deadline.
     pub(crate) fn unlimited(&self) -> (c_long, [u64; 6]) {
         let [word, flags, value, _, other, bits] = self.args;
         (

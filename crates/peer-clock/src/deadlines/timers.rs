@@ -1,6 +1,8 @@
-//! Sets a node's absolute timerfds so that they expire by its clock, and sets them again when that clock changes.
+//! Sets a node's absolute timerfds so that they expire by its clock, and sets them again when that
+//! clock changes.
 //!
-//! No copy of a descriptor is kept, because a timer that the program has closed would then stay in its epoll set.
+//! No copy of a descriptor is kept, because a timer that the program has closed would then stay in
+//! its epoll set.
 
 use std::collections::HashMap;
 use std::io;
@@ -36,7 +38,8 @@ pub(crate) fn may_be_wall(caller: &Caller) -> bool {
     }
 }
 
-/// Performs a call of `timerfd_settime` with a time on a monotonic clock that is ahead by `skipped`.
+/// Performs a call of `timerfd_settime` with a time on a monotonic clock that is ahead by
+/// `skipped`.
 pub(crate) fn set_monotonic(caller: &Caller, skipped: i64) -> io::Result<()> {
     let [fd, flags, new, old, ..] = caller.call.args;
     let (interval, deadline) = (
@@ -56,8 +59,9 @@ pub(crate) fn set_monotonic(caller: &Caller, skipped: i64) -> io::Result<()> {
 }
 
 impl Timers {
-    /// Performs a call of `timerfd_settime` with an absolute time. Calls `unfollowed` if a part of the
-    /// setting will not follow the clock. Returns false if the call stops the timer, which the kernel must do.
+    /// Performs a call of `timerfd_settime` with an absolute time. Calls `unfollowed` if a part of
+    /// the setting will not follow the clock. Returns false if the call stops the timer, which the
+    /// kernel must do.
     pub(crate) fn set(
         &mut self,
         caller: &Caller,
@@ -97,8 +101,8 @@ impl Timers {
         self.0.values().map(|timer| timer.due)
     }
 
-    /// Moves the timers after a change of the clock. Returns whether there were any. Calls `lost` with each process whose
-    /// descriptors have become inaccessible.
+    /// Moves the timers after a change of the clock. Returns whether there were any. Calls `lost`
+    /// with each process whose descriptors have become inaccessible.
     pub(crate) fn follow(&mut self, clock: &Formula, now: i64, lost: impl Fn(u32)) -> bool {
         self.0.retain(|&(pid, fd), timer| {
             timer.due > now
@@ -130,8 +134,8 @@ impl Timer {
         time::set_timer(file, self.flags, [self.interval, time::timespec(expiry)])
     }
 
-    /// Whether the file still has this setting. The program may have closed it, given it a relative time, or set it
-    /// through another descriptor.
+    /// Whether the file still has this setting. The program may have closed it, given it a relative
+    /// time, or set it through another descriptor.
     fn is_in(&self, file: &OwnedFd) -> bool {
         let info = Proc::Own
             .descriptor_info(file.as_raw_fd())

@@ -1,7 +1,7 @@
 //! Makes a timed wait end by the node's clock.
 //!
-//! The clock only notes when a wait begins, and the kernel runs it and delivers its wake-up. The tracer is needed only
-//! if the kernel would end the wait at another time than the node's clock.
+//! The clock only notes when a wait begins, and the kernel runs it and delivers its wake-up. The
+//! tracer is needed only if the kernel would end the wait at another time than the node's clock.
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use crate::os::time;
 
 pub(crate) struct Wait {
     pub(crate) timed: TimedCall,
-    /// The deadline on the node's wall clock or monotonic clock. The other times are on the machine's monotonic clock.
+    /// The deadline on the node's wall clock or monotonic clock. The other times are on the
+    /// machine's monotonic clock.
     deadline: i64,
     pub(crate) due: i64,
     /// The time that the wait was to take when it began.
@@ -79,14 +80,16 @@ impl Wait {
         }
     }
 
-    /// Whether the call of `next` only continues this wait, because the tracer has started it again.
+    /// Whether the call of `next` only continues this wait, because the tracer has started it
+    /// again.
     pub(crate) fn is_continued_by(&self, next: &Self, tid: u32) -> bool {
         let is_restarted =
             next.length > 0 && self.ticket.restarted_with.load(SeqCst) == next.length;
         self.timed == next.timed && (is_restarted || peer_inspect::is_repeating(tid))
     }
 
-    /// Returns the wait after an interruption. It goes on in the call of `next`, or else in its own.
+    /// Returns the wait after an interruption. It goes on in the call of `next`, or else in its
+    /// own.
     pub(crate) fn resumed(self, next: Option<&Self>) -> Self {
         Self {
             kernel_end: next.unwrap_or(&self).kernel_end,
@@ -96,8 +99,8 @@ impl Wait {
         }
     }
 
-    /// Returns the wait after a spurious wake-up. If the tracer takes that for its own interruption and repeats the call,
-    /// the wait is due at once.
+    /// Returns the wait after a spurious wake-up. If the tracer takes that for its own interruption
+    /// and repeats the call, the wait is due at once.
     pub(crate) fn woken(self) -> Self {
         self.ticket.is_ending.store(true, SeqCst);
         Self {

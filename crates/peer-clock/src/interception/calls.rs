@@ -19,8 +19,8 @@ pub(crate) const PAGES_REQUEST: u64 = u64::from_be_bytes(*b"theclock");
 /// This call is new in Linux 6.7.
 const SYS_futex_wait: c_long = 455;
 
-/// Whether the vDSO reads the monotonic clock without a system call. Otherwise, that call must not be intercepted,
-/// because our own code in the node adds the skipped time to its result.
+/// Whether the vDSO reads the monotonic clock without a system call. Otherwise, that call must not
+/// be intercepted, because our own code in the node adds the skipped time to its result.
 static HAS_FAST_CLOCK: LazyLock<bool> = LazyLock::new(|| {
     // Without its listener, the filter makes the call fail.
     let probe = || {
@@ -61,7 +61,8 @@ pub(crate) enum Reading {
     Time,
 }
 
-/// A call that cannot otherwise fail with `EINTR` must also be in `restart_suspended` of `peer-inspect`.
+/// A call that cannot otherwise fail with `EINTR` must also be in `restart_suspended` of
+/// `peer-inspect`.
 pub(crate) fn rules() -> Vec<Rule> {
     let on = |call, first| Rule::always(call).when(0, first as u32);
     let monotonic = (0..32).filter(|clock| is_monotonic(*clock) && *HAS_FAST_CLOCK);
@@ -165,7 +166,8 @@ pub(crate) fn request(caller: &Caller) -> Request {
     }
 }
 
-/// Whether `rt_sigaction` installs a handler without `SA_RESTART`, for a signal that can arrive at any moment.
+/// Whether `rt_sigaction` installs a handler without `SA_RESTART`, for a signal that can arrive at
+/// any moment.
 fn interrupts(caller: &Caller) -> bool {
     let [signal, action, ..] = caller.call.args;
     let is_interrupting =
@@ -176,7 +178,8 @@ fn interrupts(caller: &Caller) -> bool {
     ) && caller.read_pair(action).is_ok_and(is_interrupting)
 }
 
-/// Looks up the clock of a POSIX timer. Some kernels do not list timers, and then it may be the wall clock.
+/// Looks up the clock of a POSIX timer. Some kernels do not list timers, and then it may be the
+/// wall clock.
 fn clock_of_timer(tid: u32, timer: i32) -> i32 {
     let (timers, heading) = (
         Proc::Id(tid).text("timers").unwrap_or_default(),

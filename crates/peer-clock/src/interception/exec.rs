@@ -139,8 +139,8 @@ fn read_vdso(pid: u32) -> io::Result<(u64, Vec<u8>)> {
     Ok((vdso.start, image))
 }
 
-/// Lets the process map the shared memory, and returns its address. The descriptor comes from the seccomp listener, so
-/// the namespaces and the user of the process do not matter.
+/// Lets the process map the shared memory, and returns its address. The descriptor comes from the
+/// seccomp listener, so the namespaces and the user of the process do not matter.
 fn map_pages(program: &mut NewProgram, instruction: u64) -> io::Result<u64> {
     let mut call = |number, arguments| program.call(instruction, number, arguments);
     let [code, data] =

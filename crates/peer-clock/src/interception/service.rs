@@ -56,7 +56,8 @@ impl Service for Server {
             call,
         };
         let request = calls::request(&caller);
-        // The answer is given under the lock, so that no change of the clock finds a wait that is still suspended.
+        // The answer is given under the lock, so that no change of the clock finds a wait that is
+        // still suspended.
         let state = &mut *self.clock.state.lock();
         let answer = self
             .serve(&caller, &request, state)

@@ -13,14 +13,16 @@ use super::time;
 use crate::formula::{Formula, SECOND};
 
 pub(crate) const PAGE: usize = 4096;
-/// The distance between the functions in the page of code. They are in the order of `vdso::FUNCTIONS`.
+/// The distance between the functions in the page of code. They are in the order of
+/// `vdso::FUNCTIONS`.
 const ENTRY: u64 = 128;
 const WORDS: usize = size_of::<Formula>() / size_of::<i64>();
 
 #[repr(C)]
 struct Data {
     formula: [AtomicI64; WORDS],
-    /// Odd while the formula is being changed. A reader repeats its work if the version has changed meanwhile.
+    /// Odd while the formula is being changed. A reader repeats its work if the version has changed
+    /// meanwhile.
     version: AtomicI64,
     /// The last version from which a process has read a wrong time.
     read: AtomicI64,
@@ -104,8 +106,8 @@ impl Pages {
         Ok(pages)
     }
 
-    /// Publishes the result of `make`. The readers wait while it runs, so a new rate can begin without a jump. Only one
-    /// thread may call this at a time.
+    /// Publishes the result of `make`. The readers wait while it runs, so a new rate can begin
+    /// without a jump. Only one thread may call this at a time.
     pub(crate) fn publish(&self, make: impl FnOnce() -> Formula) -> Formula {
         self.freeze();
         let formula = make();
@@ -129,14 +131,16 @@ impl Pages {
         self.data().version.fetch_and(!1, SeqCst);
     }
 
-    /// Records a read of the current formula, or a timer on it. `is_wrong` means that a fault was visible.
+    /// Records a read of the current formula, or a timer on it. `is_wrong` means that a fault was
+    /// visible.
     pub(crate) fn mark_read(&self, is_wrong: bool) {
         [false, is_wrong]
             .into_iter()
             .for_each(|is_wrong| self.mark(is_wrong).store(self.version(), SeqCst));
     }
 
-    /// Whether a process has read a time from the current formula, and with `is_wrong`, a wrong one.
+    /// Whether a process has read a time from the current formula, and with `is_wrong`, a wrong
+    /// one.
     pub(crate) fn was_read(&self, is_wrong: bool) -> bool {
         self.mark(is_wrong).load(SeqCst) == self.version()
     }
@@ -154,7 +158,8 @@ impl Pages {
     }
 
     fn data(&self) -> &Data {
-        // SAFETY: the mapping lives as long as `self`. `Data` consists of atomics, so other processes may change it.
+        // SAFETY: the mapping lives as long as `self`. `Data` consists of atomics, so other
+        // processes may change it.
         unsafe { &*std::ptr::with_exposed_provenance(self.start + PAGE) }
     }
 }

@@ -54,7 +54,8 @@ pub(crate) fn monotonic() -> i64 {
     read(libc::CLOCK_MONOTONIC)
 }
 
-/// Returns the wall clock minus the monotonic clock. It is exact, because the coarse clocks stand still between ticks.
+/// Returns the wall clock minus the monotonic clock. It is exact, because the coarse clocks stand
+/// still between ticks.
 pub(crate) fn base() -> i64 {
     loop {
         let [before, wall, after] = [
@@ -69,7 +70,8 @@ pub(crate) fn base() -> i64 {
     }
 }
 
-/// Returns by how much `clock` is ahead of `CLOCK_REALTIME` if it is a wall clock, or else of `CLOCK_MONOTONIC`.
+/// Returns by how much `clock` is ahead of `CLOCK_REALTIME` if it is a wall clock, or else of
+/// `CLOCK_MONOTONIC`.
 pub(crate) fn lead_of(clock: libc::clockid_t) -> i64 {
     match clock {
         libc::CLOCK_TAI => {
@@ -91,7 +93,8 @@ pub(crate) fn processor_time(pid: u32) -> i64 {
     }
 }
 
-/// Sets the number that the next read of a timerfd returns, and wakes its readers. Some kernels cannot do that.
+/// Sets the number that the next read of a timerfd returns, and wakes its readers. Some kernels
+/// cannot do that.
 pub(crate) fn set_ticks(timer: &OwnedFd, ticks: u64) -> bool {
     const SET_TICKS: rustix::ioctl::Opcode = rustix::ioctl::opcode::write::<u64>(b'T', 0);
     // SAFETY: the request reads one `u64`.
@@ -127,7 +130,8 @@ pub(crate) fn timer_left(timer: &OwnedFd) -> i64 {
     of_timespec(setting[1]).unwrap_or_default()
 }
 
-/// Returns the time since a TCP socket has sent data, unless it has received data in a later tick of the kernel.
+/// Returns the time since a TCP socket has sent data, unless it has received data in a later tick
+/// of the kernel.
 pub(crate) fn unanswered_for(socket: OwnedFd) -> Option<i64> {
     const ESTABLISHED: u8 = 1;
     const SYN_SENT: u8 = 2;

@@ -16,7 +16,8 @@ type NameChange = (Option<PathBuf>, Option<PathBuf>);
 /// `Display` writes an indented line for each change, and begins each line with a line break.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// The old and the new path of each unsynced name change. They are equal if a new file has replaced another.
+    /// The old and the new path of each unsynced name change. They are equal if a new file has
+    /// replaced another.
     names: Vec<NameChange>,
     loses_names: bool,
     /// The files with a loss come first.
@@ -26,7 +27,8 @@ pub struct Account {
 #[derive(Clone, Debug)]
 struct FileAccount {
     path: PathBuf,
-    /// Whether the node has removed or replaced the file, so that its path may also name a newer file.
+    /// Whether the node has removed or replaced the file, so that its path may also name a newer
+    /// file.
     is_removed: bool,
     reshaping: Option<Reshaping>,
     loses_reshaping: bool,

@@ -1,4 +1,5 @@
-//! An in-memory copy of a file's content. Pages of zeros use no memory, and a clone shares its pages with the original.
+//! An in-memory copy of a file's content. Pages of zeros use no memory, and a clone shares its
+//! pages with the original.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,7 +12,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 pub const PAGE: u64 = 4096;
 pub const PAGE_BYTES: usize = PAGE as usize;
 static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
-/// The maximum number of pages in a chunk. Clones and comparisons handle an unchanged chunk in one step.
+/// The maximum number of pages in a chunk. Clones and comparisons handle an unchanged chunk in one
+/// step.
 const CHUNK: u64 = 256;
 
 type Chunk = Vec<Option<Arc<[u8]>>>;
@@ -48,7 +50,8 @@ impl Content {
         &self.page(number)[..self.length.saturating_sub(number * PAGE).min(PAGE) as usize]
     }
 
-    /// Overwrites the start of a page, as far as it lies within the file. Returns whether the page has changed.
+    /// Overwrites the start of a page, as far as it lies within the file. Returns whether the page
+    /// has changed.
     pub fn write(&mut self, number: u64, bytes: &[u8]) -> bool {
         let old = self.bytes(number);
         let count = old.len().min(bytes.len());
@@ -107,7 +110,8 @@ impl Content {
         }
     }
 
-    /// Returns the numbers of the pages whose bytes within this file differ from the same bytes of `older`.
+    /// Returns the numbers of the pages whose bytes within this file differ from the same bytes of
+    /// `older`.
     pub(crate) fn changed_since(&self, older: &Self) -> Vec<u64> {
         let keys: BTreeSet<u64> = self
             .chunks

@@ -8,7 +8,8 @@ use rand::{Rng, SeedableRng};
 use super::content::PAGE;
 use super::snapshot::{Loss, Snapshot};
 
-/// With more unsynced pages than this, two seeds so rarely give the same state that a plan does not compare them.
+/// With more unsynced pages than this, two seeds so rarely give the same state that a plan does not
+/// compare them.
 const FEW_PAGES: usize = 256;
 /// A plan is complete once this many seeds in a row have given no new state.
 const REPEATS: usize = 200;
@@ -53,8 +54,9 @@ impl Recipe {
         })
     }
 
-    /// Returns up to `limit` recipes for different states. The two whole states come first. Then each kind of change
-    /// is lost or kept as a whole, and then the loss of a single change alternates with a seeded tear.
+    /// Returns up to `limit` recipes for different states. The two whole states come first. Then
+    /// each kind of change is lost or kept as a whole, and then the loss of a single change
+    /// alternates with a seeded tear.
     pub fn plan(snapshot: &Snapshot, seed: u64, limit: usize) -> Vec<Self> {
         let has_lengths = snapshot
             .changed()
@@ -88,7 +90,8 @@ impl Recipe {
     }
 }
 
-/// Uses only the generator's raw output, so that a seed keeps its meaning with a new release of `rand`.
+/// Uses only the generator's raw output, so that a seed keeps its meaning with a new release of
+/// `rand`.
 struct Dice(Xoshiro256PlusPlus);
 
 impl Dice {
@@ -126,7 +129,8 @@ impl Dice {
         losses
     }
 
-    /// Picks a pattern first. A coin for each page alone would almost never lose exactly one page of many.
+    /// Picks a pattern first. A coin for each page alone would almost never lose exactly one page
+    /// of many.
     fn lost_pages(&mut self, pages: &[u64]) -> Vec<u64> {
         if pages.is_empty() {
             return Vec::new();

@@ -9,13 +9,14 @@ use super::state::{Attributes, DiskState, Entry};
 /// The names and the content of a file. A directory or a symbolic link has an empty content.
 #[derive(Clone, Default)]
 pub struct Version {
-    /// Sorted, and relative to the peer's directory. A file that does not exist in this version has no path.
+    /// Sorted, and relative to the peer's directory. A file that does not exist in this version has
+    /// no path.
     pub paths: Vec<PathBuf>,
     pub content: Content,
 }
 
-/// A change after which the pages of a file no longer correspond to its synced pages. No real disk has a mixture of
-/// both.
+/// A change after which the pages of a file no longer correspond to its synced pages. No real disk
+/// has a mixture of both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reshaping {
     /// A truncation to length 0.
@@ -27,8 +28,8 @@ pub enum Reshaping {
 /// One file as the node has synced it, and as the node has written it.
 pub struct Versions {
     attributes: Attributes,
-    /// How the node has reshaped the file since its sync, and the synced content. `synced` then has the least that a
-    /// power loss leaves if it keeps the reshaping.
+    /// How the node has reshaped the file since its sync, and the synced content. `synced` then has
+    /// the least that a power loss leaves if it keeps the reshaping.
     pub(super) reshaped: Option<(Reshaping, Content)>,
     pub(crate) synced: Version,
     pub(crate) written: Version,
@@ -47,11 +48,13 @@ pub struct Snapshot {
     pub(super) has_unsynced_names: bool,
 }
 
-/// One unsynced change that a power loss undoes. Lists of losses are sorted. `file` is an index into a snapshot.
+/// One unsynced change that a power loss undoes. Lists of losses are sorted. `file` is an index
+/// into a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Loss {
-    /// All unsynced creations, renames and removals. File systems save these in order, and a snapshot does not know
-    /// that order. So keeping only some of them could give a state that no real disk has.
+    /// All unsynced creations, renames and removals. File systems save these in order, and a
+    /// snapshot does not know that order. So keeping only some of them could give a state that no
+    /// real disk has.
     Names,
     /// A [`Reshaping`], and all other unsynced changes of the file.
     Reshaping { file: usize },
@@ -106,8 +109,9 @@ impl Versions {
         self.synced.content.length() != self.written.content.length()
     }
 
-    /// Returns the pages at whose start a partly saved append can end. Growth that contains a page of zeros, or that
-    /// ends at a page boundary, may be one `ftruncate` or `fallocate`, which leaves no length in between.
+    /// Returns the pages at whose start a partly saved append can end. Growth that contains a page
+    /// of zeros, or that ends at a page boundary, may be one `ftruncate` or `fallocate`, which
+    /// leaves no length in between.
     pub(super) fn append_boundaries(&self) -> Range<u64> {
         let pages =
             self.synced.content.length() / PAGE + 1..self.written.content.length().div_ceil(PAGE);
@@ -177,8 +181,8 @@ impl Snapshot {
         self.files.iter().any(|file| !file.dropped_pages.is_empty())
     }
 
-    /// Sorts the losses, and removes those without an effect on the state: the losses of a file that has no name, and
-    /// the pages whose changes lie beyond the end of their file.
+    /// Sorts the losses, and removes those without an effect on the state: the losses of a file
+    /// that has no name, and the pages whose changes lie beyond the end of their file.
     pub fn effective(&self, mut losses: Vec<Loss>) -> Vec<Loss> {
         losses.sort_unstable();
         let exists = |file: usize| !self.files[file].paths(&losses).is_empty();

@@ -1,6 +1,7 @@
 //! The files of a disk after a power loss, which can be written into a new directory.
 //!
-//! Saved crash states contain these types, so a change of their fields needs a new version of that format.
+//! Saved crash states contain these types, so a change of their fields needs a new version of that
+//! format.
 
 use std::collections::HashSet;
 use std::ffi::OsString;
@@ -42,13 +43,14 @@ pub enum Kind {
     File,
     Directory,
     Symlink(OsString),
-    /// A socket, a named pipe or a device. These store no data, and are not written into a new directory.
+    /// A socket, a named pipe or a device. These store no data, and are not written into a new
+    /// directory.
     Special,
 }
 
 impl DiskState {
-    /// Whether each path is unique and leads only through directories of this state. If so, writing the state changes
-    /// nothing outside its root.
+    /// Whether each path is unique and leads only through directories of this state. If so, writing
+    /// the state changes nothing outside its root.
     pub fn is_tree(&self) -> bool {
         let directories = self
             .entries
@@ -119,7 +121,8 @@ fn write_file(content: &Content, path: &Path) -> io::Result<()> {
 
 impl Attributes {
     fn apply(&self, path: &Path) -> io::Result<()> {
-        // Only root can give a file away. An ordinary user's nodes run as that user, who owns the file already.
+        // Only root can give a file away. An ordinary user's nodes run as that user, who owns the
+        // file already.
         let _ = lchown(path, Some(self.user), Some(self.group));
         if matches!(self.kind, Kind::Symlink(_)) {
             return Ok(());

@@ -138,7 +138,8 @@ fn a_truncation_clears_the_bytes_beyond_it_in_one_copy_only() {
     assert_eq!(copy.changed_since(&original), Vec::from_iter(1..512));
 }
 
-/// Users save seeds to reproduce failures. If this test fails, fix the code instead of the expected text.
+/// Users save seeds to reproduce failures. If this test fails, fix the code instead of the expected
+/// text.
 #[test]
 fn a_seed_gives_the_same_tear_in_every_release() {
     let files = vec![

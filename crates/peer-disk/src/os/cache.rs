@@ -30,8 +30,9 @@ struct Counts {
 pub(crate) struct PageCache<'a>(&'a File);
 
 impl<'a> PageCache<'a> {
-    /// Returns `None` unless the file is on ext4, blocks and pages have 4 KiB, and the kernel offers `cachestat`. Other
-    /// file systems can change a file without using its cache, for example when they share blocks between files.
+    /// Returns `None` unless the file is on ext4, blocks and pages have 4 KiB, and the kernel
+    /// offers `cachestat`. Other file systems can change a file without using its cache, for
+    /// example when they share blocks between files.
     pub(crate) fn of(file: &'a File) -> Option<Self> {
         let system = rustix::fs::fstatfs(file).ok()?;
         // SAFETY: `sysconf` accepts any name.
@@ -47,7 +48,8 @@ impl<'a> PageCache<'a> {
             [pages.start * PAGE, (pages.end - pages.start) * PAGE],
             Counts::default(),
         );
-        // SAFETY: the kernel reads an offset and a length from `range`, and writes one `struct cachestat`.
+        // SAFETY: the kernel reads an offset and a length from `range`, and writes one
+        // `struct cachestat`.
         match unsafe {
             libc::syscall(
                 CACHESTAT,
@@ -62,7 +64,8 @@ impl<'a> PageCache<'a> {
         }
     }
 
-    /// Returns the parts of `pages` that are cached, or that were cached until the kernel needed the memory.
+    /// Returns the parts of `pages` that are cached, or that were cached until the kernel needed
+    /// the memory.
     pub(crate) fn used(self, pages: Range<u64>) -> io::Result<Vec<Range<u64>>> {
         let (mut used, mut unknown) = (Vec::<Range<u64>>::new(), vec![pages]);
         while let Some(range) = unknown.pop() {
@@ -95,8 +98,8 @@ impl<'a> PageCache<'a> {
             .is_ok_and(|counts| counts.dirty + counts.writeback > 0)
     }
 
-    /// Writes the file to the real disk, and removes these ranges from the cache. A page stays if it is mapped, or if
-    /// it has been written to again.
+    /// Writes the file to the real disk, and removes these ranges from the cache. A page stays if
+    /// it is mapped, or if it has been written to again.
     pub(crate) fn evict(self, ranges: &[Range<u64>]) -> io::Result<()> {
         let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
             | libc::SYNC_FILE_RANGE_WRITE
@@ -113,8 +116,8 @@ impl<'a> PageCache<'a> {
     }
 }
 
-/// Counts how often this machine has forgotten which pages were in use: by `drop_caches`, or by freeing the records of
-/// reclaimed pages.
+/// Counts how often this machine has forgotten which pages were in use: by `drop_caches`, or by
+/// freeing the records of reclaimed pages.
 pub(crate) fn cache_purges() -> Option<u64> {
     let counters = procfs::counters("vmstat");
     Some(counters.number("drop_pagecache")? + counters.number("workingset_nodereclaim")?)

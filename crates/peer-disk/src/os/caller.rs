@@ -1,7 +1,8 @@
-//! Inspects the descriptors, memory and paths of a thread that seccomp has suspended in a system call.
+//! Inspects the descriptors, memory and paths of a thread that seccomp has suspended in a system
+//! call.
 //!
-//! The methods return `None` if an argument of the system call is invalid. The kernel then runs the system call, and
-//! reports the error to the thread.
+//! The methods return `None` if an argument of the system call is invalid. The kernel then runs the
+//! system call, and reports the error to the thread.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -37,8 +38,9 @@ impl Caller {
         Self(Proc::Id(tid))
     }
 
-    /// Runs `inspect`. If permission is denied, runs it again as the user of the suspended thread. This is needed in
-    /// containers, where even root cannot always inspect the processes of other users.
+    /// Runs `inspect`. If permission is denied, runs it again as the user of the suspended thread.
+    /// This is needed in containers, where even root cannot always inspect the processes of other
+    /// users.
     pub(super) fn with_access<T>(&self, inspect: impl Fn() -> io::Result<T>) -> io::Result<T> {
         match inspect() {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -82,7 +84,8 @@ impl Caller {
         Ok(bytes)
     }
 
-    /// Reads up to `count` 64-bit words of the caller's memory, and stops at the first unmapped address.
+    /// Reads up to `count` 64-bit words of the caller's memory, and stops at the first unmapped
+    /// address.
     pub(super) fn words(&self, address: u64, count: u64) -> io::Result<Vec<u64>> {
         let count = u16::try_from(count).unwrap_or(u16::MAX);
         let bytes = self.memory(address, usize::from(count) * size_of::<u64>())?;
@@ -95,8 +98,8 @@ impl Caller {
             .collect())
     }
 
-    /// Translates the directory and path arguments of `openat` into a handle to the starting directory and a path
-    /// relative to that directory.
+    /// Translates the directory and path arguments of `openat` into a handle to the starting
+    /// directory and a path relative to that directory.
     pub(super) fn path(
         &self,
         directory: u64,
@@ -156,22 +159,24 @@ fn field(fields: &Fields, name: &str, radix: u32) -> io::Result<u64> {
         .map_err(|_| io::Error::other(format!("cannot read the field `{name}` from /proc")))
 }
 
-/// Sets the user and group with which this thread accesses files, if the kernel permits the change. Returns the
-/// previous user and group.
+/// Sets the user and group with which this thread accesses files, if the kernel permits the change.
+/// Returns the previous user and group.
 fn set_file_user((user, group): (u32, u32)) -> (u32, u32) {
     use rustix::process::{dumpable_behavior, set_dumpable_behavior};
-    /// Changing the file system user clears the dumpable flag of the whole process, so this function saves and restores
-    /// the flag. Without this lock, a second thread could save the cleared flag and restore that wrong value.
+    /// Changing the file system user clears the dumpable flag of the whole process, so this
+    /// function saves and restores the flag. Without this lock, a second thread could save the
+    /// cleared flag and restore that wrong value.
     static CHANGING: peer_base::util::mutex::Mutex<()> = peer_base::util::mutex::Mutex::new(());
     let _changing = CHANGING.lock();
     let (dumpable, capabilities) = (dumpable_behavior(), rustix::thread::capabilities(None));
     // SAFETY: `setfsuid` and `setfsgid` accept any id, and affect only this thread.
     let before = unsafe { (libc::setfsuid(user) as u32, libc::setfsgid(group) as u32) };
-    // Restore the capabilities that `setfsuid` has dropped. The kernel lets this thread inspect another thread only if
-    // it has all the capabilities of that other thread. If restoring them fails, the inspection reports an error.
+    // Restore the capabilities that `setfsuid` has dropped. The kernel lets this thread inspect
+    // another thread only if it has all the capabilities of that other thread. If restoring them
+    // fails, the inspection reports an error.
     let _ = capabilities.and_then(|sets| rustix::thread::set_capabilities(None, sets));
-    // Restoring the dumpable flag fails only if its value was 2, which only the kernel can set. That failure is
-    // harmless, because `setfsuid` has not changed the flag in that case.
+    // Restoring the dumpable flag fails only if its value was 2, which only the kernel can set.
+    // That failure is harmless, because `setfsuid` has not changed the flag in that case.
     let _ = dumpable.and_then(set_dumpable_behavior);
     before
 }

@@ -1,4 +1,5 @@
-//! The system calls that make data durable or allocate space, and the effect of each call on a simulated disk.
+//! The system calls that make data durable or allocate space, and the effect of each call on a
+//! simulated disk.
 
 use std::ffi::c_long;
 use std::io;
@@ -13,7 +14,8 @@ use super::caller::{Caller, OpenFile};
 use super::creation::Creation;
 use super::inode::{Inode, InodeId};
 
-/// The open flag for synchronous writes. `O_SYNC` includes the `O_DSYNC` bit, so this covers both flags.
+/// The open flag for synchronous writes. `O_SYNC` includes the `O_DSYNC` bit, so this covers both
+/// flags.
 const SYNC_OPEN: u32 = libc::O_DSYNC as u32;
 const SYNC_WRITE: u32 = (libc::RWF_DSYNC | libc::RWF_SYNC) as u32;
 
@@ -102,7 +104,8 @@ pub(crate) enum Effect {
     SyncAll,
     /// Calls `sync_file_range`, which makes nothing durable.
     SyncRange(Inode),
-    /// From now on, a changed page of this file may be missing from the page cache. `None` stands for any file.
+    /// From now on, a changed page of this file may be missing from the page cache. `None` stands
+    /// for any file.
     BypassCache(Option<Inode>),
     /// From now on, data of this file may turn into holes. `None` stands for any file.
     Punch(Option<Inode>),
@@ -135,7 +138,8 @@ pub(crate) fn rules(with_writes: bool) -> Vec<Rule> {
     .concat()
 }
 
-/// Whether the system call is a write that does not sync. Such a write matters only when the simulated disk is full.
+/// Whether the system call is a write that does not sync. Such a write matters only when the
+/// simulated disk is full.
 pub(crate) fn is_plain_write(
     notification @ Notification { call, args, .. }: &Notification,
 ) -> bool {
@@ -150,7 +154,8 @@ fn is_among(rules: &[Rule], notification: &Notification) -> bool {
     rules.iter().any(|rule| rule.matches(notification))
 }
 
-/// Returns the file of an `fsync` or `fdatasync`, and its current length. This takes only one system call.
+/// Returns the file of an `fsync` or `fdatasync`, and its current length. This takes only one
+/// system call.
 pub(crate) fn synced_length(
     Notification {
         call, tid, args, ..
@@ -297,8 +302,9 @@ fn sync(caller: &Caller, fd: u64) -> io::Result<Vec<Effect>> {
     let Some(OpenFile { inode, flags, .. }) = caller.file(fd)? else {
         return Ok(Vec::new());
     };
-    // If the file is open for synchronous writes, also return `Effect::WriteThrough`. If the file was created outside
-    // the simulated disk's directory, the disk has not learned its inode until now.
+    // If the file is open for synchronous writes, also return `Effect::WriteThrough`. If the file
+    // was created outside the simulated disk's directory, the disk has not learned its inode until
+    // now.
     let through = (inode.kind.is_file() && writes_through(flags))
         .then(|| Effect::WriteThrough(inode.clone()));
     Ok(through.into_iter().chain([Effect::Sync(inode)]).collect())
@@ -408,8 +414,8 @@ fn write(
 /// Whether a write extends the file, or fills a hole.
 fn allocates(file: &OpenFile, offset: u64, length: u64) -> io::Result<bool> {
     let (metadata, end) = (file.inode.metadata()?, offset.saturating_add(length));
-    // The file has holes if it occupies fewer blocks than its length needs. `SEEK_HOLE` alone is not enough, because it
-    // also reports preallocated space as a hole.
+    // The file has holes if it occupies fewer blocks than its length needs. `SEEK_HOLE` alone is
+    // not enough, because it also reports preallocated space as a hole.
     let is_sparse = metadata.blocks() * 512 < metadata.len();
     let next_hole = || {
         rustix::fs::seek(

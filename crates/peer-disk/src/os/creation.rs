@@ -1,5 +1,6 @@
-//! Creates a file on behalf of a peer that opens a new file with `O_SYNC`. The simulated disk must learn the file's
-//! inode. If the kernel created the file, the peer could rename it before the disk has looked it up.
+//! Creates a file on behalf of a peer that opens a new file with `O_SYNC`. The simulated disk must
+//! learn the file's inode. If the kernel created the file, the peer could rename it before the disk
+//! has looked it up.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
@@ -111,7 +112,8 @@ impl Creation {
         let is_taken =
             listener.answer_with_descriptor(call, file, self.flags.contains(OFlags::CLOEXEC));
         if !is_taken {
-            // The caller may retry with `O_EXCL`. The removal fails harmlessly for an unnamed `O_TMPFILE` file.
+            // The caller may retry with `O_EXCL`. The removal fails harmlessly for an unnamed
+            // `O_TMPFILE` file.
             let _ = fs::remove_file(self.directory.link().join(&self.name));
         }
         is_taken

@@ -9,7 +9,8 @@ use std::time::{Duration, SystemTime};
 use rustix::fs::{AtFlags, CWD, SeekFrom, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
-/// The interval for polling the coarse clock that file timestamps use. That clock ticks every 1 to 10 ms.
+/// The interval for polling the coarse clock that file timestamps use. That clock ticks every 1 to
+/// 10 ms.
 const TICK_POLL: Duration = Duration::from_millis(1);
 
 /// Returns the first range of bytes at or after `offset` that has no hole.
@@ -28,8 +29,9 @@ pub(crate) fn is_mount_point(path: &Path) -> bool {
         .is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
-/// Returns a time that separates past and future file changes: earlier changes have a timestamp up to this time, and
-/// later changes have a greater one. Polls until the timestamp clock has ticked, since no event reports a tick.
+/// Returns a time that separates past and future file changes: earlier changes have a timestamp up
+/// to this time, and later changes have a greater one. Polls until the timestamp clock has ticked,
+/// since no event reports a tick.
 pub(crate) fn timestamp_barrier() -> SystemTime {
     let barrier = SystemTime::now();
     // The second condition ends the wait if the clock is set back.

@@ -1,5 +1,5 @@
-//! A handle to a file or directory. The handle stays valid across renames, and keeps the inode number from being
-//! reused.
+//! A handle to a file or directory. The handle stays valid across renames, and keeps the inode
+//! number from being reused.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -19,11 +19,11 @@ use rustix::fs::{Advice, AtFlags, CWD, Mode, OFlags, RawDir, XattrFlags};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-/// The lowest descriptor number for inode handles. Lower numbers are left to the test, because `select` works only with
-/// numbers below 1024.
+/// The lowest descriptor number for inode handles. Lower numbers are left to the test, because
+/// `select` works only with numbers below 1024.
 const LOWEST: RawFd = 1024;
-/// The buffer size for listing a directory. A listing is atomic only if it takes a single read, so the buffer is large
-/// enough for about 100,000 names.
+/// The buffer size for listing a directory. A listing is atomic only if it takes a single read, so
+/// the buffer is large enough for about 100,000 names.
 const LISTING: usize = 4 << 20;
 /// The kernel's size limit for an extended attribute's value, and for the list of attribute names.
 const ATTRIBUTE: usize = 64 << 10;
@@ -52,8 +52,8 @@ impl InodeId {
     }
 }
 
-/// Identifies an inode by its id and creation time, without holding a handle. A later inode that reuses the number
-/// within the same clock tick may compare equal.
+/// Identifies an inode by its id and creation time, without holding a handle. A later inode that
+/// reuses the number within the same clock tick may compare equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Birth(InodeId, Option<SystemTime>);
 
@@ -112,8 +112,8 @@ impl Inode {
         self.handle.metadata()
     }
 
-    /// Returns the path by which the inode was opened, updated for later renames. That directory entry may have been
-    /// deleted.
+    /// Returns the path by which the inode was opened, updated for later renames. That directory
+    /// entry may have been deleted.
     pub(crate) fn path(&self) -> io::Result<PathBuf> {
         fs::read_link(self.link())
     }
@@ -124,13 +124,14 @@ impl Inode {
 
     pub(crate) fn open_to_read(&self) -> io::Result<File> {
         let file = self.open(OFlags::RDONLY)?;
-        // Turn off read-ahead, which would make preallocated space look like data instead of a hole. If this call
-        // fails, the only effect is that copying the file takes longer.
+        // Turn off read-ahead, which would make preallocated space look like data instead of a
+        // hole. If this call fails, the only effect is that copying the file takes longer.
         let _ = rustix::fs::fadvise(&file, 0, None, Advice::Random);
         Ok(file)
     }
 
-    /// Opens the file for reads that leave nothing in the page cache. Their buffers must be aligned to a page.
+    /// Opens the file for reads that leave nothing in the page cache. Their buffers must be aligned
+    /// to a page.
     pub(crate) fn open_to_read_uncached(&self) -> io::Result<File> {
         self.open(OFlags::RDONLY | OFlags::DIRECT)
     }
@@ -181,8 +182,8 @@ impl Inode {
         Ok(listing)
     }
 
-    /// Creates an empty inode at `path` with the same type, owner, mode and extended attributes as `self`. Works even
-    /// if `self` has been deleted.
+    /// Creates an empty inode at `path` with the same type, owner, mode and extended attributes as
+    /// `self`. Works even if `self` has been deleted.
     pub(crate) fn replicate(&self, path: &Path) -> io::Result<()> {
         let metadata = self.metadata()?;
         if self.kind.is_symlink() {

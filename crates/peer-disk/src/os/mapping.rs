@@ -1,7 +1,7 @@
 //! Reads a file without starting the kernel's read-ahead.
 //!
-//! `read` continues the read-ahead of any other reader when it meets one of that reader's pages, even after
-//! `POSIX_FADV_RANDOM`. A mapping with `MADV_RANDOM` does not.
+//! `read` continues the read-ahead of any other reader when it meets one of that reader's pages,
+//! even after `POSIX_FADV_RANDOM`. A mapping with `MADV_RANDOM` does not.
 
 use std::ffi::c_void;
 use std::fs::File;
@@ -30,8 +30,9 @@ impl Mapping {
         }
     }
 
-    /// Returns how many bytes were read, which is less than requested only at the end of the mapping. Returns `None` if
-    /// the file was truncated, or if a container forbids the system call.
+    /// Returns how many bytes were read, which is less than requested only at the end of the
+    /// mapping. Returns `None` if the file was truncated, or if a container forbids the system
+    /// call.
     pub(crate) fn read_at(&self, buffer: &mut [u8], offset: u64) -> Option<usize> {
         let count = buffer.len().min(self.length.checked_sub(offset as usize)?);
         let to = libc::iovec {
@@ -42,7 +43,8 @@ impl Mapping {
             iov_base: self.start.wrapping_byte_add(offset as usize),
             iov_len: count,
         };
-        // SAFETY: `buffer` has room for `count` bytes. The kernel does the copy, so a truncation causes no SIGBUS.
+        // SAFETY: `buffer` has room for `count` bytes. The kernel does the copy, so a truncation
+        // causes no SIGBUS.
         let read = unsafe {
             libc::process_vm_readv(libc::getpid(), &raw const to, 1, &raw const from, 1, 0)
         };

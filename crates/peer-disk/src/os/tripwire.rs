@@ -1,7 +1,8 @@
 //! Notices the truncation of a file, even if the file has grown again since.
 //!
-//! A tripwire is a private copy of one page of the file, with a marker in it. The kernel discards such a copy when a
-//! truncation removes its page. Intercepting `ftruncate` and `O_TRUNC` instead would let signals interrupt those calls.
+//! A tripwire is a private copy of one page of the file, with a marker in it. The kernel discards
+//! such a copy when a truncation removes its page. Intercepting `ftruncate` and `O_TRUNC` instead
+//! would let signals interrupt those calls.
 
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -17,14 +18,15 @@ static COUNT: AtomicUsize = AtomicUsize::new(0);
 pub(crate) struct Tripwire(usize);
 
 impl Tripwire {
-    /// `offset` is the start of a page. Returns `None` if the file ends before it, if there are too many tripwires, or
-    /// if a container forbids the system calls.
+    /// `offset` is the start of a page. Returns `None` if the file ends before it, if there are too
+    /// many tripwires, or if a container forbids the system calls.
     pub(crate) fn new(file: &File, offset: u64) -> Option<Self> {
         if COUNT.load(Ordering::Relaxed) >= MOST {
             return None;
         }
         let (access, offset) = (libc::PROT_READ | libc::PROT_WRITE, offset.try_into().ok()?);
-        // SAFETY: the kernel chooses a free address, and writes to a private mapping never reach the file.
+        // SAFETY: the kernel chooses a free address, and writes to a private mapping never reach
+        // the file.
         let start = unsafe {
             libc::mmap(
                 std::ptr::null_mut(),
@@ -51,7 +53,8 @@ impl Tripwire {
     pub(crate) fn is_tripped(&self) -> bool {
         let mut found = [0; MARKER.len()];
         let [to, from] = self.vectors(&mut found);
-        // SAFETY: the kernel writes only into `found`. It writes nothing if the page is beyond the end of the file.
+        // SAFETY: the kernel writes only into `found`. It writes nothing if the page is beyond the
+        // end of the file.
         unsafe { libc::process_vm_readv(libc::getpid(), &raw const to, 1, &raw const from, 1, 0) };
         found != MARKER
     }

@@ -12,7 +12,8 @@ use rustix::io::Errno;
 
 use super::inode::{Inode, InodeId};
 
-/// The maximum number of changes that one call reads, so that a busy node cannot keep the call from returning.
+/// The maximum number of changes that one call reads, so that a busy node cannot keep the call from
+/// returning.
 const MOST: usize = 1 << 16;
 
 pub(crate) struct NameWatcher {
@@ -37,7 +38,8 @@ impl NameWatcher {
         Ok(())
     }
 
-    /// Returns the directory and the name of each change since the last call. Fails if there were too many.
+    /// Returns the directory and the name of each change since the last call. Fails if there were
+    /// too many.
     pub(crate) fn changes(&mut self) -> io::Result<Vec<(InodeId, OsString)>> {
         let (mut buffer, mut changes) = ([MaybeUninit::uninit(); 4096], Vec::new());
         let mut reader = Reader::new(&self.inotify, &mut buffer);

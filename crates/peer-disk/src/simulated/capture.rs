@@ -1,7 +1,7 @@
 //! Takes a snapshot of a disk, and tears the image by such a snapshot.
 //!
-//! The peer may keep writing during a snapshot, but none of its syncs can complete. So a real disk could hold any
-//! version of a page that the snapshot reads.
+//! The peer may keep writing during a snapshot, but none of its syncs can complete. So a real disk
+//! could hold any version of a page that the snapshot reads.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::Metadata;
@@ -27,7 +27,8 @@ pub(super) struct Capture {
     pub(super) snapshot: Snapshot,
     /// The inode of each file in the snapshot.
     pub(super) inodes: Vec<Inode>,
-    /// False if a running peer never paused its synchronous writes. No real disk may then have had this content.
+    /// False if a running peer never paused its synchronous writes. No real disk may then have had
+    /// this content.
     pub(super) is_consistent: bool,
 }
 
@@ -61,7 +62,8 @@ pub(super) fn tear(image: &mut Image, seed: u64) -> io::Result<Account> {
 
 pub(super) fn capture(image: &mut Image) -> io::Result<Capture> {
     let durable = image.names.tree_before(image.journal.names());
-    // If the names never stand still, the snapshot lacks the unsynced ones. A half-seen rename could lose a synced file.
+    // If the names never stand still, the snapshot lacks the unsynced ones. A half-seen rename
+    // could lose a synced file.
     let current = stable_tree(&mut image.names, &durable)?.unwrap_or_else(|| durable.clone());
     let (mut positions, mut files) = (HashMap::new(), Vec::new());
     for (version, tree) in [durable, current].into_iter().enumerate() {
@@ -140,7 +142,8 @@ fn read_contents(image: &mut Image, files: &mut [Found]) -> io::Result<bool> {
             (synced.content, *reshaping) = (durable.unwrap_or_default().content, reshaped);
         }
     }
-    // Synchronous writes reach the disk in their order, so their files must not change while the snapshot is read.
+    // Synchronous writes reach the disk in their order, so their files must not change while the
+    // snapshot is read.
     for _ in 0..ATTEMPTS {
         let mut is_stable = true;
         for Found {
@@ -188,8 +191,9 @@ fn stable_tree(names: &mut Names, durable: &Tree) -> io::Result<Option<Tree>> {
     Ok(None)
 }
 
-/// Whether a listing has each file that it should have, and none too often. A file that moves between two directories
-/// can be missing from any number of listings, or appear in both directories.
+/// Whether a listing has each file that it should have, and none too often. A file that moves
+/// between two directories can be missing from any number of listings, or appear in both
+/// directories.
 fn is_whole(
     listing: &BTreeMap<PathBuf, Metadata>,
     names: &mut Names,
@@ -220,8 +224,9 @@ fn is_whole(
     Ok(true)
 }
 
-/// Returns the target that a symbolic link needs in a copy of the directory `root`: relative if it is inside `root`, and
-/// absolute if it is outside. `depth` is the number of components in the link's path below `root`.
+/// Returns the target that a symbolic link needs in a copy of the directory `root`: relative if it
+/// is inside `root`, and absolute if it is outside. `depth` is the number of components in the
+/// link's path below `root`.
 fn portable_target(target: PathBuf, root: &Path, depth: usize) -> PathBuf {
     let mut rest = target
         .components()

@@ -28,7 +28,8 @@ impl Synced {
         self.start.as_ref().is_some_and(|start| start.is_tripped())
     }
 
-    /// Returns what the blocks of the file hold on the disk. A truncation has given the file new blocks.
+    /// Returns what the blocks of the file hold on the disk. A truncation has given the file new
+    /// blocks.
     fn on_disk(synced: Option<&Self>) -> Content {
         synced
             .filter(|it| !it.was_emptied())
@@ -81,7 +82,8 @@ struct Tracked {
     /// `None` if the file was never synced. It is then empty after a power loss.
     synced: Option<Synced>,
     mirror: Mirror,
-    /// The pages that a failed sync has marked as clean, each with what that sync should have saved.
+    /// The pages that a failed sync has marked as clean, each with what that sync should have
+    /// saved.
     dropped: BTreeMap<u64, Synced>,
     shifts: u64,
 }
@@ -134,8 +136,8 @@ impl Contents {
         })
     }
 
-    /// Returns what a sync would save now: the current content of the file, without its dropped pages. Fails if that
-    /// needs more than `room` bytes.
+    /// Returns what a sync would save now: the current content of the file, without its dropped
+    /// pages. Fails if that needs more than `room` bytes.
     pub(super) fn written(&mut self, inode: &Inode, room: u64) -> io::Result<Content> {
         let bypasses_cache = !self.is_incremental || self.uncached.contains(inode);
         let habits = Habits {
@@ -151,8 +153,9 @@ impl Contents {
         if dropped.is_empty() {
             return mirror.read(inode, room, habits);
         }
-        // The mirror must not evict pages, because that would clear their dirty flags. Only such a flag shows that the
-        // node has written the same bytes again, unless it has emptied the file before.
+        // The mirror must not evict pages, because that would clear their dirty flags. Only such a
+        // flag shows that the node has written the same bytes again, unless it has emptied the file
+        // before.
         let mut content = mirror.read(
             inode,
             room,
@@ -193,7 +196,8 @@ impl Contents {
         ))
     }
 
-    /// Records that the node moves data to other offsets of the file, as `FALLOC_FL_COLLAPSE_RANGE` does.
+    /// Records that the node moves data to other offsets of the file, as `FALLOC_FL_COLLAPSE_RANGE`
+    /// does.
     pub(super) fn shift(&mut self, id: InodeId) {
         if let Some(file) = self.files.get_mut(&id) {
             file.shifts += 1;
@@ -247,7 +251,8 @@ impl Contents {
         self.files.values_mut().for_each(Tracked::save_whole);
     }
 
-    /// Looks for dropped pages that the node has written again, before a writeback clears their dirty flags.
+    /// Looks for dropped pages that the node has written again, before a writeback clears their
+    /// dirty flags.
     pub(super) fn before_writeback(&mut self, inode: &Inode) -> io::Result<()> {
         if self.dropped_pages(inode.id).is_empty() {
             Ok(())
@@ -266,8 +271,8 @@ impl Contents {
         })
     }
 
-    /// Marks as clean the pages that a failed sync should have saved. After a shift of the file's data, these pages
-    /// cannot be told from synced ones that have moved, so none is dropped.
+    /// Marks as clean the pages that a failed sync should have saved. After a shift of the file's
+    /// data, these pages cannot be told from synced ones that have moved, so none is dropped.
     pub(super) fn drop_pages(&mut self, inode: &Inode, failed: &Synced) -> io::Result<()> {
         let Tracked {
             synced,
@@ -289,8 +294,8 @@ impl Contents {
         let Some(cache) = PageCache::of(&file) else {
             return Ok(());
         };
-        // Make the real pages clean, too. The kernel keeps one dirty flag for a group of pages that it has cached
-        // together, so each page is read back alone.
+        // Make the real pages clean, too. The kernel keeps one dirty flag for a group of pages that
+        // it has cached together, so each page is read back alone.
         cache.evict(std::slice::from_ref(&(0..u64::from(u32::MAX))))?;
         dropped
             .keys()

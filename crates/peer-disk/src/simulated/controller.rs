@@ -1,4 +1,5 @@
-//! The controller thread of a disk. It answers the peer's suspended system calls and executes the test's requests.
+//! The controller thread of a disk. It answers the peer's suspended system calls and executes the
+//! test's requests.
 
 use std::collections::VecDeque;
 use std::io;
@@ -33,15 +34,16 @@ pub(super) struct Controller {
     pub(super) faults: Faults,
     pending: Queue,
     pub(super) recorder: Option<Recorder>,
-    /// The callers that wait until `SyncFault::Hold` blocks a sync. Each receives the path of that sync.
+    /// The callers that wait until `SyncFault::Hold` blocks a sync. Each receives the path of that
+    /// sync.
     pub(super) watchers: Vec<oneshot::Sender<PathBuf>>,
     /// The callers that each wait to complete one held sync.
     pub(super) steps: VecDeque<oneshot::Sender<PathBuf>>,
     pub(super) followers: Followers,
     /// The completed syncs that a follower holds.
     unanswered: Vec<(Call, Answer)>,
-    /// The first error after which the image may be missing synced data. Once this is set, the peer keeps running, but
-    /// any request for a power loss fails.
+    /// The first error after which the image may be missing synced data. Once this is set, the peer
+    /// keeps running, but any request for a power loss fails.
     problem: Option<io::Error>,
     /// The first file that the peer has synced outside its directory since the last power loss.
     synced_outside: Option<PathBuf>,
@@ -82,8 +84,8 @@ impl Controller {
         }
     }
 
-    /// Answers the pending syncs that no fault delays or blocks any longer. Returns the time until the next delayed
-    /// sync is due.
+    /// Answers the pending syncs that no fault delays or blocks any longer. Returns the time until
+    /// the next delayed sync is due.
     fn advance(&mut self) -> Duration {
         let fault = self.faults.sync();
         if self.pending.oldest().is_some() {
@@ -110,7 +112,8 @@ impl Controller {
         Duration::MAX
     }
 
-    /// Answers the completed syncs once no follower holds them. Returns the time until it has to look again.
+    /// Answers the completed syncs once no follower holds them. Returns the time until it has to
+    /// look again.
     fn answer_held(&mut self) -> Duration {
         let left = self.followers.held_for();
         if !left.is_zero() {
@@ -122,7 +125,8 @@ impl Controller {
         Duration::MAX
     }
 
-    /// Serves the callers that wait for a held sync. Sending fails if a caller has stopped waiting, which is harmless.
+    /// Serves the callers that wait for a held sync. Sending fails if a caller has stopped waiting,
+    /// which is harmless.
     fn serve_hold(&mut self) {
         self.steps.retain(|step| {
             !step.is_closed() && !self.faults.switches.is_off.load(Ordering::Acquire)
@@ -233,15 +237,16 @@ impl Controller {
     }
 
     pub(super) fn receive(&mut self, call: &Call) {
-        // Ignore the error if the calling process was killed. The open files of a dead process cannot be inspected. Its
-        // sync need not be recorded either, because a system call that never returned promises no durability.
+        // Ignore the error if the calling process was killed. The open files of a dead process
+        // cannot be inspected. Its sync need not be recorded either, because a system call that
+        // never returned promises no durability.
         if let Err(error) = self.admit(call)
             && call.is_waiting()
         {
             self.fail(error);
             if os::is_plain_sync(&call.notification) {
-                // The error has left it unknown which file the system call syncs. Queue the system call anyway, so that
-                // sync faults still apply to it.
+                // The error has left it unknown which file the system call syncs. Queue the system
+                // call anyway, so that sync faults still apply to it.
                 self.pending
                     .push(call, Ticket::default(), Vec::new(), ".".into());
             } else {
@@ -383,7 +388,8 @@ impl Controller {
         }
     }
 
-    /// Records a file with synchronous writes before its `open` returns. Afterwards the peer may rename or remove it.
+    /// Records a file with synchronous writes before its `open` returns. Afterwards the peer may
+    /// rename or remove it.
     fn create(&mut self, call: &Call, creation: &Creation) -> io::Result<()> {
         match creation.perform()? {
             Created::New(file, inode) => {

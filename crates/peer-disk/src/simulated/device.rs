@@ -1,5 +1,5 @@
-//! The handle to a peer's disk. The disk persists across restarts, while each new process gets its own seccomp
-//! listener.
+//! The handle to a peer's disk. The disk persists across restarts, while each new process gets its
+//! own seccomp listener.
 
 use std::fs::File;
 use std::io;
@@ -30,7 +30,8 @@ pub struct Device {
 }
 
 impl Device {
-    /// Creates the disk for the directory of a peer. The two flags are its options `fillable` and `incremental_syncs`.
+    /// Creates the disk for the directory of a peer. The two flags are its options `fillable` and
+    /// `incremental_syncs`.
     pub fn new(
         directory: &Path,
         is_fillable: bool,
@@ -50,7 +51,8 @@ impl Device {
         })
     }
 
-    /// Turns the power on for a new process. The result must receive the system calls of that process.
+    /// Turns the power on for a new process. The result must receive the system calls of that
+    /// process.
     pub async fn before_spawn(&self) -> io::Result<Arc<dyn Service>> {
         let prepared = self.ask(|disk| {
             disk.faults.power_on();
@@ -60,8 +62,8 @@ impl Device {
         Ok(Arc::new(self.clone()))
     }
 
-    /// Unblocks the syncs that `SyncFault::Hold` is blocking, so that the peer can shut down cleanly. If this is the
-    /// peer's final stop, also ends all other faults.
+    /// Unblocks the syncs that `SyncFault::Hold` is blocking, so that the peer can shut down
+    /// cleanly. If this is the peer's final stop, also ends all other faults.
     pub fn before_stop(&self, is_final: bool) {
         self.tell(move |disk| {
             if is_final {
@@ -72,11 +74,12 @@ impl Device {
         });
     }
 
-    /// Tells the disk that all processes of the peer have ended. Call it before the test is notified of the exit.
+    /// Tells the disk that all processes of the peer have ended. Call it before the test is
+    /// notified of the exit.
     pub async fn after_end(&self) {
         self.tell(Controller::process_ended);
-        // Send an empty request to wait until `process_ended` has run. If `process_ended` fails, the test's next
-        // request to the disk reports the error.
+        // Send an empty request to wait until `process_ended` has run. If `process_ended` fails,
+        // the test's next request to the disk reports the error.
         let _ = self.ask(|_| Ok(())).await;
     }
 
@@ -90,7 +93,8 @@ impl Device {
         Arc::clone(&self.switches.is_stalled)
     }
 
-    /// Undoes the unsynced changes. All processes of the peer must have ended. `tear` overrides the disk's own seed.
+    /// Undoes the unsynced changes. All processes of the peer must have ended. `tear` overrides the
+    /// disk's own seed.
     pub async fn lose_power(&self, tear: Option<u64>) -> io::Result<PowerLoss> {
         self.ask(move |disk| disk.lose_power(tear)).await
     }
@@ -100,7 +104,8 @@ impl Device {
             .await
     }
 
-    /// Begins to record a crash point at each sync. `log` is the file that receives the acknowledgements.
+    /// Begins to record a crash point at each sync. `log` is the file that receives the
+    /// acknowledgements.
     pub async fn record(&self, log: File) -> io::Result<()> {
         self.ask(|disk| {
             disk.check()
@@ -140,8 +145,8 @@ impl Device {
             .await
     }
 
-    /// Ends all faults. Fails if an earlier error has kept the disk from tracking the peer's system calls, because the
-    /// faults may then have missed some of them.
+    /// Ends all faults. Fails if an earlier error has kept the disk from tracking the peer's system
+    /// calls, because the faults may then have missed some of them.
     pub async fn heal(&self) -> io::Result<()> {
         self.tell(|disk| disk.faults.heal());
         self.ask(|disk| disk.check()).await
@@ -158,8 +163,8 @@ impl Device {
             .await
     }
 
-    /// Waits until `SyncFault::Hold` blocks a sync, and returns the path being synced. Returns `None` if that fault is
-    /// not active, or if it ends first.
+    /// Waits until `SyncFault::Hold` blocks a sync, and returns the path being synced. Returns
+    /// `None` if that fault is not active, or if it ends first.
     pub async fn held(&self) -> Option<PathBuf> {
         let (watcher, path) = oneshot::channel();
         self.tell(|disk| disk.watchers.push(watcher));

@@ -24,10 +24,11 @@ pub(super) enum Remark {
 #[derive(Debug, Default)]
 pub(super) struct Switches {
     pub(super) is_full: AtomicBool,
-    /// The number of received calls, other than writes, that the controller thread has not yet examined.
+    /// The number of received calls, other than writes, that the controller thread has not yet
+    /// examined.
     pub(super) backlog: AtomicUsize,
-    /// True from a power cut until the next start. All syncs block while this is set, so a child process that briefly
-    /// outlives the peer cannot make data durable.
+    /// True from a power cut until the next start. All syncs block while this is set, so a child
+    /// process that briefly outlives the peer cannot make data durable.
     pub(super) is_off: AtomicBool,
     /// Whether a fault is holding or delaying a sync right now.
     pub(super) is_stalled: Arc<AtomicBool>,

@@ -1,9 +1,11 @@
-//! Finds hard links and changed names in the real directory. It searches the directory until that has become
-//! expensive, and then builds an index. Small directories need no index, and the kernel limits their number.
+//! Finds hard links and changed names in the real directory. It searches the directory until that
+//! has become expensive, and then builds an index. Small directories need no index, and the kernel
+//! limits their number.
 //!
-//! The index can lag behind, because the kernel reports a name only after other threads can see it. So by default it
-//! serves only the search for hard links, which compares its result with the inode's link count. A missed name would
-//! blame the server for lost data, so a sync of a directory relies on the index only with `incremental_syncs`.
+//! The index can lag behind, because the kernel reports a name only after other threads can see it.
+//! So by default it serves only the search for hard links, which compares its result with the
+//! inode's link count. A missed name would blame the server for lost data, so a sync of a directory
+//! relies on the index only with `incremental_syncs`.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -55,7 +57,8 @@ impl Finder {
         self.effort += names.saturating_sub(FEW_NAMES);
     }
 
-    /// Builds or updates the index. Returns whether there is one that has caught up with all changes.
+    /// Builds or updates the index. Returns whether there is one that has caught up with all
+    /// changes.
     fn update(&mut self) -> bool {
         // Errors are ignored, because a search gives the same results as the index.
         if self.index.is_none() && self.effort > PATIENCE {
@@ -65,7 +68,8 @@ impl Finder {
         updated.inspect_err(|_| self.index = None).unwrap_or(false)
     }
 
-    /// Returns the names in a directory that have changed since the last call. After `None`, the caller must list it.
+    /// Returns the names in a directory that have changed since the last call. After `None`, the
+    /// caller must list it.
     pub(super) fn take_changed(&mut self, directory: InodeId) -> Option<BTreeSet<OsString>> {
         if !self.is_incremental {
             return None;
@@ -113,8 +117,8 @@ impl Finder {
                 .iter()
                 .filter_map(|path| link_at(path, inode.id).transpose());
             let links = links.collect::<io::Result<Vec<_>>>()?;
-            // Links that the search did not find are either outside the root or were hidden by a concurrent rename. If
-            // a second search gives the same result, they are outside.
+            // Links that the search did not find are either outside the root or were hidden by a
+            // concurrent rename. If a second search gives the same result, they are outside.
             let are_all_valid = links.len()
                 == paths
                     .iter()

@@ -1,5 +1,6 @@
-//! The image of a disk: the file names and contents that survive a power loss. If it is uncertain whether data was
-//! synced, the data is treated as synced, because a real disk may keep any unsynced write.
+//! The image of a disk: the file names and contents that survive a power loss. If it is uncertain
+//! whether data was synced, the data is treated as synced, because a real disk may keep any
+//! unsynced write.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::Metadata;
@@ -16,9 +17,9 @@ use super::outside::Outside;
 use crate::crash::Content;
 use crate::os::{Birth, Inode, InodeId, timestamp_barrier};
 
-/// Limits the memory used for files that were deleted, but whose deletion was not synced. If these files exceed
-/// `DELETED_BYTES` in size or `DELETED_FILES` in number, all directories are synced, as in a file system's journal
-/// commit.
+/// Limits the memory used for files that were deleted, but whose deletion was not synced. If these
+/// files exceed `DELETED_BYTES` in size or `DELETED_FILES` in number, all directories are synced,
+/// as in a file system's journal commit.
 const DELETED_BYTES: u64 = 256 << 20;
 const DELETED_FILES: usize = 1000;
 
@@ -49,9 +50,11 @@ pub(super) struct Image {
     write_through: HashSet<Birth>,
     /// The files on which the peer has called `sync_file_range` since their last sync.
     pub(super) range_synced: HashSet<Birth>,
-    /// An inode that was created before this time counts as synced when it is moved into the directory.
+    /// An inode that was created before this time counts as synced when it is moved into the
+    /// directory.
     synced_before: SystemTime,
-    /// The state of the directory when the last process ended. Any later change was made by the test.
+    /// The state of the directory when the last process ended. Any later change was made by the
+    /// test.
     left: HashMap<Birth, Stamp>,
 }
 
@@ -97,8 +100,9 @@ impl Image {
         changed
     }
 
-    /// Makes a new file with synchronous writes durable. Then calls `hand_over`, even after an error, and returns its
-    /// result. If that is false, the peer has not got the file, and the image forgets it.
+    /// Makes a new file with synchronous writes durable. Then calls `hand_over`, even after an
+    /// error, and returns its result. If that is false, the peer has not got the file, and the
+    /// image forgets it.
     pub(super) fn create(
         &mut self,
         file: &Inode,
@@ -138,7 +142,8 @@ impl Image {
         unsaved
     }
 
-    /// Undoes all unfinished syncs. With `drops_pages`, later syncs skip the pages that these should have saved.
+    /// Undoes all unfinished syncs. With `drops_pages`, later syncs skip the pages that these
+    /// should have saved.
     pub(super) fn abort(&mut self, drops_pages: bool) -> io::Result<()> {
         let mut failed = HashMap::new();
         while let Some(undo) = self.journal.take_newest() {
@@ -153,8 +158,8 @@ impl Image {
     }
 
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<()> {
-        // For a file with synchronous writes (`O_SYNC`), sync only the name. Its content is copied once, when the
-        // process ends.
+        // For a file with synchronous writes (`O_SYNC`), sync only the name. Its content is copied
+        // once, when the process ends.
         if self.write_through.contains(&inode.birth) && self.names.contains(inode.id) {
             let imports = self.sync_name(inode)?;
             return self.sync_each(imports, Reach::Entries);
@@ -163,7 +168,8 @@ impl Image {
         self.release_deleted()
     }
 
-    /// Removes from the sync in progress what was appended to a file after the file had this length.
+    /// Removes from the sync in progress what was appended to a file after the file had this
+    /// length.
     pub(super) fn omit_appended(&mut self, id: InodeId, length: u64) {
         let Some((file, before)) = self.undo.contents.iter().find(|(file, _)| file.id == id) else {
             return;
@@ -222,8 +228,8 @@ impl Image {
             .collect()
     }
 
-    /// Records that the peer's processes have ended. Their unsynced changes can still be lost, as they could in the
-    /// page cache.
+    /// Records that the peer's processes have ended. Their unsynced changes can still be lost, as
+    /// they could in the page cache.
     pub(super) fn process_ended(&mut self) -> io::Result<()> {
         let written = self.written_through();
         self.write_through.clear();
@@ -247,8 +253,8 @@ impl Image {
         let mut left = HashMap::new();
         for (path, metadata) in self.walk()? {
             left.insert(Birth::of(&metadata), stamp(&metadata));
-            // A tear or a later process may still make the name of an imported file durable. By then, the age of a file
-            // no longer shows that it came from outside.
+            // A tear or a later process may still make the name of an imported file durable. By
+            // then, the age of a file no longer shows that it came from outside.
             if !self.names.contains(InodeId::of(&metadata))
                 && let Some(inode) = Inode::at(&path)?
                 && (self.is_import(&inode)? || (may_have_moved && inode.kind.is_file()))
@@ -289,7 +295,8 @@ impl Image {
         self.commit(|image| image.sync_each(changed, Reach::Entries))
     }
 
-    /// Keeps a rename of the directory itself from counting as a change that the test has made in it.
+    /// Keeps a rename of the directory itself from counting as a change that the test has made in
+    /// it.
     pub(super) fn excuse_move(&mut self) -> io::Result<()> {
         let root = self.names.root.metadata()?;
         self.left
@@ -299,7 +306,8 @@ impl Image {
         Ok(())
     }
 
-    /// Whether an inode without a durable name came from outside the directory, where its content was durable.
+    /// Whether an inode without a durable name came from outside the directory, where its content
+    /// was durable.
     pub(super) fn is_import(&mut self, inode: &Inode) -> io::Result<bool> {
         let metadata = inode.metadata()?;
         let created = metadata.created().or_else(|_| metadata.modified())?;
@@ -373,8 +381,8 @@ impl Image {
         Ok(())
     }
 
-    /// Makes the inode's name durable. Returns the directories that were moved in from outside and whose entries are
-    /// already durable.
+    /// Makes the inode's name durable. Returns the directories that were moved in from outside and
+    /// whose entries are already durable.
     fn sync_name(&mut self, inode: &Inode) -> io::Result<Vec<Inode>> {
         let Changes {
             added,
@@ -398,7 +406,8 @@ impl Image {
                 self.outside.forget(&inode);
             }
             if is_import && inode.kind.is_file() {
-                // This content was durable before the sync, so a failure of the sync does not undo it.
+                // This content was durable before the sync, so a failure of the sync does not undo
+                // it.
                 self.contents.sync(&inode)?;
             } else if is_import {
                 directories.push(inode);

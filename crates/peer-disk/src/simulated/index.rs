@@ -1,4 +1,5 @@
-//! An index of the names in a large directory tree, which the kernel's notifications keep up to date.
+//! An index of the names in a large directory tree, which the kernel's notifications keep up to
+//! date.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};
@@ -9,7 +10,8 @@ use crate::os::{Inode, InodeId, NameWatcher};
 
 /// How often an update reads further changes before it gives up on a tree that keeps changing.
 const ROUNDS: usize = 8;
-/// If a directory has this many more changed names than entries, listing it is cheaper than remembering the names.
+/// If a directory has this many more changed names than entries, listing it is cheaper than
+/// remembering the names.
 const SURPLUS: usize = 1024;
 
 pub(super) struct Index {
@@ -39,8 +41,8 @@ impl Index {
         Ok(index)
     }
 
-    /// Reads the changes. Returns whether the index has caught up with them. If not, it may lack a file that is being
-    /// renamed. After an error, the index is of no use.
+    /// Reads the changes. Returns whether the index has caught up with them. If not, it may lack a
+    /// file that is being renamed. After an error, the index is of no use.
     pub(super) fn update(&mut self) -> io::Result<bool> {
         for _ in 0..ROUNDS {
             let changes = self.watcher.changes()?;

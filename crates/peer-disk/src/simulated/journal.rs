@@ -1,12 +1,13 @@
 //! Makes syncs take effect in two steps.
 //!
-//! A sync saves only what was written before it began, so it changes the image when it arrives. Until it completes, the
-//! journal keeps the means to undo that change. Syncs complete in the order of their arrival, and all unfinished syncs
-//! fail together, so changes are always undone from the newest to the oldest.
+//! A sync saves only what was written before it began, so it changes the image when it arrives.
+//! Until it completes, the journal keeps the means to undo that change. Syncs complete in the order
+//! of their arrival, and all unfinished syncs fail together, so changes are always undone from the
+//! newest to the oldest.
 //!
-//! Reading the file only at the end of a held sync would also save later writes. Even on arrival, other threads keep
-//! writing until the file is read. So the thread that receives a sync notes the file's length at once, and with
-//! `fillable` it makes later writes wait (`device`).
+//! Reading the file only at the end of a held sync would also save later writes. Even on arrival,
+//! other threads keep writing until the file is read. So the thread that receives a sync notes the
+//! file's length at once, and with `fillable` it makes later writes wait (`device`).
 
 use std::collections::{HashMap, VecDeque};
 use std::time::SystemTime;
@@ -53,7 +54,8 @@ impl Journal {
         self.unfinished.clear();
     }
 
-    /// Makes the name changes of all unfinished syncs final. A name that becomes durable at once may depend on them.
+    /// Makes the name changes of all unfinished syncs final. A name that becomes durable at once
+    /// may depend on them.
     pub(super) fn complete_names(&mut self) {
         self.unfinished
             .iter_mut()

@@ -1,4 +1,5 @@
-//! Reads the real directory, as the peer sees it. The peer may modify the directory while any of these functions runs.
+//! Reads the real directory, as the peer sees it. The peer may modify the directory while any of
+//! these functions runs.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};

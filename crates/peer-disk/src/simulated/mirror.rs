@@ -1,13 +1,16 @@
-//! Keeps a copy of a file up to date. With the option `incremental_syncs`, it reads only a part of a large file.
+//! Keeps a copy of a file up to date. With the option `incremental_syncs`, it reads only a part of
+//! a large file.
 //!
-//! The disk does not see writes, but every ordinary write leaves its page in the page cache. So the mirror evicts the
-//! file from that cache now and then, and afterwards reads only the pages that have come back. Dirty flags could not
-//! tell this, because the kernel clears them whenever it writes pages back. At any sign that something else has emptied
-//! the cache, the mirror reads the whole file. But it misses an eviction of only a part of the file.
+//! The disk does not see writes, but every ordinary write leaves its page in the page cache. So the
+//! mirror evicts the file from that cache now and then, and afterwards reads only the pages that
+//! have come back. Dirty flags could not tell this, because the kernel clears them whenever it
+//! writes pages back. At any sign that something else has emptied the cache, the mirror reads the
+//! whole file. But it misses an eviction of only a part of the file.
 //!
-//! `cachestat` reports the pages that are cached, and those that the kernel has reclaimed since. The filter reports the
-//! calls that bypass the cache or punch holes, and counters and witness pages reveal most other evictions. A missed
-//! eviction would blame the server for lost data, so `incremental_syncs` is not the default.
+//! `cachestat` reports the pages that are cached, and those that the kernel has reclaimed since.
+//! The filter reports the calls that bypass the cache or punch holes, and counters and witness
+//! pages reveal most other evictions. A missed eviction would blame the server for lost data, so
+//! `incremental_syncs` is not the default.
 
 use std::fs::File;
 use std::io;
@@ -22,8 +25,8 @@ pub(super) const CAPACITY: u64 = 2 << 30;
 /// The number of pages in one read from the page cache, and in one read from the real disk.
 const BLOCK: u64 = 16;
 const DIRECT_BLOCK: u64 = 1024;
-/// A block is read repeatedly until two reads agree, but at most this many times. A single read could race with a write
-/// and see a half-written sector, which a real disk never stores.
+/// A block is read repeatedly until two reads agree, but at most this many times. A single read
+/// could race with a write and see a half-written sector, which a real disk never stores.
 const READS: usize = 8;
 /// A file with fewer pages is always read as a whole.
 const SMALL_FILE: u64 = 128;
@@ -36,12 +39,13 @@ const WITNESSES: u64 = 3;
 #[derive(Default)]
 pub(super) struct Mirror {
     content: Content,
-    /// While this is set and intact, each page outside the page cache is a hole or equals its page in `content`.
+    /// While this is set and intact, each page outside the page cache is a hole or equals its page
+    /// in `content`.
     eviction: Option<Eviction>,
     /// The effort that was spent on unchanged pages since the last eviction, in pages.
     waste: u64,
-    /// The number of successive evictions that freed few pages, or that followed a reading of the whole file.
-    /// The kernel does not evict mapped pages.
+    /// The number of successive evictions that freed few pages, or that followed a reading of the
+    /// whole file. The kernel does not evict mapped pages.
     futile_evictions: u32,
 }
 
@@ -52,18 +56,20 @@ pub(super) struct Habits {
     pub(super) punches: bool,
 }
 
-/// The means to notice that something else has removed pages from the cache since the mirror's own eviction.
+/// The means to notice that something else has removed pages from the cache since the mirror's own
+/// eviction.
 struct Eviction {
     purges: u64,
-    /// Pages that the mirror has put into the cache. They vanish if another process evicts the file.
+    /// Pages that the mirror has put into the cache. They vanish if another process evicts the
+    /// file.
     witnesses: Vec<u64>,
     /// The number of the file's last page at the previous reading, and a tripwire in that page.
     end: (u64, Tripwire),
 }
 
 impl Eviction {
-    /// Returns the pages that may have been written since the eviction, or `None` if these are unknown. `data` has the
-    /// pages that are no holes, at least from the previous last page on.
+    /// Returns the pages that may have been written since the eviction, or `None` if these are
+    /// unknown. `data` has the pages that are no holes, at least from the previous last page on.
     fn used_pages(
         &mut self,
         file: &File,
@@ -93,7 +99,8 @@ fn end_of(file: &File, last: u64) -> Option<(u64, Tripwire)> {
 }
 
 impl Mirror {
-    /// Returns the current content of the file. Fails if the copy would need more than `room` bytes.
+    /// Returns the current content of the file. Fails if the copy would need more than `room`
+    /// bytes.
     pub(super) fn read(&mut self, inode: &Inode, room: u64, habits: Habits) -> io::Result<Content> {
         let (eviction, length, size) = (
             self.eviction.take(),
@@ -104,13 +111,15 @@ impl Mirror {
         self.content.set_length(metadata.len());
         self.content.modified = metadata.modified().ok();
         let pages = metadata.len().div_ceil(PAGE);
-        // Only a punch or a truncation makes a hole of data, and the eviction's tripwire notices a truncation.
+        // Only a punch or a truncation makes a hole of data, and the eviction's tripwire notices a
+        // truncation.
         let first = eviction
             .as_ref()
             .filter(|_| !habits.punches)
             .map_or(0, |it| it.end.0);
         let data = clear_holes(&mut self.content, &file, first)?;
-        // The kernel caches pages in groups. A truncation or a new hole in a group can remove all of it from the cache.
+        // The kernel caches pages in groups. A truncation or a new hole in a group can remove all
+        // of it from the cache.
         let eviction = eviction.filter(|_| metadata.len() >= length && self.content.size() == size);
         let cache = (!habits.bypasses_cache && pages >= SMALL_FILE)
             .then(|| PageCache::of(&file))
@@ -177,14 +186,16 @@ impl Mirror {
         mut ranges: Vec<Range<u64>>,
     ) -> io::Result<Vec<u64>> {
         (self.waste, self.futile_evictions) = (0, self.futile_evictions + 1);
-        // A partial last page must stay. An append may have added bytes to it that lie beyond the copy.
+        // A partial last page must stay. An append may have added bytes to it that lie beyond the
+        // copy.
         let whole_pages = self.content.length() / PAGE;
         ranges
             .iter_mut()
             .for_each(|range| range.end = range.end.min(whole_pages).max(range.start));
         let direct = inode.open_to_read_uncached()?;
         cache.evict(&ranges)?;
-        // The node may have written to these pages since they were read, and the eviction has erased the sign of that.
+        // The node may have written to these pages since they were read, and the eviction has
+        // erased the sign of that.
         let mut buffer = vec![0; (DIRECT_BLOCK.min(total(&ranges)) as usize + 1) * PAGE_BYTES];
         let aligned = buffer.as_ptr().addr().wrapping_neg() % PAGE_BYTES;
         for block in blocks(&ranges, DIRECT_BLOCK) {
@@ -203,7 +214,8 @@ impl Mirror {
     }
 }
 
-/// Returns the bytes of a file up to the length of `older`. The result shares its unchanged pages with `older`.
+/// Returns the bytes of a file up to the length of `older`. The result shares its unchanged pages
+/// with `older`.
 pub(super) fn read_over(older: &Content, inode: &Inode) -> io::Result<Content> {
     let (mut content, file) = (older.clone(), inode.open_to_read()?);
     content.set_length(older.length().min(inode.metadata()?.len()));
@@ -212,7 +224,8 @@ pub(super) fn read_over(older: &Content, inode: &Inode) -> io::Result<Content> {
     Ok(content)
 }
 
-/// Clears the pages from `first` on that are holes in the file. Returns the other pages from there on.
+/// Clears the pages from `first` on that are holes in the file. Returns the other pages from there
+/// on.
 fn clear_holes(content: &mut Content, file: &File, first: u64) -> io::Result<Vec<Range<u64>>> {
     let (mut data, mut next) = (Vec::new(), first);
     while let Some(bytes) =
@@ -238,7 +251,8 @@ fn read_cached(
     for block in blocks(ranges, BLOCK) {
         let (bytes, offset) = (&mut buffer[..size(&block)], block.start * PAGE);
         for _ in 0..READS {
-            // After a concurrent truncation the read is short. The copy keeps its other bytes until it gets the new length.
+            // After a concurrent truncation the read is short. The copy keeps its other bytes until
+            // it gets the new length.
             let mapped = mapping
                 .as_ref()
                 .and_then(|mapping| mapping.read_at(bytes, offset));
@@ -287,7 +301,8 @@ fn total(ranges: &[Range<u64>]) -> u64 {
 mod tests {
     use super::*;
 
-    /// Each round fills one hole of a sparse file. `waste` counts the pages and the ranges that a reading has visited.
+    /// Each round fills one hole of a sparse file. `waste` counts the pages and the ranges that a
+    /// reading has visited.
     #[test]
     fn the_effort_of_a_reading_follows_the_change_where_the_page_cache_is_known() {
         let path = std::env::current_exe()

@@ -1,8 +1,9 @@
 //! Tracks the *durable* names: the directory entries that survive a power loss.
 //!
-//! A rename is atomic, even if only one of its two directories is synced. So whenever an inode gains or loses a durable
-//! name, all its durable names are replaced with its current names. This step is called *settling* the inode. Settling
-//! may take a name away from another inode, which is then settled too.
+//! A rename is atomic, even if only one of its two directories is synced. So whenever an inode
+//! gains or loses a durable name, all its durable names are replaced with its current names. This
+//! step is called *settling* the inode. Settling may take a name away from another inode, which is
+//! then settled too.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
@@ -13,8 +14,8 @@ use super::finder::{Finder, Link};
 use super::live;
 use crate::os::{Inode, InodeId};
 
-/// The maximum number of times that a directory is listed. A listing is repeated if an entry vanishes before it is
-/// opened.
+/// The maximum number of times that a directory is listed. A listing is repeated if an entry
+/// vanishes before it is opened.
 const LISTINGS: usize = 4;
 
 struct Record {
@@ -38,8 +39,8 @@ pub(super) struct NameEdit {
     before: Option<Inode>,
 }
 
-/// The result of a sync: the inodes that gained their first durable name, and the inodes that lost their last durable
-/// name.
+/// The result of a sync: the inodes that gained their first durable name, and the inodes that lost
+/// their last durable name.
 #[derive(Default)]
 pub(super) struct Changes {
     pub(super) added: Vec<Inode>,
@@ -62,7 +63,8 @@ impl Names {
         self.records.contains_key(&id)
     }
 
-    /// Returns the handle that is open for an inode with a durable name. Sharing it saves a descriptor.
+    /// Returns the handle that is open for an inode with a durable name. Sharing it saves a
+    /// descriptor.
     pub(super) fn inode(&self, id: InodeId) -> Option<Inode> {
         Some(self.records.get(&id)?.inode.clone())
     }
@@ -122,7 +124,8 @@ impl Names {
         tree
     }
 
-    /// Returns the inode's path relative to the peer's directory, or `None` if the inode is not on this disk.
+    /// Returns the inode's path relative to the peer's directory, or `None` if the inode is not on
+    /// this disk.
     pub(super) fn locate(&mut self, inode: &Inode) -> io::Result<Option<PathBuf>> {
         let mut path = inode.path()?;
         if !path.starts_with(&self.path) && !self.contains(inode.id) {
@@ -164,8 +167,8 @@ impl Names {
         }
     }
 
-    /// Whether the inode has exactly one durable path, and that path still leads to the inode. This is the fast path of
-    /// most syncs.
+    /// Whether the inode has exactly one durable path, and that path still leads to the inode. This
+    /// is the fast path of most syncs.
     fn is_in_place(&self, mut id: InodeId) -> bool {
         while id != self.root.id {
             let record = self
@@ -254,7 +257,8 @@ impl<'a> Update<'a> {
     fn read_directory(&mut self, directory: &Inode) -> io::Result<()> {
         for _ in 0..LISTINGS {
             if let Some(changed) = self.names.finder.take_changed(directory.id) {
-                // A missing entry may have just been renamed. Its new name is then among the next changes.
+                // A missing entry may have just been renamed. Its new name is then among the next
+                // changes.
                 let mut is_complete = true;
                 for name in changed {
                     is_complete &= self.read_name(directory, &name)?;
@@ -289,7 +293,8 @@ impl<'a> Update<'a> {
     /// Makes the current state of one directory entry durable. Returns whether the entry exists.
     fn read_name(&mut self, directory: &Inode, name: &OsStr) -> io::Result<bool> {
         let inode = directory.child(name)?;
-        // An inode that is already in the image may still have an outdated durable name, so it must be settled again.
+        // An inode that is already in the image may still have an outdated durable name, so it must
+        // be settled again.
         let known = inode.as_ref().and_then(|inode| self.names.inode(inode.id));
         if self.assign(directory, name, inode.as_ref()) {
             known.into_iter().for_each(|inode| self.unsettle(inode));
@@ -297,7 +302,8 @@ impl<'a> Update<'a> {
         Ok(inode.is_some())
     }
 
-    /// Points the durable entry `name` at `inode`, or removes the entry for `None`. Returns whether the entry changed.
+    /// Points the durable entry `name` at `inode`, or removes the entry for `None`. Returns whether
+    /// the entry changed.
     fn assign(&mut self, directory: &Inode, name: &OsStr, inode: Option<&Inode>) -> bool {
         let children = &mut self.record(directory).children;
         let displaced = match inode {
@@ -314,7 +320,8 @@ impl<'a> Update<'a> {
             name: name.to_owned(),
             before,
         });
-        // The entry may now differ from the real one, so the next sync of the directory must read it.
+        // The entry may now differ from the real one, so the next sync of the directory must read
+        // it.
         self.names.finder.mark_changed(directory.id, name);
         let name = (directory.id, name.to_owned());
         if let Some(record) = displaced.and_then(|id| self.names.records.get_mut(&id)) {
@@ -371,8 +378,8 @@ impl<'a> Update<'a> {
         for (directory, name) in former {
             let directory = self.names.records[&directory].inode.clone();
             self.assign(&directory, &name, None);
-            // If a rename has put another inode at this name, make the durable name point to that inode. A rename is
-            // atomic, so the name must never be missing.
+            // If a rename has put another inode at this name, make the durable name point to that
+            // inode. A rename is atomic, so the name must never be missing.
             if let Some(successor) = directory
                 .child(&name)?
                 .filter(|successor| successor.id != inode.id)
@@ -384,9 +391,9 @@ impl<'a> Update<'a> {
             }
         }
         if links.is_empty() {
-            // The inode has left the peer's directory. If it is a directory, remove its durable entries, which settles
-            // its former children. A file that was moved from it to another place in the peer's directory then survives
-            // a power loss.
+            // The inode has left the peer's directory. If it is a directory, remove its durable
+            // entries, which settles its former children. A file that was moved from it to another
+            // place in the peer's directory then survives a power loss.
             let children: Vec<OsString> = self
                 .names
                 .children(inode.id)

@@ -1,4 +1,5 @@
-//! What is known about files outside the peer's directory, which the peer may later move or link into it.
+//! What is known about files outside the peer's directory, which the peer may later move or link
+//! into it.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;
@@ -17,20 +18,20 @@ const COPIED_BYTES: u64 = 64 << 20;
 pub(super) struct Outside {
     /// How many times each path was created with `O_SYNC`. The inodes of these files are unknown.
     pub(super) created: HashMap<PathBuf, u32>,
-    /// The inodes that were synced and of which there is no copy. All of their content counts as synced when they get
-    /// a name in the directory.
+    /// The inodes that were synced and of which there is no copy. All of their content counts as
+    /// synced when they get a name in the directory.
     pub(super) synced: HashSet<Birth>,
     /// The files that were synced and copied, oldest first.
     copied: VecDeque<Inode>,
-    /// When each memory-mapped file was last synced. The key is the inode number, because nothing else is known about
-    /// such a file. If a file with that number was created after the sync, it is a different file that has reused the
-    /// number.
+    /// When each memory-mapped file was last synced. The key is the inode number, because nothing
+    /// else is known about such a file. If a file with that number was created after the sync, it
+    /// is a different file that has reused the number.
     pub(super) mapped: HashMap<u64, SystemTime>,
 }
 
 impl Outside {
-    /// Records a sync of an inode that has no name below `root`. The inode's ancestors count as synced too, because any
-    /// of them may later be moved into the directory.
+    /// Records a sync of an inode that has no name below `root`. The inode's ancestors count as
+    /// synced too, because any of them may later be moved into the directory.
     pub(super) fn sync(&mut self, inode: &Inode, root: &Path) -> io::Result<()> {
         let path = inode.path()?;
         let ancestors = path
@@ -42,7 +43,8 @@ impl Outside {
         Ok(())
     }
 
-    /// Copies a file that was just synced, so that its later writes can be lost. Returns `None` if that is impossible.
+    /// Copies a file that was just synced, so that its later writes can be lost. Returns `None` if
+    /// that is impossible.
     pub(super) fn copy(&mut self, file: &Inode, contents: &mut Contents) -> Option<ContentEdit> {
         if !self.created.is_empty() || file.metadata().ok()?.len() > COPIED_BYTES {
             return None;
@@ -88,8 +90,9 @@ impl Outside {
             .filter_map(|path| Some(Birth::of(&path.metadata().ok()?)))
     }
 
-    /// Whether a file that was created with `O_SYNC` may have been moved into the directory. Any never-synced file
-    /// there could then be that file. A move is ruled out only if each path was created once and still holds a file.
+    /// Whether a file that was created with `O_SYNC` may have been moved into the directory. Any
+    /// never-synced file there could then be that file. A move is ruled out only if each path was
+    /// created once and still holds a file.
     pub(super) fn may_have_moved_write_through(&self) -> bool {
         !self
             .created

@@ -43,8 +43,9 @@ pub(super) struct PendingSync {
 #[derive(Default)]
 pub(super) struct Queue {
     syncs: VecDeque<PendingSync>,
-    /// When each thread began a sync that has not been answered. Before Linux 5.19, a signal interrupts a suspended
-    /// call, and the thread makes the call again. A delay that started anew each time might never end.
+    /// When each thread began a sync that has not been answered. Before Linux 5.19, a signal
+    /// interrupts a suspended call, and the thread makes the call again. A delay that started anew
+    /// each time might never end.
     unanswered: HashMap<u32, Instant>,
 }
 

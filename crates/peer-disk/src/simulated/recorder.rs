@@ -11,10 +11,12 @@ use super::image::Image;
 use crate::crash::{Content, CrashPoint, PAGE, Recording, SyncCall};
 use crate::os::InodeId;
 
-/// How long a sync takes during a recording. As on a real disk, other threads then write and acknowledge while the
-/// sync is in progress, which exposes an acknowledgement that does not wait for its sync.
+/// How long a sync takes during a recording. As on a real disk, other threads then write and
+/// acknowledge while the sync is in progress, which exposes an acknowledgement that does not wait
+/// for its sync.
 pub(super) const LATENCY: Duration = Duration::from_millis(2);
-/// The memory that the crash points may use beyond the first one, in bytes. Later syncs are only counted.
+/// The memory that the crash points may use beyond the first one, in bytes. Later syncs are only
+/// counted.
 const MEMORY: u64 = 1 << 30;
 /// Estimates of the memory that a crash point needs for its stack, and for each of its files.
 const POINT_BYTES: u64 = 32 << 10;
@@ -78,8 +80,8 @@ impl Recorder {
         if !is_consistent && sync.is_some() {
             return Ok(());
         }
-        // An acknowledgement during the snapshot counts, because no sync has completed meanwhile. But a synchronous
-        // write may have completed, after its file was read.
+        // An acknowledgement during the snapshot counts, because no sync has completed meanwhile.
+        // But a synchronous write may have completed, after its file was read.
         let has_synchronous_writes =
             !image.written_through().is_empty() || !image.outside.created.is_empty();
         let log_length = if has_synchronous_writes {

@@ -1,7 +1,7 @@
 //! Restores the peer's directory from its image. No process of the peer runs during the restore.
 //!
-//! Nothing outside the directory is modified: symbolic links are never followed, and a file that has a hard link
-//! outside the directory is replaced instead of being rewritten in place.
+//! Nothing outside the directory is modified: symbolic links are never followed, and a file that
+//! has a hard link outside the directory is replaced instead of being rewritten in place.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata, Permissions};
@@ -88,8 +88,8 @@ impl Restoration<'_> {
         durable: &BTreeMap<PathBuf, Inode>,
     ) -> io::Result<()> {
         let survivors = survivors(current, durable);
-        // Files wait in a staging directory until they can get their durable paths. Such a path may still be occupied,
-        // or its parent directory may be missing.
+        // Files wait in a staging directory until they can get their durable paths. Such a path may
+        // still be occupied, or its parent directory may be missing.
         let stage = self.image.names.path.join(random_name(".power-off"));
         fs::create_dir(&stage).map_err(about(&stage))?;
         let mut staged = Vec::new();
@@ -127,8 +127,8 @@ impl Restoration<'_> {
         fs::remove_dir(stage)
     }
 
-    /// Reverts the content of a file. Returns whether the file was moved to the staging path `place` and still needs
-    /// its durable names.
+    /// Reverts the content of a file. Returns whether the file was moved to the staging path
+    /// `place` and still needs its durable names.
     fn revert(&mut self, survivor: &Survivor<'_>, place: &Path) -> io::Result<bool> {
         let Survivor {
             inode,

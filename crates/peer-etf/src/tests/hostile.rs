@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// Returns the error message for `bytes`, after checking that every way to decode them gives the same error.
+/// Returns the error message for `bytes`, after checking that every way to decode them gives the
+/// same error.
 #[track_caller]
 fn problem(bytes: &[u8]) -> String {
     let error = Term::from_binary(bytes).unwrap_err().to_string();
@@ -175,7 +176,8 @@ fn what_erlang_has_not_is_refused() {
     }
 }
 
-/// The decoder allocates only the tree of terms, and each term in the tree consumes at least one byte of input.
+/// The decoder allocates only the tree of terms, and each term in the tree consumes at least one
+/// byte of input.
 #[test]
 fn memory_is_bounded_by_the_input() {
     assert!(size_of::<Term>() <= 64, "{}", size_of::<Term>());

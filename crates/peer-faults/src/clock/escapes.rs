@@ -85,7 +85,8 @@ impl Escapes {
         self.raise();
     }
 
-    /// Fails if a process has missed the clock. Its forks may outlive it, so its end changes nothing.
+    /// Fails if a process has missed the clock. Its forks may outlive it, so its end changes
+    /// nothing.
     pub(super) fn check(&mut self) -> Result<(), String> {
         self.is_reported = self.missed.is_some();
         self.missed.clone().map_or(Ok(()), Err)

@@ -20,9 +20,9 @@ pub(super) struct Reporter {
     sync: Option<(SyncFault, FaultBand)>,
     full: Option<FaultBand>,
     off: Option<FaultBand>,
-    /// Warnings that a fault has had no effect. `no_sync` is withdrawn when the fault affects a sync, `no_write` when a
-    /// write is refused, `no_file` when a power loss finds a file, and `no_tear` when a torn power loss finds an
-    /// unsynced change.
+    /// Warnings that a fault has had no effect. `no_sync` is withdrawn when the fault affects a
+    /// sync, `no_write` when a write is refused, `no_file` when a power loss finds a file, and
+    /// `no_tear` when a torn power loss finds an unsynced change.
     no_sync: Option<Caveat>,
     no_write: Option<Caveat>,
     no_file: Option<Caveat>,
@@ -75,8 +75,9 @@ impl Reporter {
                     .iter()
                     .filter(|_| has_torn)
                     .for_each(Caveat::withdraw);
-                // Keep one warning for all power losses, and withdraw it permanently once any power loss finds files in
-                // the directory. It is normal for some power losses to happen before the peer has written anything.
+                // Keep one warning for all power losses, and withdraw it permanently once any power
+                // loss finds files in the directory. It is normal for some power losses to happen
+                // before the peer has written anything.
                 let no_file = self
                     .no_file
                     .take()

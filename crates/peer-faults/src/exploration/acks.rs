@@ -1,5 +1,6 @@
-//! The log of acknowledgements. It is a file, so that the test and its nodes can append to it, and so that its length
-//! tells exactly what was acknowledged at a crash point. A message from a node could still be on its way then.
+//! The log of acknowledgements. It is a file, so that the test and its nodes can append to it, and
+//! so that its length tells exactly what was acknowledged at a crash point. A message from a node
+//! could still be on its way then.
 
 use std::fmt;
 use std::fs::File;
@@ -10,8 +11,8 @@ use std::path::PathBuf;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// Records what a store has acknowledged during the workload of an [`Exploration`](super::Exploration). Needs the
-/// feature `faults`.
+/// Records what a store has acknowledged during the workload of an
+/// [`Exploration`](super::Exploration). Needs the feature `faults`.
 ///
 /// It can be cloned, and passed to a `#[remote]` function of the test executable.
 ///
@@ -41,8 +42,9 @@ impl<T: Serialize> Acks<T> {
         }
     }
 
-    /// Records an acknowledgement. Call it as soon as the store has promised that a write is durable, and never
-    /// before. Each later crash state lists `value` as [acknowledged](super::CrashState::acknowledged).
+    /// Records an acknowledgement. Call it as soon as the store has promised that a write is
+    /// durable, and never before. Each later crash state lists `value` as
+    /// [acknowledged](super::CrashState::acknowledged).
     ///
     /// # Panics
     /// If the value cannot be serialized, or cannot be written into the test's directory.
@@ -91,7 +93,8 @@ fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
     .concat())
 }
 
-/// Splits a log into its values. An incomplete last record was still being appended, and does not count.
+/// Splits a log into its values. An incomplete last record was still being appended, and does not
+/// count.
 pub(super) fn records(mut log: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let length = u32::from_le_bytes(*log.split_off(..4)?.first_chunk()?);

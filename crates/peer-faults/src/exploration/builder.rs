@@ -27,17 +27,18 @@ use super::saved::{self, SavedState};
 use super::search::{Search, Settings};
 use super::state::CrashState;
 
-// With these defaults, an exploration that finds a hang usually ends within the default time limit of a test.
+// With these defaults, an exploration that finds a hang usually ends within the default time limit
+// of a test.
 const BUDGET: Duration = Duration::from_secs(20);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 const STATES_PER_SYNC: usize = 32;
 const MOST_STATES_PER_SYNC: usize = 10_000;
 
-/// Runs a workload once, and then checks that the store recovers from a power loss at each of its syncs. Needs the
-/// feature `faults`.
+/// Runs a workload once, and then checks that the store recovers from a power loss at each of its
+/// syncs. Needs the feature `faults`.
 ///
-/// Each sync gives several [crash states](CrashState): the disk has lost all of the unsynced changes, none of them, or
-/// a part. The end of the workload gives such states, too.
+/// Each sync gives several [crash states](CrashState): the disk has lost all of the unsynced
+/// changes, none of them, or a part. The end of the workload gives such states, too.
 ///
 /// | variable | effect |
 /// |---|---|
@@ -75,36 +76,40 @@ const MOST_STATES_PER_SYNC: usize = 10_000;
 ///
 /// # The workload
 ///
-/// The *crash points* are the moment just before each sync completes, and the end of the workload, when the node is
-/// killed.
+/// The *crash points* are the moment just before each sync completes, and the end of the workload,
+/// when the node is killed.
 ///
 /// - Only [acknowledged](Acks::record) writes count. A value that was merely read is not durable.
-/// - Syncs before [`run`](Self::run) are not explored, but what was not synced before it can be lost.
-/// - The workload may restart the node, which explores the syncs of its start and its recovery. It may also inject
-///   faults of the [`Disk`](peer_runtime::Disk).
+/// - Syncs before [`run`](Self::run) are not explored, but what was not synced before it can be
+///   lost.
+/// - The workload may restart the node, which explores the syncs of its start and its recovery. It
+///   may also inject faults of the [`Disk`](peer_runtime::Disk).
 /// - Each sync takes at least 2 ms, so that other threads can write and acknowledge meanwhile.
 ///   [`delay_syncs`](peer_runtime::Disk::delay_syncs) widens that window.
 /// - If several threads write to one file, as in a group commit, set
-///   [`fillable`](peer_runtime::StartOptions::fillable). Without it, a write just after the start of a sync can count
-///   as synced.
-/// - Give the store a relative path. The test's own `priv_dir()` is outside the node's directory, and a file that
-///   changes there only causes a warning.
+///   [`fillable`](peer_runtime::StartOptions::fillable). Without it, a write just after the start
+///   of a sync can count as synced.
+/// - Give the store a relative path. The test's own `priv_dir()` is outside the node's directory,
+///   and a file that changes there only causes a warning.
 ///
 /// # The crash states
 ///
-/// The states follow the rules of a [torn power loss](peer_runtime::Disk::tear). For each crash point, the exploration
-/// chooses the state that lost everything, the one that lost nothing, and those that lost all names, all lengths or all
-/// pages. The rest are losses of a single change, and seeded tears. Every crash point gets one state before any gets a
-/// second, so a short [`budget`](Self::budget) still spans the workload.
+/// The states follow the rules of a [torn power loss](peer_runtime::Disk::tear). For each crash
+/// point, the exploration chooses the state that lost everything, the one that lost nothing, and
+/// those that lost all names, all lengths or all pages. The rest are losses of a single change, and
+/// seeded tears. Every crash point gets one state before any gets a second, so a short
+/// [`budget`](Self::budget) still spans the workload.
 ///
-/// A crash point compares the synced and the newest version of each file. It misses the versions between them, except a
-/// truncation to length 0. A sync cannot be recorded, and counts as skipped, if writes with `O_SYNC` never pause during
-/// it, or if the earlier crash points have used up 1 GiB of memory.
+/// A crash point compares the synced and the newest version of each file. It misses the versions
+/// between them, except a truncation to length 0. A sync cannot be recorded, and counts as skipped,
+/// if writes with `O_SYNC` never pause during it, or if the earlier crash points have used up 1 GiB
+/// of memory.
 ///
-/// Each crash point lists the whole directory and reads each small file, and each state is a full copy of the
-/// directory. So the time grows with the number of syncs times the number of files.
+/// Each crash point lists the whole directory and reads each small file, and each state is a full
+/// copy of the directory. So the time grows with the number of syncs times the number of files.
 ///
-/// A crash state contains no sockets or pipes. A write with `O_SYNC` or `O_DSYNC` does not create a crash point.
+/// A crash state contains no sockets or pipes. A write with `O_SYNC` or `O_DSYNC` does not create a
+/// crash point.
 ///
 /// # The check
 ///
@@ -112,27 +117,28 @@ const MOST_STATES_PER_SYNC: usize = 10_000;
 ///
 /// - The check returns an error, panics, or exceeds its [`check_timeout`](Self::check_timeout).
 /// - One of its peers prints a Rust panic, even in a background thread.
-/// - One of its peers is killed by a signal that the check did not send. A shell's status for a crash signal, such as
-///   139, counts as that signal.
-/// - One of its peers fails with an exit status that the check did not read. For a program without the option `ready`,
-///   reading the output is enough.
+/// - One of its peers is killed by a signal that the check did not send. A shell's status for a
+///   crash signal, such as 139, counts as that signal.
+/// - One of its peers fails with an exit status that the check did not read. For a program without
+///   the option `ready`, reading the output is enough.
 ///
-/// The test gets each kind of warning only from the first check that has it. While the checks run, the directory of the
-/// workload's node has another name, so that no check reads it by mistake.
+/// The test gets each kind of warning only from the first check that has it. While the checks run,
+/// the directory of the workload's node has another name, so that no check reads it by mistake.
 ///
 /// # A failure
 ///
-/// At the first failed check, the exploration *shrinks* the state: it restores lost pages, lengths and names for as
-/// long as the check still fails. Then it checks the result once more, for the output and the stacks in the report. The
-/// report names the sync, and its source line if the program is in Rust and has debug information. The bundle has:
+/// At the first failed check, the exploration *shrinks* the state: it restores lost pages, lengths
+/// and names for as long as the check still fails. Then it checks the result once more, for the
+/// output and the stacks in the report. The report names the sync, and its source line if the
+/// program is in Rust and has debug information. The bundle has:
 ///
 /// | file | content |
 /// |---|---|
 /// | `files/crash-state/` | the files before the recovery, except those that are too large, or taken for secrets |
 /// | `crash-state.bin` | the acknowledgements, and every file of the state, including credentials |
 ///
-/// `PEER_CRASH_STATE` replays the files that the old code has written. So it can verify a fix of the recovery, but not
-/// a fix of the code that writes.
+/// `PEER_CRASH_STATE` replays the files that the old code has written. So it can verify a fix of
+/// the recovery, but not a fix of the code that writes.
 #[derive(Debug)]
 #[must_use = "an exploration does nothing until `run` is awaited"]
 pub struct Exploration {
@@ -142,8 +148,9 @@ pub struct Exploration {
 }
 
 impl Exploration {
-    /// Creates an exploration of a node that has the option [`disk`](peer_runtime::StartOptions::disk). The syncs that the
-    /// node makes before [`run`](Self::run) are not explored.
+    /// Creates an exploration of a node that has the option
+    /// [`disk`](peer_runtime::StartOptions::disk). The syncs that the node makes before
+    /// [`run`](Self::run) are not explored.
     pub fn new(node: &Peer) -> Self {
         let (seed, cores) = (
             UnwrapErr(SysRng).next_u32().into(),
@@ -163,19 +170,21 @@ impl Exploration {
         }
     }
 
-    /// Sets for how long new checks begin. The default is 20 s. The remaining states are skipped and counted.
+    /// Sets for how long new checks begin. The default is 20 s. The remaining states are skipped
+    /// and counted.
     ///
-    /// The workload takes additional time. So does shrinking: up to half of the budget, or 10 s if that is more. Leave
-    /// room for both in the `timetrap`.
+    /// The workload takes additional time. So does shrinking: up to half of the budget, or 10 s if
+    /// that is more. Leave room for both in the `timetrap`.
     pub fn budget(mut self, budget: Duration) -> Self {
         self.settings.budget = budget;
         self
     }
 
-    /// Sets how long one check may take before it counts as a hang. The default is 10 s. `PEER_TIMETRAP_FACTOR`
-    /// multiplies it.
+    /// Sets how long one check may take before it counts as a hang. The default is 10 s.
+    /// `PEER_TIMETRAP_FACTOR` multiplies it.
     ///
-    /// This limit cannot end a check that blocks its thread. A remote call in the check also has its own limit of 5 s.
+    /// This limit cannot end a check that blocks its thread. A remote call in the check also has
+    /// its own limit of 5 s.
     pub fn check_timeout(self, check_timeout: Duration) -> Self {
         Self {
             check_timeout,
@@ -183,38 +192,42 @@ impl Exploration {
         }
     }
 
-    /// Sets the maximum number of crash states for each sync, from 1 to 10,000. The default is 32. With 1, each state
-    /// has lost all unsynced changes, as after a plain [`power_off`](Peer::power_off).
+    /// Sets the maximum number of crash states for each sync, from 1 to 10,000. The default is 32.
+    /// With 1, each state has lost all unsynced changes, as after a plain
+    /// [`power_off`](Peer::power_off).
     pub fn states_per_sync(mut self, states: usize) -> Self {
         self.settings.states_per_sync = states;
         self
     }
 
-    /// Sets how many checks run at once. The default is the number of processors. `PEER_JOBS` is an upper limit. The
-    /// flag `--jobs` does not apply, and the checks take no slots.
+    /// Sets how many checks run at once. The default is the number of processors. `PEER_JOBS` is an
+    /// upper limit. The flag `--jobs` does not apply, and the checks take no slots.
     ///
-    /// With 1, [`CrashState::start`] makes the path of the node's directory lead to the state. A store that saves
-    /// absolute paths in its files needs that.
+    /// With 1, [`CrashState::start`] makes the path of the node's directory lead to the state. A
+    /// store that saves absolute paths in its files needs that.
     pub fn parallel(mut self, checks: usize) -> Self {
         self.settings.parallel = checks;
         self
     }
 
-    /// Sets the seed that chooses the torn states, which is random by default. `PEER_SEED` overrides it.
+    /// Sets the seed that chooses the torn states, which is random by default. `PEER_SEED`
+    /// overrides it.
     pub fn seed(mut self, seed: u64) -> Self {
         self.settings.seed = seed;
         self
     }
 
-    /// Runs `workload`, kills the node, and runs `check` on each crash state. Prints its progress every 10 s, and at
-    /// the end how many states were checked.
+    /// Runs `workload`, kills the node, and runs `check` on each crash state. Prints its progress
+    /// every 10 s, and at the end how many states were checked.
     ///
-    /// The checks run concurrently on the calling task, so they should not block its thread. The peers, ports and files
-    /// of a check end with it. Only the peers of the reported failure run until the test ends, for its report.
+    /// The checks run concurrently on the calling task, so they should not block its thread. The
+    /// peers, ports and files of a check end with it. Only the peers of the reported failure run
+    /// until the test ends, for its report.
     ///
     /// # Errors
-    /// - A recovery failed: the check returned an error, panicked or exceeded its time-out, or one of its peers crashed
-    ///   or panicked. The error names the sync and the lost pages, and the test's bundle gets the state.
+    /// - A recovery failed: the check returned an error, panicked or exceeded its time-out, or one
+    ///   of its peers crashed or panicked. The error names the sync and the lost pages, and the
+    ///   test's bundle gets the state.
     /// - The workload failed, its node crashed, or it made no sync in the node's directory.
     /// - The check did not use its state, or the budget allowed no check of any sync.
     /// - `is_bad_option` if the node has no disk, or if a setting or a variable is invalid.
@@ -382,7 +395,8 @@ impl Run {
     }
 }
 
-/// Combines the result of the checks with that of restoring the node's directory, so that neither error hides the other.
+/// Combines the result of the checks with that of restoring the node's directory, so that neither
+/// error hides the other.
 fn conclude(checked: Result<Coverage, Error>, restored: io::Result<()>) -> Result<Coverage, Error> {
     match (checked, restored) {
         (checked, Ok(())) => checked,

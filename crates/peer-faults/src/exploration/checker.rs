@@ -32,7 +32,8 @@ use super::original::Original;
 use super::state::Site;
 
 pub(super) type Running<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
-/// The user's check, which takes a log of acknowledgements. It fails at once if it cannot decode that log.
+/// The user's check, which takes a log of acknowledgements. It fails at once if it cannot decode
+/// that log.
 pub(super) type Check<'a> =
     Box<dyn Fn(Arc<Site>, &[u8]) -> Result<Running<'a, Result>, String> + 'a>;
 
@@ -45,7 +46,8 @@ pub(super) struct Checker<'a> {
     pub(super) has_used_a_state: Cell<bool>,
 }
 
-/// The kinds of warnings that the test has already received from a check. Thousands of checks would repeat the same lines.
+/// The kinds of warnings that the test has already received from a check. Thousands of checks would
+/// repeat the same lines.
 pub(super) type PassedOn = RefCell<HashSet<Warning>>;
 
 /// The result of one check.
@@ -97,8 +99,8 @@ impl Checker<'_> {
             .for_each(|warning| self.test.incidents().add_of_check(warning));
     }
 
-    /// Checks a state in the test's own scope. The test's report then has the output, the stacks and the files of the
-    /// recovering node.
+    /// Checks a state in the test's own scope. The test's report then has the output, the stacks
+    /// and the files of the recovering node.
     pub(super) async fn in_test(&self, disk: DiskState, log: &[u8]) -> Result<Checked, Error> {
         self.run(&self.test, disk, log).await
     }
@@ -200,7 +202,8 @@ fn failures(scope: &Scope, since: Instant) -> Vec<Judged> {
         .collect()
 }
 
-/// Returns the first crash among `failures`. The test receives that crash as the error of the exploration.
+/// Returns the first crash among `failures`. The test receives that crash as the error of the
+/// exploration.
 fn crash(failures: &[Judged]) -> Option<Finding> {
     let exits = failures.iter().filter_map(|it| {
         if let Incident::Exit(exit) = &it.incident {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use peer_base::util::timeouts;
 use peer_report::facts::disk::words::count;
 
-/// What a passed [`Exploration`](super::Exploration) has checked. `Display` gives the line that the test prints. Needs
-/// the feature `faults`.
+/// What a passed [`Exploration`](super::Exploration) has checked. `Display` gives the line that the
+/// test prints. Needs the feature `faults`.
 ///
 /// ```no_run
 /// # fn example(coverage: peer::exploration::Coverage) {
@@ -44,8 +44,9 @@ impl Coverage {
         self.ran - self.unused
     }
 
-    /// Returns how many of the chosen crash states did not fit into the [`budget`](super::Exploration::budget), or were
-    /// not used by the check. A sync that could not be recorded counts as one state.
+    /// Returns how many of the chosen crash states did not fit into the
+    /// [`budget`](super::Exploration::budget), or were not used by the check. A sync that could not
+    /// be recorded counts as one state.
     pub fn skipped(&self) -> usize {
         self.planned - self.checked() + self.unrecorded
     }

@@ -42,8 +42,8 @@ pub(super) enum Finding {
 }
 
 impl Finding {
-    /// Takes the finding of a later check, and returns whether it did. A time-out on a busy machine must not replace
-    /// another kind of finding.
+    /// Takes the finding of a later check, and returns whether it did. A time-out on a busy machine
+    /// must not replace another kind of finding.
     pub(super) fn update(&mut self, later: Self) -> bool {
         let is_taken = self.is_timeout() || !later.is_timeout();
         if is_taken {
@@ -62,7 +62,8 @@ impl Finding {
         }
     }
 
-    /// Builds the error of an exploration. `state` describes the crash state, and `remarks` follow the finding.
+    /// Builds the error of an exploration. `state` describes the crash state, and `remarks` follow
+    /// the finding.
     pub(super) fn report(&self, state: &str, remarks: &[String]) -> Error {
         let text = [
             &[
@@ -111,7 +112,8 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Describes a crash state: its sync, the source location of that sync, and what the disk has kept and lost.
+/// Describes a crash state: its sync, the source location of that sync, and what the disk has kept
+/// and lost.
 pub(super) fn describe(recording: &Recording, index: usize, losses: &[Loss], log: &[u8]) -> String {
     let point = &recording.points[index];
     let acknowledged = count(acks::records(log).count() as u64, "acknowledgement");

@@ -14,12 +14,13 @@ pub(super) struct Original {
     directory: PathBuf,
     /// Whether two processes with the options could get in each other's way.
     is_exclusive: bool,
-    /// Whether a check has started a process with exclusive options, so that checks must run one at a time.
+    /// Whether a check has started a process with exclusive options, so that checks must run one at
+    /// a time.
     is_serial: AtomicBool,
 }
 
-/// Keeps the directory of the original node under another name. A check that reaches for it by mistake would otherwise
-/// find all the data there, and pass.
+/// Keeps the directory of the original node under another name. A check that reaches for it by
+/// mistake would otherwise find all the data there, and pass.
 pub(super) struct Hidden {
     directory: PathBuf,
     /// `None` once the directory was restored.
@@ -27,7 +28,8 @@ pub(super) struct Hidden {
 }
 
 impl Original {
-    /// `given` is the path of the node's directory as the test knows it, which may be a symbolic link.
+    /// `given` is the path of the node's directory as the test knows it, which may be a symbolic
+    /// link.
     pub(super) fn new(options: &StartOptions, given: &Path, is_serial: bool) -> io::Result<Self> {
         let directory = given.canonicalize()?;
         let is_exclusive = is_serial
@@ -52,7 +54,8 @@ impl Original {
         })
     }
 
-    /// Whether the directory was moved for another user, who must also be able to reach each crash state.
+    /// Whether the directory was moved for another user, who must also be able to reach each crash
+    /// state.
     pub(super) fn is_in_annex(&self) -> bool {
         self.directory.parent().is_some_and(is_annex)
     }
@@ -61,8 +64,8 @@ impl Original {
         self.is_serial.load(Ordering::Relaxed)
     }
 
-    /// Returns the options that start the same program on the crash state in `state`. If they may name the original
-    /// directory, its path leads to `state` from now on.
+    /// Returns the options that start the same program on the crash state in `state`. If they may
+    /// name the original directory, its path leads to `state` from now on.
     pub(super) fn options_for(&self, state: &Path) -> io::Result<StartOptions> {
         if !self.is_exclusive {
             let mut options = self.options.clone();
@@ -76,7 +79,8 @@ impl Original {
 }
 
 impl Hidden {
-    /// Gives the directory its name back. After an error, it stays in the test's directory under its other name.
+    /// Gives the directory its name back. After an error, it stays in the test's directory under
+    /// its other name.
     pub(super) fn restore(&mut self) -> io::Result<()> {
         let Some(aside) = self.aside.take() else {
             return Ok(());
@@ -107,8 +111,9 @@ impl Drop for Hidden {
     }
 }
 
-/// Frees the path of the hidden directory. It may have the link to a state, or an empty directory that `Peer::priv_dir`
-/// has made. A directory with files is an error: it may be the original one, which is back in its place.
+/// Frees the path of the hidden directory. It may have the link to a state, or an empty directory
+/// that `Peer::priv_dir` has made. A directory with files is an error: it may be the original one,
+/// which is back in its place.
 fn vacate(path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
         Ok(metadata) if metadata.is_dir() => fs::remove_dir(path),

@@ -13,11 +13,12 @@ pub(super) struct StatePlan {
 }
 
 impl StatePlan {
-    /// The last snapshot is the end of the workload. The first state is that snapshot without any loss, which tests the
-    /// check itself.
+    /// The last snapshot is the end of the workload. The first state is that snapshot without any
+    /// loss, which tests the check itself.
     ///
-    /// A budget may end the exploration anywhere. So each crash point gets its first state before any gets its second.
-    /// A long workload is covered in passes that each span all of it, and each pass begins with another kind of state.
+    /// A budget may end the exploration anywhere. So each crash point gets its first state before
+    /// any gets its second. A long workload is covered in passes that each span all of it, and each
+    /// pass begins with another kind of state.
     pub(super) fn new(snapshots: &[&Snapshot], seed: u64, per_sync: usize) -> Self {
         let (passes, end) = (snapshots.len().div_ceil(PASS), snapshots.len() - 1);
         let (mut states, mut sampled) = (Vec::new(), 0);

@@ -1,4 +1,5 @@
-//! The file in which a bundle keeps a crash state for a replay: one line of text, and a postcard value.
+//! The file in which a bundle keeps a crash state for a replay: one line of text, and a postcard
+//! value.
 
 use std::fs::File;
 use std::io::{self, Read};

@@ -103,7 +103,8 @@ impl Search<'_> {
         self.checker.test.progress().update(coverage.progress());
         let mut reached = HashSet::new();
         loop {
-            // The first check runs alone. It shows whether the check works at all, and whether checks can overlap.
+            // The first check runs alone. It shows whether the check works at all, and whether
+            // checks can overlap.
             let width = if coverage.ran == 0 || self.checker.original.is_serial() {
                 1
             } else {

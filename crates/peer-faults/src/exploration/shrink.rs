@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use peer_disk::crash::{Loss, Snapshot};
 
-/// Shrinks `losses` until the recovery passes without any one of them. `fails` returns `None` to end the search early,
-/// and this function then returns `None`, too.
+/// Shrinks `losses` until the recovery passes without any one of them. `fails` returns `None` to
+/// end the search early, and this function then returns `None`, too.
 pub(super) async fn shrink(
     snapshot: &Snapshot,
     losses: &mut Vec<Loss>,
@@ -25,8 +25,8 @@ pub(super) async fn shrink(
     }
 }
 
-/// Splits the losses into ever smaller parts, and returns each part alone and the losses without it. Last come the
-/// losses with an append that is cut less short.
+/// Splits the losses into ever smaller parts, and returns each part alone and the losses without
+/// it. Last come the losses with an append that is cut less short.
 fn candidates(snapshot: &Snapshot, losses: &[Loss]) -> impl Iterator<Item = Vec<Loss>> {
     let sizes = std::iter::successors(Some(losses.len().max(1)), |size| {
         (*size > 1).then(|| size.div_ceil(2))

@@ -13,8 +13,8 @@ use peer_runtime::state::handle::Membership;
 
 use super::original::Original;
 
-/// What a disk may hold after a power loss, in a directory of its own. An [`Exploration`](super::Exploration) passes it
-/// to its check. Needs the feature `faults`.
+/// What a disk may hold after a power loss, in a directory of its own. An
+/// [`Exploration`](super::Exploration) passes it to its check. Needs the feature `faults`.
 ///
 /// ```no_run
 /// use peer::{exploration::CrashState, prelude::*};
@@ -33,7 +33,8 @@ pub struct CrashState<T> {
 /// Where a check runs.
 pub(super) struct Site {
     pub(super) scope: Scope,
-    /// The name of the peer that recovers the state. `directory` is the directory of that name in `scope`.
+    /// The name of the peer that recovers the state. `directory` is the directory of that name in
+    /// `scope`.
     pub(super) name: String,
     pub(super) directory: PathBuf,
     pub(super) original: Arc<Original>,
@@ -42,8 +43,8 @@ pub(super) struct Site {
 }
 
 impl<T> CrashState<T> {
-    /// Returns the values that the workload had [recorded](super::Acks::record) before the power loss, oldest first.
-    /// The state may also contain writes that were not yet acknowledged.
+    /// Returns the values that the workload had [recorded](super::Acks::record) before the power
+    /// loss, oldest first. The state may also contain writes that were not yet acknowledged.
     pub fn acknowledged(&self) -> &[T] {
         &self.acknowledged
     }
@@ -54,12 +55,14 @@ impl<T> CrashState<T> {
         &self.site.directory
     }
 
-    /// Starts a fresh process in the [`directory`](Self::directory), with the options of the workload's node. The
-    /// process ends with the check. The test's `each` function does not run for it.
+    /// Starts a fresh process in the [`directory`](Self::directory), with the options of the
+    /// workload's node. The process ends with the check. The test's `each` function does not run
+    /// for it.
     ///
-    /// Two servers with the same options would use the same ports. So the checks run one at a time if the options have
-    /// `ready`, `ports`, `exec` or `erlang`, or if they contain the path of the node's directory. That path then leads
-    /// to this state. To check a server in parallel, use [`start_with`](Self::start_with).
+    /// Two servers with the same options would use the same ports. So the checks run one at a time
+    /// if the options have `ready`, `ports`, `exec` or `erlang`, or if they contain the path of the
+    /// node's directory. That path then leads to this state. To check a server in parallel, use
+    /// [`start_with`](Self::start_with).
     ///
     /// # Errors
     /// The same errors as [`start`](peer_runtime::start).
@@ -73,9 +76,10 @@ impl<T> CrashState<T> {
         }
     }
 
-    /// Like [`start`](Self::start), but with other options, such as a port from [`free_port`](peer_runtime::free_port) or a
-    /// repair tool. One such process can run at a time for each state. It gets its name and its disk from the state,
-    /// and is outside the test's network unless the options name an endpoint.
+    /// Like [`start`](Self::start), but with other options, such as a port from
+    /// [`free_port`](peer_runtime::free_port) or a repair tool. One such process can run at a time
+    /// for each state. It gets its name and its disk from the state, and is outside the test's
+    /// network unless the options name an endpoint.
     pub fn start_with(&self, options: impl Into<StartOptions>) -> Start {
         let mut options = options.into().name(&self.site.name).disk(true);
         options.network.get_or_insert(None);

@@ -1,5 +1,6 @@
-//! Finds a file that the workload writes in the test's directory, where no power loss reaches it. The disk notices such a
-//! file only if the node syncs it, and a missing sync is what an exploration should find.
+//! Finds a file that the workload writes in the test's directory, where no power loss reaches it.
+//! The disk notices such a file only if the node syncs it, and a missing sync is what an
+//! exploration should find.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -9,7 +10,8 @@ use std::time::SystemTime;
 use peer_runtime::scope::Scope;
 use peer_runtime::state::handle::Adopter;
 
-/// The modification time and the length of each file in the test's directory that belongs to no peer.
+/// The modification time and the length of each file in the test's directory that belongs to no
+/// peer.
 pub(super) struct Strays(BTreeMap<PathBuf, (Option<SystemTime>, u64)>);
 
 impl Strays {

@@ -31,7 +31,8 @@ fn history<C: Checker>(input: &[u8]) -> bool {
     true
 }
 
-/// Checks that a schedule is either rejected with a line number, or is unchanged by writing and parsing it again.
+/// Checks that a schedule is either rejected with a line number, or is unchanged by writing and
+/// parsing it again.
 pub fn schedules(input: &[u8]) -> bool {
     let read = parse(&String::from_utf8_lossy(input), |_| Ok(()));
     match &read {

@@ -7,8 +7,8 @@ use peer_switch::frame::Headers;
 use peer_switch::rule::{Effect, Rule};
 use peer_switch::subnet::Subnet;
 
-/// Sends a frame from host 1. Checks that it never reaches host 3, which is cut off, and that host 2 receives it
-/// unchanged.
+/// Sends a frame from host 1. Checks that it never reaches host 3, which is cut off, and that host
+/// 2 receives it unchanged.
 pub fn packets(frame: &[u8]) -> bool {
     let mut forwarder = Forwarder::new(Subnet(1), 0);
     forwarder.hosts = [1, 2, 3].into();

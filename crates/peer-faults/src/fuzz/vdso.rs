@@ -9,7 +9,8 @@ pub fn vdso(input: &[u8]) -> bool {
         .is_some()
 }
 
-/// Returns a small image with one segment and the symbol `clock_gettime`, which has just enough padding.
+/// Returns a small image with one segment and the symbol `clock_gettime`, which has just enough
+/// padding.
 #[cfg(test)]
 pub(super) fn seed() -> Vec<u8> {
     let words = |words: &[u64]| {

@@ -7,12 +7,14 @@ use rand::{Rng, SeedableRng};
 
 use super::keys::Keys;
 
-/// The default of `History::successes_per_key`. It is lower for transactions, whose reads return a key's whole past.
+/// The default of `History::successes_per_key`. It is lower for transactions, whose reads return a
+/// key's whole past.
 const SUCCESSES_PER_KEY: usize = 60;
 const TRANSACTIONS_PER_KEY: usize = 20;
 
 pub(super) struct Choices {
-    /// A generator for each client, so that its numbers do not depend on the timing of other clients.
+    /// A generator for each client, so that its numbers do not depend on the timing of other
+    /// clients.
     generators: HashMap<usize, Xoshiro256PlusPlus>,
     last_unique: u64,
     pub(super) keys: Keys,
@@ -32,7 +34,8 @@ impl Choices {
         }
     }
 
-    /// Returns a number below `count`, which must not be 0. `seed` is called for the first number of each client.
+    /// Returns a number below `count`, which must not be 0. `seed` is called for the first number
+    /// of each client.
     pub(super) fn random(
         &mut self,
         client: usize,
@@ -43,7 +46,8 @@ impl Choices {
             let mixed = Xoshiro256PlusPlus::seed_from_u64(seed()).next_u64();
             Xoshiro256PlusPlus::seed_from_u64(mixed ^ client as u64)
         });
-        // Use only the raw output, because a new release of `rand` may change how ranges are computed.
+        // Use only the raw output, because a new release of `rand` may change how ranges are
+        // computed.
         (generator.next_u64() % count as u64) as usize
     }
 

@@ -15,13 +15,14 @@ use super::keys;
 use super::log::SharedLog;
 use super::request_error::RequestError;
 
-/// A client pauses as after an error when this many of its requests in a row were aborted. Single aborts are normal.
+/// A client pauses as after an error when this many of its requests in a row were aborted. Single
+/// aborts are normal.
 const ABORTS_IN_A_ROW: usize = 4;
 /// How many bytes of an error are recorded.
 const ERROR_BYTES: usize = 300;
 
-/// Records operations in a [`History`](super::History). This type sends no requests: it records the requests that your
-/// own client code sends.
+/// Records operations in a [`History`](super::History). This type sends no requests: it records the
+/// requests that your own client code sends.
 ///
 /// Needs the feature `faults`.
 ///
@@ -81,9 +82,9 @@ impl<C: Checker> Client<C> {
 
     /// Returns a key, such as `k0-17`. No other history in this process uses the same keys.
     ///
-    /// Most keys are among the three that all clients currently use. New keys replace those as operations succeed, which
-    /// keeps the check fast. One key in 16 is an old one. After each fault of a nemesis, half of the keys are old ones,
-    /// until each old key has had its turn.
+    /// Most keys are among the three that all clients currently use. New keys replace those as
+    /// operations succeed, which keeps the check fast. One key in 16 is an old one. After each
+    /// fault of a nemesis, half of the keys are old ones, until each old key has had its turn.
     pub fn key(&self) -> String {
         let log = &mut *self.0.log.lock();
         let die = log.random(self.0.rank, keys::SIDES);
@@ -99,8 +100,8 @@ impl<C: Checker> Client<C> {
         self.0.log.lock().choices.unique()
     }
 
-    /// Returns a random number below `count`, to choose a node or an operation. Each rank has its own sequence, which
-    /// `PEER_SEED` repeats. The report of a failed test has the seed.
+    /// Returns a random number below `count`, to choose a node or an operation. Each rank has its
+    /// own sequence, which `PEER_SEED` repeats. The report of a failed test has the seed.
     ///
     /// # Panics
     /// If `count` is 0.
@@ -112,9 +113,10 @@ impl<C: Checker> Client<C> {
 
     /// Runs `request`, records it as `input` with its reply, and returns the reply.
     ///
-    /// If the request fails, exceeds the history's [`timeout`](super::History::timeout) or is dropped, the outcome is
-    /// *unknown*. After a failure or a time-out, the result is `None`. `request` must not send anything before it is
-    /// first polled; an `async fn` meets this requirement.
+    /// If the request fails, exceeds the history's [`timeout`](super::History::timeout) or is
+    /// dropped, the outcome is *unknown*. After a failure or a time-out, the result is `None`.
+    /// `request` must not send anything before it is first polled; an `async fn` meets this
+    /// requirement.
     pub async fn call<E: Display>(
         &self,
         key: &str,
@@ -124,7 +126,8 @@ impl<C: Checker> Client<C> {
         self.record(key, input, request, Clone::clone).await
     }
 
-    /// Like [`call`](Self::call), but the request can say that it was [aborted](RequestError::aborted).
+    /// Like [`call`](Self::call), but the request can say that it was
+    /// [aborted](RequestError::aborted).
     pub async fn try_call(
         &self,
         key: &str,
@@ -134,8 +137,9 @@ impl<C: Checker> Client<C> {
         self.record(key, input, request, Clone::clone).await
     }
 
-    /// Records the start of an operation. Send the request afterwards, and then record its outcome on the returned
-    /// `Invocation`. This needs no `async`, so threads with blocking clients can record, too.
+    /// Records the start of an operation. Send the request afterwards, and then record its outcome
+    /// on the returned `Invocation`. This needs no `async`, so threads with blocking clients can
+    /// record, too.
     pub fn invoke(&self, key: &str, input: C::Input) -> Invocation<C> {
         let mut log = self.0.log.lock();
         let _consuming = log.owner.as_ref().map(|owner| owner.consumers.begin());
@@ -241,8 +245,8 @@ impl<C: Checker> fmt::Debug for Client<C> {
 pub struct Invocation<C: Checker> {
     client: Client<C>,
     index: usize,
-    /// Records that the request's errors go to the history and not to the test. The test never sees these errors, so
-    /// they do not count as the test having noticed a crash.
+    /// Records that the request's errors go to the history and not to the test. The test never sees
+    /// these errors, so they do not count as the test having noticed a crash.
     _consuming: Option<Consuming>,
 }
 

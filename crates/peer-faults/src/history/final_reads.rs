@@ -19,18 +19,21 @@ use super::workload::AFTER_ERROR;
 const DOUBLINGS: u32 = 4;
 
 impl<C: Checker> History<C> {
-    /// Heals all faults of the test, and then reads each key of the history through each of `count` clients. Call it when
-    /// the workload has ended. Let each client read from another node, so that the check compares the replicas.
+    /// Heals all faults of the test, and then reads each key of the history through each of `count`
+    /// clients. Call it when the workload has ended. Let each client read from another node, so
+    /// that the check compares the replicas.
     ///
-    /// Healing ends the faults of the network, disks and clocks, resumes paused peers, and restarts the peers that the test
-    /// has killed or powered off. A peer that was stopped, or that exited, stays down. So does a killed peer whose name
-    /// another peer has taken, and the test prints a line about it. The peers of a group are left alone.
+    /// Healing ends the faults of the network, disks and clocks, resumes paused peers, and restarts
+    /// the peers that the test has killed or powered off. A peer that was stopped, or that exited,
+    /// stays down. So does a killed peer whose name another peer has taken, and the test prints a
+    /// line about it. The peers of a group are left alone.
     ///
-    /// `read` must record a read of the key with the client that it receives. It is called again until that read
-    /// succeeds, and the [`timeout`](Self::timeout) doubles with each attempt, up to 16 times its value. Every read that
-    /// succeeds counts: it must not be stale. So if replicas catch up lazily, wait for that in the request. If the
-    /// replies for a key differ, all clients read that key once more. They also do so if the reads have found only a part
-    /// of a transaction with an unknown outcome, for the keys of the missing part.
+    /// `read` must record a read of the key with the client that it receives. It is called again
+    /// until that read succeeds, and the [`timeout`](Self::timeout) doubles with each attempt, up
+    /// to 16 times its value. Every read that succeeds counts: it must not be stale. So if replicas
+    /// catch up lazily, wait for that in the request. If the replies for a key differ, all clients
+    /// read that key once more. They also do so if the reads have found only a part of a
+    /// transaction with an unknown outcome, for the keys of the missing part.
     ///
     /// ```no_run
     /// # use peer::{history::{History, Registers}, prelude::*};
@@ -42,8 +45,8 @@ impl<C: Checker> History<C> {
     /// ```
     ///
     /// # Errors
-    /// A fault cannot be healed, or a client cannot read a key within the [`recovery`](Self::recovery) time. The error
-    /// names each such client.
+    /// A fault cannot be healed, or a client cannot read a key within the
+    /// [`recovery`](Self::recovery) time. The error names each such client.
     #[track_caller]
     pub fn finally<T>(
         &self,
@@ -90,8 +93,8 @@ impl<C: Checker> History<C> {
             self.read_everywhere(&self.keys(), &mut states, &read)
                 .await
                 .map_err(timed_out)?;
-            // Concurrent reads may differ because an operation with an unknown outcome took effect between them. Only
-            // later reads tell that from replicas that have diverged.
+            // Concurrent reads may differ because an operation with an unknown outcome took effect
+            // between them. Only later reads tell that from replicas that have diverged.
             self.read_everywhere(&self.disputed_keys(since), &mut states, &read)
                 .await
                 .map_err(timed_out)
@@ -115,8 +118,8 @@ impl<C: Checker> History<C> {
             .collect()
     }
 
-    /// Returns the keys whose reads have different replies, or lack a part of an unknown transaction, among the
-    /// operations from the index `since` on.
+    /// Returns the keys whose reads have different replies, or lack a part of an unknown
+    /// transaction, among the operations from the index `since` on.
     fn disputed_keys(&self, since: usize) -> Vec<String> {
         let (log, mut replies, mut disputed) = (self.log.lock(), HashMap::new(), BTreeSet::new());
         for (read, reply) in log.operations[since..]
@@ -136,7 +139,8 @@ impl<C: Checker> History<C> {
         disputed.into_iter().map(str::to_owned).collect()
     }
 
-    /// Reads the keys through all clients at once. The error has a line for each client that could not read a key.
+    /// Reads the keys through all clients at once. The error has a line for each client that could
+    /// not read a key.
     async fn read_everywhere<S, T>(
         &self,
         keys: &[String],
@@ -162,7 +166,8 @@ impl<C: Checker> History<C> {
         }
     }
 
-    /// Reads all keys through one client. The error has the client's rank, and says which key it could not read.
+    /// Reads all keys through one client. The error has the client's rank, and says which key it
+    /// could not read.
     async fn read_all<S, T>(
         &self,
         rank: usize,

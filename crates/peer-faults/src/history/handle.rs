@@ -23,8 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_millis(10);
 const RECOVERY: Duration = Duration::from_secs(30);
 
-/// A callback that receives each new history, on the thread that creates the history. It returns the test that the
-/// thread belongs to.
+/// A callback that receives each new history, on the thread that creates the history. It returns
+/// the test that the thread belongs to.
 type Observer = fn(Arc<dyn Recording>) -> Option<HistoryOwner>;
 
 static OBSERVER: OnceLock<Observer> = OnceLock::new();
@@ -34,16 +34,18 @@ pub(crate) fn observe(observer: Observer) {
     OBSERVER.get_or_init(|| observer);
 }
 
-/// The operations of concurrent clients, with their times and outcomes. Clones share the operations.
+/// The operations of concurrent clients, with their times and outcomes. Clones share the
+/// operations.
 ///
 /// Needs the feature `faults`.
 ///
-/// If a test passes without a [`check`](Self::check) of all recorded operations, the test prints a warning.
+/// If a test passes without a [`check`](Self::check) of all recorded operations, the test prints a
+/// warning.
 ///
-/// If the test fails, its bundle contains the history as `history.txt`, and as `history.bin` for use with
-/// [`load`](Self::load). If it fails before its check, for example at its time limit, the history is checked for up to
-/// 5 s, and the report says if it is invalid. In that check, only the reads of [`finally`](Self::finally) must have all
-/// elements of a set or a log.
+/// If the test fails, its bundle contains the history as `history.txt`, and as `history.bin` for
+/// use with [`load`](Self::load). If it fails before its check, for example at its time limit, the
+/// history is checked for up to 5 s, and the report says if it is invalid. In that check, only the
+/// reads of [`finally`](Self::finally) must have all elements of a set or a log.
 ///
 /// ```no_run
 /// # use peer::{history::{History, Registers}, nemesis::Nemesis, prelude::*};
@@ -113,20 +115,21 @@ impl<C: Checker> History<C> {
         Self { timeout, ..self }
     }
 
-    /// Sets how long each of the [`clients`](Self::clients) pauses between two rounds. The default is 10 ms. After an
-    /// error, the pause is at least 100 ms.
+    /// Sets how long each of the [`clients`](Self::clients) pauses between two rounds. The default
+    /// is 10 ms. After an error, the pause is at least 100 ms.
     pub fn interval(self, interval: Duration) -> Self {
         Self { interval, ..self }
     }
 
-    /// Sets how long [`finally`](Self::finally) tries to read a key through one client. The default is 30 s.
-    /// `PEER_TIMETRAP_FACTOR` multiplies the limit.
+    /// Sets how long [`finally`](Self::finally) tries to read a key through one client. The default
+    /// is 30 s. `PEER_TIMETRAP_FACTOR` multiplies the limit.
     pub fn recovery(self, recovery: Duration) -> Self {
         Self { recovery, ..self }
     }
 
-    /// Sets after how many successful operations [`Client::key`] replaces its oldest key with a new one. The default is
-    /// 60, and 20 for [`Lists`]. A low number tests the creation of keys, and keeps lists short.
+    /// Sets after how many successful operations [`Client::key`] replaces its oldest key with a new
+    /// one. The default is 60, and 20 for [`Lists`]. A low number tests the creation of keys, and
+    /// keeps lists short.
     ///
     /// # Panics
     /// If `count` is 0.
@@ -137,22 +140,24 @@ impl<C: Checker> History<C> {
         self
     }
 
-    /// Sets how long a check may search. The default is 20 s. `PEER_TIMETRAP_FACTOR` multiplies the limit.
+    /// Sets how long a check may search. The default is 20 s. `PEER_TIMETRAP_FACTOR` multiplies the
+    /// limit.
     pub fn time_limit(mut self, limit: Duration) -> Self {
         self.limits.time = limit;
         self.log.lock().limits = self.limits;
         self
     }
 
-    /// Sets the approximate memory limit of the search, in bytes, not counting the operations themselves. The default
-    /// is 512 MiB.
+    /// Sets the approximate memory limit of the search, in bytes, not counting the operations
+    /// themselves. The default is 512 MiB.
     pub fn memory_limit(mut self, bytes: usize) -> Self {
         self.limits.bytes = bytes;
         self.log.lock().limits = self.limits;
         self
     }
 
-    /// Returns a client for use in your own task or thread. Reports identify the client by its `rank`.
+    /// Returns a client for use in your own task or thread. Reports identify the client by its
+    /// `rank`.
     pub fn client(&self, rank: usize) -> Client<C> {
         Client::new(Arc::clone(&self.log), self.number, rank, self.timeout)
     }
@@ -192,11 +197,13 @@ impl<C: Checker> History<C> {
         )
     }
 
-    /// Checks the operations recorded so far with your own `rules` instead of those of `C`, on the calling thread. The
-    /// operations are sorted by start time. See [`Counterexample`] for an example.
+    /// Checks the operations recorded so far with your own `rules` instead of those of `C`, on the
+    /// calling thread. The operations are sorted by start time. See [`Counterexample`] for an
+    /// example.
     ///
     /// # Errors
-    /// Fails if `rules` returns a counterexample, or if the history is [`Vacuous`](Verdict::Vacuous).
+    /// Fails if `rules` returns a counterexample, or if the history is
+    /// [`Vacuous`](Verdict::Vacuous).
     #[track_caller]
     pub fn check_with(
         &self,
@@ -242,8 +249,9 @@ impl<C: Checker> History<C> {
 }
 
 impl History<Lists> {
-    /// Sets the isolation level that the transactions must meet. The default is [`Isolation::Serializable`]. The level
-    /// is saved with the history. To check the same operations at another level, call this method on a clone.
+    /// Sets the isolation level that the transactions must meet. The default is
+    /// [`Isolation::Serializable`]. The level is saved with the history. To check the same
+    /// operations at another level, call this method on a clone.
     pub fn isolation(self, isolation: Isolation) -> Self {
         self.with_rules(isolation)
     }
@@ -253,8 +261,8 @@ impl<V> History<Log<V>>
 where
     Log<V>: Checker<Rules = bool>,
 {
-    /// Allows a record to be in the log several times, as it may be with at-least-once delivery. This option is saved with
-    /// the history.
+    /// Allows a record to be in the log several times, as it may be with at-least-once delivery.
+    /// This option is saved with the history.
     pub fn allow_duplicates(self) -> Self {
         self.with_rules(true)
     }

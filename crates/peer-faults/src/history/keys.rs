@@ -2,15 +2,16 @@
 
 /// How many keys are current at once.
 const CURRENT: usize = 3;
-/// Outside a revisit, one choice in this many is an old key. That covers the faults that a test injects by hand.
+/// Outside a revisit, one choice in this many is an old key. That covers the faults that a test
+/// injects by hand.
 const OLD_ONE_IN: usize = 16;
 /// The number of sides of the die that `Keys::choose` needs.
 pub(super) const SIDES: usize = CURRENT * OLD_ONE_IN;
 
 /// The keys of a history, which are numbered from 0.
 pub(super) struct Keys {
-    /// After this many successful operations, a new key replaces the oldest current key. Failed operations do not count,
-    /// so the keys do not change during an outage.
+    /// After this many successful operations, a new key replaces the oldest current key. Failed
+    /// operations do not count, so the keys do not change during an outage.
     pub(super) successes_per_key: usize,
     /// The old keys below this number have not been chosen since the last fault.
     unvisited: usize,
@@ -27,7 +28,8 @@ impl Keys {
         }
     }
 
-    /// Makes half of the next choices go through the old keys. The newest come first, since a fault hits those most.
+    /// Makes half of the next choices go through the old keys. The newest come first, since a fault
+    /// hits those most.
     pub(super) fn revisit(&mut self, successes: usize) {
         self.unvisited = successes / self.successes_per_key;
     }

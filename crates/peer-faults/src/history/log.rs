@@ -23,8 +23,8 @@ const LIMITS: Limits = Limits {
 /// How a schedule changes the behaviour of the clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Manner {
-    /// Up to half of the clients wait this long for a reply, if their time-out is shorter. The others give up as usual,
-    /// and so keep the rest of the cluster busy.
+    /// Up to half of the clients wait this long for a reply, if their time-out is shorter. The
+    /// others give up as usual, and so keep the rest of the cluster busy.
     pub(crate) patience: Option<Duration>,
     /// The interval between the rounds of a client is divided by this number, which is not zero.
     pub(crate) pace: Option<u32>,
@@ -45,8 +45,8 @@ pub(crate) type Healing = Pin<Box<dyn Future<Output = Result<(), Error>> + Send>
 
 pub(super) struct OperationLog<C: Checker> {
     pub(super) since: Instant,
-    /// The time from the start of the test to `since`. Reports add this offset to the time of each operation, to match
-    /// the test's timeline.
+    /// The time from the start of the test to `since`. Reports add this offset to the time of each
+    /// operation, to match the test's timeline.
     pub(super) offset: Duration,
     /// The time of the last event.
     latest: Duration,
@@ -55,7 +55,8 @@ pub(super) struct OperationLog<C: Checker> {
     /// For each client, when its last successful operation began.
     last_successes: HashMap<usize, Duration>,
     pub(super) choices: Choices,
-    /// The number of clients of `History::clients`. This weak reference can be upgraded only while they run.
+    /// The number of clients of `History::clients`. This weak reference can be upgraded only while
+    /// they run.
     pub(super) workload: Weak<usize>,
     pub(super) manner: Manner,
     /// Each request that has outlasted its time-out holds a clone.
@@ -66,7 +67,8 @@ pub(super) struct OperationLog<C: Checker> {
     pub(super) limits: Limits,
     /// The result of the last check.
     pub(super) checked: Option<Checked>,
-    /// The scope that owns the history. `None` on a thread without a scope, and for a loaded history.
+    /// The scope that owns the history. `None` on a thread without a scope, and for a loaded
+    /// history.
     pub(super) owner: Option<HistoryOwner>,
     warnings: Warnings,
 }
@@ -109,7 +111,8 @@ impl<C: Checker> OperationLog<C> {
         }
     }
 
-    /// Returns the timestamp for a new event. Timestamps increase strictly, even with a coarse clock.
+    /// Returns the timestamp for a new event. Timestamps increase strictly, even with a coarse
+    /// clock.
     fn now(&mut self) -> Duration {
         self.latest = self
             .since
@@ -165,8 +168,8 @@ impl<C: Checker> OperationLog<C> {
         })
     }
 
-    /// Returns for how much longer a request may wait, although it has exceeded its time-out. It must hold the `Arc`
-    /// meanwhile.
+    /// Returns for how much longer a request may wait, although it has exceeded its time-out. It
+    /// must hold the `Arc` meanwhile.
     pub(super) fn patience_after(&self, waited: Duration) -> Option<(Duration, Arc<()>)> {
         let (limit, has_room) = (
             self.manner.patience?,
@@ -180,7 +183,8 @@ impl<C: Checker> OperationLog<C> {
         self.warnings.unchecked.is_some()
     }
 
-    /// Withdraws the warning about unchecked operations, because a check is about to cover all operations so far.
+    /// Withdraws the warning about unchecked operations, because a check is about to cover all
+    /// operations so far.
     pub(super) fn begin_check(&mut self) {
         self.warnings.unchecked.take().inspect(Caveat::withdraw);
     }
@@ -195,7 +199,8 @@ impl<C: Checker> OperationLog<C> {
         self.checked = Some(checked);
     }
 
-    /// Returns the clients of the running workload that have no successful operation that began after `since`.
+    /// Returns the clients of the running workload that have no successful operation that began
+    /// after `since`.
     pub(super) fn silent_clients(&self, since: Instant) -> Vec<usize> {
         let since = since.saturating_duration_since(self.since);
         let all = 0..self.workload.upgrade().map_or(0, |count| *count);
@@ -207,7 +212,8 @@ impl<C: Checker> OperationLog<C> {
         .collect()
     }
 
-    /// Raises a warning for each of the silent clients, which `what` describes. A client's next success withdraws it.
+    /// Raises a warning for each of the silent clients, which `what` describes. A client's next
+    /// success withdraws it.
     pub(super) fn doubt_silent_clients(&mut self, since: Instant, what: &str) {
         for client in self.silent_clients(since) {
             let last = self

@@ -38,13 +38,15 @@ pub(crate) trait Recording: Send + Sync {
     fn set_manner(&self, manner: Manner);
     /// Counts the operations that have failed, after the first `skipped` ones.
     fn errors(&self, skipped: usize) -> usize;
-    /// Returns the clients of the running workload that have no successful operation that began after `since`.
+    /// Returns the clients of the running workload that have no successful operation that began
+    /// after `since`.
     fn silent_clients(&self, since: Instant) -> Vec<usize>;
     /// Names the silent clients if the test passes. `after` says what happened at `since`.
     fn doubt_silent_clients(&self, since: Instant, after: &str);
     /// Whether the history has operations that no check has covered.
     fn is_unchecked(&self) -> bool;
-    /// Checks the history of a run that has failed, on the calling thread. Returns the explanation if it is invalid.
+    /// Checks the history of a run that has failed, on the calling thread. Returns the explanation
+    /// if it is invalid.
     fn check_late(&self) -> Option<String>;
     fn checked(&self) -> Option<Checked>;
     fn saved(&self) -> io::Result<Vec<u8>>;
@@ -53,8 +55,8 @@ pub(crate) trait Recording: Send + Sync {
     fn periods(&self) -> Vec<Period>;
 }
 
-/// Checks the history of a run that has failed, and returns the explanation if it is invalid. The check runs on another
-/// thread and has a deadline, because the user's model may panic or hang.
+/// Checks the history of a run that has failed, and returns the explanation if it is invalid. The
+/// check runs on another thread and has a deadline, because the user's model may panic or hang.
 pub(crate) async fn violation(history: Arc<dyn Recording>) -> Option<String> {
     let (sender, violation) = oneshot::channel();
     // The receiver is gone if the check took too long, or if the test has timed out.
@@ -73,8 +75,8 @@ pub(super) fn check<C: Checker>(
     rules: C::Rules,
     limits: Limits,
 ) -> Verdict {
-    // Search a copy of the operations, to avoid holding the lock. If the test times out during the search, the
-    // test's report needs that lock.
+    // Search a copy of the operations, to avoid holding the lock. If the test times out during the
+    // search, the test's report needs that lock.
     let (operations, offset) = {
         let mut log = log.lock();
         log.begin_check();

@@ -6,8 +6,9 @@ use std::fmt::Display;
 ///
 /// Needs the feature `faults`.
 ///
-/// `?` converts any error into an *unknown* outcome, which is always safe. Return [`aborted`](Self::aborted) where the
-/// server says that it has rolled back. The check then also finds reads of the aborted values.
+/// `?` converts any error into an *unknown* outcome, which is always safe. Return
+/// [`aborted`](Self::aborted) where the server says that it has rolled back. The check then also
+/// finds reads of the aborted values.
 ///
 /// ```no_run
 /// # use peer::history::RequestError;
@@ -20,8 +21,8 @@ use std::fmt::Display;
 ///     }
 /// }
 /// ```
-// This type does not implement `Display`. That permits the conversion from every type that does, and prevents the
-// methods that take any error from recording an abort as unknown.
+// This type does not implement `Display`. That permits the conversion from every type that does,
+// and prevents the methods that take any error from recording an abort as unknown.
 #[derive(Clone, Debug)]
 pub struct RequestError {
     pub(super) is_aborted: bool,
@@ -29,8 +30,8 @@ pub struct RequestError {
 }
 
 impl RequestError {
-    /// Says that the request has not taken effect, and never will. A commit that timed out, or that lost its connection,
-    /// is not aborted.
+    /// Says that the request has not taken effect, and never will. A commit that timed out, or that
+    /// lost its connection, is not aborted.
     pub fn aborted(why: impl Display) -> Self {
         Self {
             is_aborted: true,

@@ -126,7 +126,8 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 
 /// Each of these methods records `request` as [`call`](Self::call) does.
 impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Log<V>> {
-    /// Records an append. `request` returns the offset of the record, or `None` if the server does not reveal it.
+    /// Records an append. `request` returns the offset of the record, or `None` if the server does
+    /// not reveal it.
     pub async fn append<O: Into<Option<u64>> + Copy, E: Display>(
         &self,
         key: &str,
@@ -139,8 +140,8 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         .await
     }
 
-    /// Records a poll. `request` returns the offsets and values of any number of records, beginning with the first one at
-    /// or after the offset `from`.
+    /// Records a poll. `request` returns the offsets and values of any number of records, beginning
+    /// with the first one at or after the offset `from`.
     pub async fn poll<E: Display>(
         &self,
         key: &str,
@@ -153,8 +154,8 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         .await
     }
 
-    /// Records a read of the whole log. `request` returns the offsets and values of all records. If the server has no
-    /// offsets, number the records by their position.
+    /// Records a read of the whole log. `request` returns the offsets and values of all records. If
+    /// the server has no offsets, number the records by their position.
     pub async fn read<E: Display>(
         &self,
         key: &str,
@@ -168,8 +169,9 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 }
 
 impl Client<Lists> {
-    /// Returns a random transaction whose number of steps is in `lengths`. Each step reads a [`key`](Self::key), or appends
-    /// a [`unique`](Self::unique) value to it, with equal probability.
+    /// Returns a random transaction whose number of steps is in `lengths`. Each step reads a
+    /// [`key`](Self::key), or appends a [`unique`](Self::unique) value to it, with equal
+    /// probability.
     ///
     /// # Panics
     /// If `lengths` is empty.
@@ -190,8 +192,9 @@ impl Client<Lists> {
         (0..length).map(step).collect()
     }
 
-    /// Records a transaction, as [`try_call`](Self::try_call) does. `request` executes the steps in one transaction, and
-    /// commits it. It returns one list for each [`Step::Read`], in the order of the steps.
+    /// Records a transaction, as [`try_call`](Self::try_call) does. `request` executes the steps in
+    /// one transaction, and commits it. It returns one list for each [`Step::Read`], in the order
+    /// of the steps.
     ///
     /// | `request` returns | the transaction | the check |
     /// |---|---|---|

@@ -17,8 +17,8 @@ use super::client::Client;
 use super::handle::History;
 use super::log::SharedLog;
 
-/// The minimum pause of a client after an error. Without this pause, a node that refuses connections would flood the
-/// history with failed operations.
+/// The minimum pause of a client after an error. Without this pause, a node that refuses
+/// connections would flood the history with failed operations.
 pub(super) const AFTER_ERROR: Duration = Duration::from_millis(100);
 
 /// The running clients of a history, as a future that never completes. Pass it to
@@ -55,9 +55,11 @@ pub struct Workload<C: Checker, F> {
 }
 
 impl<C: Checker, F: Future<Output = Result>> Workload<C, F> {
-    /// Runs the clients for `duration`, and then drops them. Operations in progress keep an unknown outcome.
+    /// Runs the clients for `duration`, and then drops them. Operations in progress keep an unknown
+    /// outcome.
     ///
-    /// A test that passes prints a line for each client that had no success in the second half of that time.
+    /// A test that passes prints a line for each client that had no success in the second half of
+    /// that time.
     pub async fn lasting(mut self, duration: Duration) -> Result {
         let since = Instant::now();
         let ended = io_thread::within(Deadline::after(duration), &mut self.clients).await;
@@ -84,8 +86,8 @@ impl<C: Checker, F> fmt::Debug for Workload<C, F> {
 }
 
 impl<C: Checker> History<C> {
-    /// Returns a workload of `count` concurrent clients, each of which repeats `round`. All clients share one task, so
-    /// `round` must not block.
+    /// Returns a workload of `count` concurrent clients, each of which repeats `round`. All clients
+    /// share one task, so `round` must not block.
     pub fn clients(
         &self,
         count: usize,
@@ -107,8 +109,9 @@ impl<C: Checker> History<C> {
         }
     }
 
-    /// Like [`clients`](Self::clients), but each client keeps a state from round to round, such as a connection or the
-    /// offset of a consumer. `state` creates it from the client's rank. See [`Workload`] for an example.
+    /// Like [`clients`](Self::clients), but each client keeps a state from round to round, such as
+    /// a connection or the offset of a consumer. `state` creates it from the client's rank. See
+    /// [`Workload`] for an example.
     pub fn clients_with<S>(
         &self,
         count: usize,
@@ -139,8 +142,9 @@ impl<C: Checker> History<C> {
             all.retain_mut(|client| client.as_mut().poll(cx).is_pending());
             Poll::Pending
         });
-        // An error that a round receives never reaches the test, so it must not count as the test having noticed a
-        // crash. `Poller::Library` marks the clients as polled by this library, not by the test's body.
+        // An error that a round receives never reaches the test, so it must not count as the test
+        // having noticed a crash. `Poller::Library` marks the clients as polled by this library,
+        // not by the test's body.
         Poller::Library.runs(poll_all).await
     }
 

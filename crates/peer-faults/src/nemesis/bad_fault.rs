@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use super::words::quoted;
 
-/// Why a fault is invalid, or cannot run in this test. The caller adds the name of the fault, or its line in a schedule.
+/// Why a fault is invalid, or cannot run in this test. The caller adds the name of the fault, or
+/// its line in a schedule.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub(crate) enum BadFault {
     /// A broken rule that needs no further facts.

@@ -36,8 +36,8 @@ use crate::seed::Drawing;
 
 const RECOVERY: Duration = Duration::from_secs(30);
 
-/// Injects faults while a workload runs. It heals each fault before the next begins, unless [`beside`](Self::beside)
-/// adds faults that overlap. A test can run only one nemesis.
+/// Injects faults while a workload runs. It heals each fault before the next begins, unless
+/// [`beside`](Self::beside) adds faults that overlap. A test can run only one nemesis.
 ///
 /// Needs the feature `faults`.
 ///
@@ -71,74 +71,83 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// With one lane, the nemesis repeats these steps:
 ///
 /// 1. It waits for a [gap](Self::gaps).
-/// 2. If [`History::clients`](crate::history::History::clients) runs, it waits for [progress](Self::progress) since the
-///    last fault.
+/// 2. If [`History::clients`](crate::history::History::clients) runs, it waits for
+///    [progress](Self::progress) since the last fault.
 /// 3. It looks up the [roles](Self::role).
 /// 4. It injects the fault, and lets it [last](Self::lasting).
 /// 5. It heals the fault, and restarts the nodes that it has killed.
 ///
-/// After the last fault, it repeats steps 1 and 2, and drops the workload. If only some clients still fail 3 s
-/// later, the test prints a warning for each of them. In strict mode, they have the whole [`recovery`](Self::recovery) time.
-/// A test that passes prints its seed, and counts its faults and operations.
+/// After the last fault, it repeats steps 1 and 2, and drops the workload. If only some clients
+/// still fail 3 s later, the test prints a warning for each of them. In strict mode, they have the
+/// whole [`recovery`](Self::recovery) time. A test that passes prints its seed, and counts its
+/// faults and operations.
 ///
 /// # Repeating a failure
 ///
-/// The report has the seed and a command that replays the schedule. Add your own variables and cargo flags, such as
-/// `--features`, to that command. With `repeat`, each round derives its own seed from `PEER_SEED`.
+/// The report has the seed and a command that replays the schedule. Add your own variables and
+/// cargo flags, such as `--features`, to that command. With `repeat`, each round derives its own
+/// seed from `PEER_SEED`.
 ///
-/// The bundle has the drawn schedule as `schedule.txt`. With triggers or recorded roles, and in a campaign, it also has
-/// `played.txt`, which that command and shrinking use: the faults that began, with the roles at that moment. Their events and
-/// roles then decide which nodes they hit.
+/// The bundle has the drawn schedule as `schedule.txt`. With triggers or recorded roles, and in a
+/// campaign, it also has `played.txt`, which that command and shrinking use: the faults that began,
+/// with the roles at that moment. Their events and roles then decide which nodes they hit.
 ///
-/// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and its own time limit,
-/// and prints a line. The nodes of a group are not replaced.
+/// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and
+/// its own time limit, and prints a line. The nodes of a group are not replaced.
 ///
 /// 1. The search drops the faults after the wrong reply.
-/// 2. For up to half of its time, it tries parts of the others, which keep their overlaps. It begins with the last ones, and
-///    ends with the empty schedule. Each part has three tries, which play it once, three times and six times.
-/// 3. It runs the result ten times, and reports how often it failed. After a run that passes, it plays the faults more often,
-///    and counts anew. They take no more than about 90 s, or half of the `timetrap`. Damage to files is not repeated.
+/// 2. For up to half of its time, it tries parts of the others, which keep their overlaps. It
+///    begins with the last ones, and ends with the empty schedule. Each part has three tries, which
+///    play it once, three times and six times.
+/// 3. It runs the result ten times, and reports how often it failed. After a run that passes, it
+///    plays the faults more often, and counts anew. They take no more than about 90 s, or half of
+///    the `timetrap`. Damage to files is not repeated.
 ///
-/// A run must fail with the same *first cause*: the same source location or exit status of a node; or else an invalid
-/// history; or else the same line of the test with the same verdict. The bundle is that of the first failure, with the
-/// result as `shrunk.txt`, and as a call of [`schedule`](Self::schedule) in `regression.txt`.
+/// A run must fail with the same *first cause*: the same source location or exit status of a node;
+/// or else an invalid history; or else the same line of the test with the same verdict. The bundle
+/// is that of the first failure, with the result as `shrunk.txt`, and as a call of
+/// [`schedule`](Self::schedule) in `regression.txt`.
 ///
 /// # Campaigns
 ///
-/// With `PEER_CAMPAIGN`, the first round is an ordinary run. Each later round has a seed that is derived from the first,
-/// and varies the faults:
+/// With `PEER_CAMPAIGN`, the first round is an ordinary run. Each later round has a seed that is
+/// derived from the first, and varies the faults:
 ///
 /// - It leaves some out, and lists others twice.
-/// - It uses a part of each range of time that the test has set. Where the test has set none, a fault lasts up to 4 s, and
-///   gaps may be close to zero.
-/// - It may add a lane, and [triggers](Fault::when) on the rare log messages and the syncs of earlier rounds. These have
-///   kills or power losses only if the test's own faults include such a fault on all nodes. `PEER_GUIDE=off` turns the
-///   learned triggers off, so that a seed alone decides all rounds.
-/// - It may add to each fault a second one on its node, or else three quick crashes of that node just after it. It adds no
-///   such crashes if the test has set its gaps.
+/// - It uses a part of each range of time that the test has set. Where the test has set none, a
+///   fault lasts up to 4 s, and gaps may be close to zero.
+/// - It may add a lane, and [triggers](Fault::when) on the rare log messages and the syncs of
+///   earlier rounds. These have kills or power losses only if the test's own faults include such a
+///   fault on all nodes. `PEER_GUIDE=off` turns the learned triggers off, so that a seed alone
+///   decides all rounds.
+/// - It may add to each fault a second one on its node, or else three quick crashes of that node
+///   just after it. It adds no such crashes if the test has set its gaps.
 /// - It adds nothing beside a custom fault, and no fault of files or clocks.
 /// - If the test has the [default faults](Fault::defaults), it may tear its power losses.
-/// - It may divide the `interval` of the clients by four, and let half of them wait up to 8 s for a reply.
-/// - After about 5 s of overlapping faults, the cluster may recover. So it may between any two faults that it could not
-///   take at once, unless the test itself has several lanes.
-/// - No fault begins once the run has taken its `duration`, or 5 s if that is more. About one round in 16 has four times
-///   the `duration`, within half of the `timetrap`.
+/// - It may divide the `interval` of the clients by four, and let half of them wait up to 8 s for a
+///   reply.
+/// - After about 5 s of overlapping faults, the cluster may recover. So it may between any two
+///   faults that it could not take at once, unless the test itself has several lanes.
+/// - No fault begins once the run has taken its `duration`, or 5 s if that is more. About one round
+///   in 16 has four times the `duration`, within half of the `timetrap`.
 ///
-/// A warning about a fault or a role counts only if no round has made up for it. Even in strict mode, a later round only
-/// warns if its history is vacuous or undecided, or if it is a long one and exceeds the `timetrap`.
+/// A warning about a fault or a role counts only if no round has made up for it. Even in strict
+/// mode, a later round only warns if its history is vacuous or undecided, or if it is a long one
+/// and exceeds the `timetrap`.
 ///
-/// A failed round is not retried. The first round with each first cause is reported with its bundle, for up to 20 causes.
-/// All slots then shrink it, for 10 min or as long as `PEER_SHRINK` says. No round begins after the campaign's time. The
-/// shrinker may exceed that time by half, and by 10 min at most.
+/// A failed round is not retried. The first round with each first cause is reported with its
+/// bundle, for up to 20 causes. All slots then shrink it, for 10 min or as long as `PEER_SHRINK`
+/// says. No round begins after the campaign's time. The shrinker may exceed that time by half, and
+/// by 10 min at most.
 ///
-/// A test runs only once if it has `#[should_panic]`, plays a fixed schedule, or does not own the nodes of its nemesis. In
-/// a `sequence`, its rounds run one at a time.
+/// A test runs only once if it has `#[should_panic]`, plays a fixed schedule, or does not own the
+/// nodes of its nemesis. In a `sequence`, its rounds run one at a time.
 ///
-/// A campaign does not vary the number of clients, because a test may tie a node or a state to each rank. It counts all
-/// invalid histories of a test as one finding, and all stalls as another.
+/// A campaign does not vary the number of clients, because a test may tie a node or a state to each
+/// rank. It counts all invalid histories of a test as one finding, and all stalls as another.
 ///
-/// `cargo test` passes no signal on: if only cargo gets one, the campaign is killed. Its bundles then stay, but its
-/// summary says `running`.
+/// `cargo test` passes no signal on: if only cargo gets one, the campaign is killed. Its bundles
+/// then stay, but its summary says `running`.
 #[must_use = "a nemesis does nothing until `run` is awaited"]
 pub struct Nemesis<'a> {
     nodes: Vec<Peer>,
@@ -154,7 +163,8 @@ pub struct Nemesis<'a> {
 }
 
 impl<'a> Nemesis<'a> {
-    /// Creates a nemesis for these nodes. A schedule refers to a node by its rank, which is its index in `nodes`.
+    /// Creates a nemesis for these nodes. A schedule refers to a node by its rank, which is its
+    /// index in `nodes`.
     pub fn new(nodes: &[Peer]) -> Self {
         let (nodes, roles) = (nodes.to_vec(), Roles::default());
         Self {
@@ -171,12 +181,12 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Defines a role, such as "leader", that [`Fault::of`] can target. Before each fault on that role, the nemesis
-    /// calls `find` repeatedly until it returns a node in `Some` or `Ok`.
+    /// Defines a role, such as "leader", that [`Fault::of`] can target. Before each fault on that
+    /// role, the nemesis calls `find` repeatedly until it returns a node in `Some` or `Ok`.
     ///
-    /// Before other faults, the nemesis calls `find` once, and drops the call after 500 ms. The report then shows the
-    /// roles that a fault has hit, and a replay aims at their new holders. So `find` must cope with nodes that are down
-    /// or paused. Two calls never run at once.
+    /// Before other faults, the nemesis calls `find` once, and drops the call after 500 ms. The
+    /// report then shows the roles that a fault has hit, and a replay aims at their new holders. So
+    /// `find` must cope with nodes that are down or paused. Two calls never run at once.
     pub fn role<F>(mut self, name: &str, find: impl Fn() -> F + 'a) -> Self
     where
         F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
@@ -189,28 +199,31 @@ impl<'a> Nemesis<'a> {
         self
     }
 
-    /// Adds faults to inject. Each round runs every listed fault once, in random order, so list a fault twice to get it
-    /// twice as often.
+    /// Adds faults to inject. Each round runs every listed fault once, in random order, so list a
+    /// fault twice to get it twice as often.
     ///
-    /// If this method is never called, the faults are a kill and a pause. A test with `network` also gets a partition,
-    /// and a test with `disks` also gets a power loss on all nodes. The node with each [role](Self::role) is killed, and
-    /// isolated or else paused; while the role is vacant, a random node takes its place. A campaign also isolates, delays
-    /// and powers off single nodes, pauses the node with each role, and slows all syncs. [`Fault::defaults`] stands for all
-    /// of these. The test warns if a role never has a node, or if only some nodes have disks.
+    /// If this method is never called, the faults are a kill and a pause. A test with `network`
+    /// also gets a partition, and a test with `disks` also gets a power loss on all nodes. The node
+    /// with each [role](Self::role) is killed, and isolated or else paused; while the role is
+    /// vacant, a random node takes its place. A campaign also isolates, delays and powers off
+    /// single nodes, pauses the node with each role, and slows all syncs. [`Fault::defaults`]
+    /// stands for all of these. The test warns if a role never has a node, or if only some nodes
+    /// have disks.
     ///
-    /// Only the seeds that `peer` chooses, which have 16 digits, draw the default faults on roles. Other seeds, such as 7,
-    /// draw none.
+    /// Only the seeds that `peer` chooses, which have 16 digits, draw the default faults on roles.
+    /// Other seeds, such as 7, draw none.
     pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.faults.get_or_insert_default().extend(faults);
         self
     }
 
-    /// Adds a *lane*: faults that take turns among themselves, and overlap the faults of the other lanes.
-    /// [`faults`](Self::faults) is the first lane, and each call of this method adds another.
+    /// Adds a *lane*: faults that take turns among themselves, and overlap the faults of the other
+    /// lanes. [`faults`](Self::faults) is the first lane, and each call of this method adds
+    /// another.
     ///
-    /// Several faults can hit one node. It then comes back when the last of them ends. The nemesis requires progress
-    /// of the clients only while no fault is in effect. A test that passes prints a line for each lane that never
-    /// overlapped another.
+    /// Several faults can hit one node. It then comes back when the last of them ends. The nemesis
+    /// requires progress of the clients only while no fault is in effect. A test that passes prints
+    /// a line for each lane that never overlapped another.
     ///
     /// ```no_run
     /// # use peer::{nemesis::{Fault, Nemesis}, prelude::*};
@@ -219,8 +232,8 @@ impl<'a> Nemesis<'a> {
     /// # }
     /// ```
     ///
-    /// Each lane has its own gaps. Lanes with equal timing can stay in step, so give a fault that should fall inside
-    /// another a shorter [`lasting`](Fault::lasting).
+    /// Each lane has its own gaps. Lanes with equal timing can stay in step, so give a fault that
+    /// should fall inside another a shorter [`lasting`](Fault::lasting).
     ///
     /// # Overlapping faults
     ///
@@ -234,15 +247,15 @@ impl<'a> Nemesis<'a> {
     /// | `begin` of a custom fault still runs. | The other faults last up to 2 s longer, and then go on beside it. |
     /// | A role is vacant during a fault. | The faults last up to 5 s longer, and end. The wait for the role goes on. |
     ///
-    /// While the nemesis waits, the faults in effect last longer. So within these limits, a slow machine usually gets
-    /// the same overlaps as a fast one.
+    /// While the nemesis waits, the faults in effect last longer. So within these limits, a slow
+    /// machine usually gets the same overlaps as a fast one.
     pub fn beside(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.other_lanes.push(faults.into_iter().collect());
         self
     }
 
-    /// Sets how long each fault lasts. The default is 1 s to 3 s. To depose a leader, a fault must last longer than the
-    /// election time-out.
+    /// Sets how long each fault lasts. The default is 1 s to 3 s. To depose a leader, a fault must
+    /// last longer than the election time-out.
     pub fn lasting(self, lasting: Range<Duration>) -> Self {
         Self {
             lasting: Some(lasting),
@@ -261,11 +274,12 @@ impl<'a> Nemesis<'a> {
 
     /// Sets how many operations must succeed between two faults. The default is 20.
     ///
-    /// While [`History::clients`](crate::history::History::clients) runs, each time without any fault is extended until
-    /// that many operations have succeeded. If the clients try to change the state, one change must succeed.
+    /// While [`History::clients`](crate::history::History::clients) runs, each time without any
+    /// fault is extended until that many operations have succeeded. If the clients try to change
+    /// the state, one change must succeed.
     ///
-    /// With 0, a fault follows after its gap, and may hit a cluster that is still recovering. The nemesis then waits for
-    /// 20 operations only after its last fault.
+    /// With 0, a fault follows after its gap, and may hit a cluster that is still recovering. The
+    /// nemesis then waits for 20 operations only after its last fault.
     pub fn progress(self, operations: usize) -> Self {
         Self {
             progress: operations,
@@ -273,15 +287,16 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Sets how long the nemesis waits for the cluster to recover between faults: for client operations to succeed, and
-    /// for a node to take a targeted role. It also limits each function of a [custom fault](Fault::custom). The default
-    /// is 30 s. A `PEER_TIMETRAP_FACTOR` above 1 multiplies only the default.
+    /// Sets how long the nemesis waits for the cluster to recover between faults: for client
+    /// operations to succeed, and for a node to take a targeted role. It also limits each function
+    /// of a [custom fault](Fault::custom). The default is 30 s. A `PEER_TIMETRAP_FACTOR` above 1
+    /// multiplies only the default.
     pub fn recovery(self, recovery: Duration) -> Self {
         Self { recovery, ..self }
     }
 
-    /// Sets the seed of the schedule, which is random by default. `PEER_SEED` overrides it. Unlike that variable, this
-    /// method leaves the network's losses random.
+    /// Sets the seed of the schedule, which is random by default. `PEER_SEED` overrides it. Unlike
+    /// that variable, this method leaves the network's losses random.
     pub fn seed(self, seed: u64) -> Self {
         Self {
             seed: Some(seed),
@@ -289,14 +304,14 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Plays a fixed schedule, given as the text of a schedule file, such as `include_str!("shrunk.txt")`.
-    /// `PEER_NEMESIS` overrides it.
+    /// Plays a fixed schedule, given as the text of a schedule file, such as
+    /// `include_str!("shrunk.txt")`. `PEER_NEMESIS` overrides it.
     ///
-    /// Each wait and duration in a schedule is at most 7 days. In a schedule without `repeat`, a line with `where`
-    /// silently keeps its ranks if its role has no node.
+    /// Each wait and duration in a schedule is at most 7 days. In a schedule without `repeat`, a
+    /// line with `where` silently keeps its ranks if its role has no node.
     ///
-    /// The schedule replaces the configured faults, their timing, the seed, and the duration of the run. It can
-    /// name the [custom faults](Fault::custom) among the configured ones.
+    /// The schedule replaces the configured faults, their timing, the seed, and the duration of the
+    /// run. It can name the [custom faults](Fault::custom) among the configured ones.
     ///
     /// A test that passes prints a warning for each overlap of the schedule that did not happen.
     pub fn schedule(self, text: impl Into<String>) -> Self {
@@ -306,32 +321,35 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Runs `workload` while injecting the faults. Drops `workload` after the fault-free gap that follows the last
-    /// fault. All faults are healed by then.
+    /// Runs `workload` while injecting the faults. Drops `workload` after the fault-free gap that
+    /// follows the last fault. All faults are healed by then.
     ///
-    /// The faults and gaps add up to `duration`. They take longer if `duration` is too short to run each fault once.
-    /// Restarts and recovery take additional time, so leave room in the `timetrap`.
+    /// The faults and gaps add up to `duration`. They take longer if `duration` is too short to run
+    /// each fault once. Restarts and recovery take additional time, so leave room in the
+    /// `timetrap`.
     ///
-    /// If the workload ends before the schedule does, the nemesis heals all faults and returns. A test that then
-    /// passes prints a line for each fault that never ran.
+    /// If the workload ends before the schedule does, the nemesis heals all faults and returns. A
+    /// test that then passes prints a line for each fault that never ran.
     ///
-    /// The workload may stop, kill and restart nodes itself. A node may also exit with status 0, which is a warning
-    /// unless the workload reads that status. While a node is down for one of these reasons, the nemesis injects no
-    /// fault into its process or its disk. It restarts only the nodes that its own faults have taken down.
+    /// The workload may stop, kill and restart nodes itself. A node may also exit with status 0,
+    /// which is a warning unless the workload reads that status. While a node is down for one of
+    /// these reasons, the nemesis injects no fault into its process or its disk. It restarts only
+    /// the nodes that its own faults have taken down.
     ///
-    /// An error names the last faults, and the files that they lost or damaged. If the cluster has stalled, the nemesis
-    /// also checks the history up to that point.
+    /// An error names the last faults, and the files that they lost or damaged. If the cluster has
+    /// stalled, the nemesis also checks the history up to that point.
     ///
     /// # Errors
     /// - The workload failed, or it ended before the first fault.
     /// - A node of the nemesis crashed (even if the test observed the crash), or failed to restart.
-    /// - In strict mode, a node of the nemesis caused a [warning](peer_runtime::Warning), for example with a panic.
+    /// - In strict mode, a node of the nemesis caused a [warning](peer_runtime::Warning), for
+    ///   example with a panic.
     /// - No operation or no change succeeded, or no node had the targeted role, within the
     ///   [`recovery`](Self::recovery) time.
     /// - Power losses were injected, but none of them found a file in a node's directory.
     /// - A function of a custom fault failed or hung, or the pattern of a file fault never matched.
-    /// - This test cannot inject one of the faults, the schedule is malformed, or an environment variable is invalid.
-    ///   In these cases nothing runs.
+    /// - This test cannot inject one of the faults, the schedule is malformed, or an environment
+    ///   variable is invalid. In these cases nothing runs.
     #[track_caller]
     pub fn run(
         self,
@@ -347,7 +365,8 @@ impl<'a> Nemesis<'a> {
             let mut playing =
                 pin!(Poller::Library.runs(player.play(player.trial.plan.get_or_init(|| plan))));
             let result = tokio::select! {
-                // Poll the workload first, so that its clients start before the player checks their progress.
+                // Poll the workload first, so that its clients start before the player checks their
+                // progress.
                 biased;
                 worked = workload => {
                     player.stop.send_replace(true);
@@ -506,7 +525,8 @@ impl<'a> Nemesis<'a> {
             .as_ref()
             .filter(|hunt| !hunt.is_first)
             .and_then(|hunt| hunt.guide.as_ref());
-        // The test's time limit allows for its own faults, and not for many more restarts and triggers.
+        // The test's time limit allows for its own faults, and not for many more restarts and
+        // triggers.
         let usual = duration.max(SHORTEST_ROUND);
         let varied = if drawing == Drawing::Combined {
             combination::draw(

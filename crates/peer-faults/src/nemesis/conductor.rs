@@ -1,8 +1,9 @@
 //! Decides when each fault of a schedule begins and ends, and which nodes it hits.
 //!
-//! The time of the schedule stands still while the conductor waits, for example for a restart. The faults in effect then
-//! last longer, and so the overlaps stay as the schedule has them. But those faults may be the reason for the wait. So
-//! each such wait has a limit, after which the conductor goes on or lets the faults end.
+//! The time of the schedule stands still while the conductor waits, for example for a restart. The
+//! faults in effect then last longer, and so the overlaps stay as the schedule has them. But those
+//! faults may be the reason for the wait. So each such wait has a limit, after which the conductor
+//! goes on or lets the faults end.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -25,11 +26,11 @@ use super::schedule::{Action, Event, Holder, Schedule, Step, Target};
 use super::timeline::{self, Turn};
 use crate::history::Manner;
 
-/// How long the schedule stands still during a fault for a restart, or for the function `begin` of a custom fault.
-/// After that it goes on beside them.
+/// How long the schedule stands still during a fault for a restart, or for the function `begin` of
+/// a custom fault. After that it goes on beside them.
 const SETTLING: Duration = Duration::from_secs(2);
-/// How long the faults in effect are extended for a fault that cannot begin yet, for example because its role is
-/// vacant.
+/// How long the faults in effect are extended for a fault that cannot begin yet, for example
+/// because its role is vacant.
 pub(super) const EXTENSION: Duration = Duration::from_secs(5);
 
 /// A fault that is now on the board.
@@ -41,7 +42,8 @@ pub(super) struct Cue {
 }
 
 pub(super) enum Start {
-    /// `planned` are the faults during which it is to begin, and `actual` those that are really in effect.
+    /// `planned` are the faults during which it is to begin, and `actual` those that are really in
+    /// effect.
     Now {
         aimed: Aimed,
         planned: BTreeSet<usize>,
@@ -174,8 +176,8 @@ impl Conductor<'_, '_> {
         Ok(())
     }
 
-    /// Goes through the turns of the schedule, and returns when the last fault was healed. A stall can occur only while no
-    /// fault is on the board.
+    /// Goes through the turns of the schedule, and returns when the last fault was healed. A stall
+    /// can occur only while no fault is on the board.
     async fn pass(&self, armed: &RefCell<Armed<'_>>) -> Result<Instant, Stall> {
         let Self {
             schedule,
@@ -225,12 +227,13 @@ impl Conductor<'_, '_> {
         Ok(healed)
     }
 
-    /// Waits for `time` without a fault, and for so many successful operations. Begins again if a trigger fires
-    /// meanwhile. Returns when the last fault was healed.
+    /// Waits for `time` without a fault, and for so many successful operations. Begins again if a
+    /// trigger fires meanwhile. Returns when the last fault was healed.
     async fn recover(&self, time: Duration, operations: usize) -> Result<Instant, Stall> {
         loop {
             self.board.until_empty().await;
-            // The armings of triggers divide a gap into several waits, of which only the first needs progress.
+            // The armings of triggers divide a gap into several waits, of which only the first
+            // needs progress.
             let (healed, operations) = (
                 Instant::now(),
                 if self.has_recovered.get() {

@@ -18,13 +18,15 @@ pub(super) struct FaultCoverage<'a> {
     idle: RefCell<HashMap<(String, Option<usize>), Caveat>>,
     /// For each step, the caveat that its lane never overlapped another, if it has a lane.
     alone: Vec<Option<Caveat>>,
-    /// For each step of a schedule file that has taken effect, the caveat that it missed its overlap in every pass.
+    /// For each step of a schedule file that has taken effect, the caveat that it missed its
+    /// overlap in every pass.
     missed: RefCell<HashMap<usize, Option<Caveat>>>,
 }
 
 impl<'a> FaultCoverage<'a> {
-    /// Raises the incidents in advance. In a drawn schedule, all steps that come from the same configured fault share one
-    /// caveat. In a schedule file, each step has its own. `lanes` has the lane of each step.
+    /// Raises the incidents in advance. In a drawn schedule, all steps that come from the same
+    /// configured fault share one caveat. In a schedule file, each step has its own. `lanes` has
+    /// the lane of each step.
     pub(super) fn new(
         incidents: &'a Incidents,
         steps: &'a [Step],
@@ -88,7 +90,8 @@ impl<'a> FaultCoverage<'a> {
         }
     }
 
-    /// Records that `step` took effect. It was to begin during the steps `planned`, and did begin during `actual`.
+    /// Records that `step` took effect. It was to begin during the steps `planned`, and did begin
+    /// during `actual`.
     pub(super) fn ran(&self, step: usize, planned: &BTreeSet<usize>, actual: &BTreeSet<usize>) {
         self.idle
             .borrow()

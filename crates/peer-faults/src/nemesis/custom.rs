@@ -10,7 +10,8 @@ use peer_runtime::control::peer::Peer;
 
 use super::bad_fault::BadFault;
 
-/// A function of the test. `AssertUnwindSafe` keeps a `Fault` unwind safe; the nemesis catches no panic.
+/// A function of the test. `AssertUnwindSafe` keeps a `Fault` unwind safe; the nemesis catches no
+/// panic.
 #[derive(Clone)]
 pub(super) struct Callback(Arc<AssertUnwindSafe<Box<Function>>>);
 

@@ -9,8 +9,8 @@ use rand::{Rng, SeedableRng};
 use super::bad_fault::BadFault;
 use super::schedule::{LONGEST, Target};
 
-/// The source of random choices. It uses only the generator's raw output, because a new release of `rand` may change
-/// how ranges and shuffles are computed.
+/// The source of random choices. It uses only the generator's raw output, because a new release of
+/// `rand` may change how ranges and shuffles are computed.
 pub(super) struct Dice(Xoshiro256PlusPlus);
 
 impl Dice {

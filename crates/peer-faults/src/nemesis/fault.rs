@@ -15,8 +15,8 @@ use super::schedule::{Action, Event, Harm, Target};
 ///
 /// Needs the feature `faults`.
 ///
-/// Network faults require a test with `network`. They affect only traffic between nodes, so the test can still reach
-/// every node.
+/// Network faults require a test with `network`. They affect only traffic between nodes, so the
+/// test can still reach every node.
 ///
 /// ```no_run
 /// # use peer::{nemesis::Fault, prelude::*};
@@ -31,7 +31,8 @@ use super::schedule::{Action, Event, Harm, Target};
 pub struct Fault {
     /// A seed in the action is a placeholder. Each step draws its own.
     pub(super) action: Action,
-    /// Whether this stands for the default faults, which depend on the test. The action then means nothing.
+    /// Whether this stands for the default faults, which depend on the test. The action then means
+    /// nothing.
     pub(super) is_defaults: bool,
     pub(super) is_torn: bool,
     pub(super) stops_node: bool,
@@ -44,7 +45,8 @@ pub struct Fault {
 
 #[derive(Clone, Debug)]
 pub(super) enum Aim {
-    /// The test has chosen none: one random node, half of them for a partition, or the node of the event.
+    /// The test has chosen none: one random node, half of them for a partition, or the node of the
+    /// event.
     Usual,
     Any(usize),
     Fixed(Target),
@@ -90,8 +92,8 @@ impl Fault {
         ))
     }
 
-    /// Stands for all faults of a nemesis that [lists none](super::Nemesis::faults), so that you can add to them. Of the
-    /// methods below, it takes only [`lasting`](Self::lasting).
+    /// Stands for all faults of a nemesis that [lists none](super::Nemesis::faults), so that you
+    /// can add to them. Of the methods below, it takes only [`lasting`](Self::lasting).
     ///
     /// ```no_run
     /// # use peer::nemesis::Fault;
@@ -114,16 +116,18 @@ impl Fault {
         Self::new(Action::Pause)
     }
 
-    /// Lets the nodes run for only a share of the time, like a container whose processor quota is used up. `share` is
-    /// above 0 and below 1.
+    /// Lets the nodes run for only a share of the time, like a container whose processor quota is
+    /// used up. `share` is above 0 and below 1.
     ///
-    /// In each period of 100 ms, the nemesis [pauses](Peer::pause) the nodes and their descendants for the rest of that
-    /// period. Stopping and resuming take a few milliseconds, so a very small share is exceeded.
+    /// In each period of 100 ms, the nemesis [pauses](Peer::pause) the nodes and their descendants
+    /// for the rest of that period. Stopping and resuming take a few milliseconds, so a very small
+    /// share is exceeded.
     pub fn slow(share: f64) -> Self {
         Self::new(Action::Slow(share))
     }
 
-    /// Kills the nodes, discards what they have not synced, and restarts them when the fault ends. Needs `disks`.
+    /// Kills the nodes, discards what they have not synced, and restarts them when the fault ends.
+    /// Needs `disks`.
     pub fn power_off() -> Self {
         Self::new(Action::PowerOff)
     }
@@ -133,35 +137,39 @@ impl Fault {
         Self::new(Action::DelaySyncs(delay))
     }
 
-    /// Lets this time [pass](peer_runtime::Clock::skip) on the nodes, so that their leases and time-outs end early.
-    /// Needs `clocks`.
+    /// Lets this time [pass](peer_runtime::Clock::skip) on the nodes, so that their leases and
+    /// time-outs end early. Needs `clocks`.
     ///
-    /// The end of the fault undoes nothing. So the skips of a node add up, and its wall clock stays ahead of the others.
+    /// The end of the fault undoes nothing. So the skips of a node add up, and its wall clock stays
+    /// ahead of the others.
     pub fn skip_clock(by: Duration) -> Self {
         Self::new(Action::Clock(ClockFault::Skip(by)))
     }
 
-    /// Makes the wall clock of the nodes jump forward, and back again when the fault ends. Needs `clocks`.
+    /// Makes the wall clock of the nodes jump forward, and back again when the fault ends. Needs
+    /// `clocks`.
     ///
-    /// Clock faults that overlap combine as the methods of [`Clock`](peer_runtime::Clock) do. The end of one leaves the
-    /// others in effect, including those that the test has injected itself. The test warns if none of the target
-    /// nodes has read its clock during the fault.
+    /// Clock faults that overlap combine as the methods of [`Clock`](peer_runtime::Clock) do. The
+    /// end of one leaves the others in effect, including those that the test has injected itself.
+    /// The test warns if none of the target nodes has read its clock during the fault.
     pub fn advance_clock(by: Duration) -> Self {
         Self::new(Action::Clock(ClockFault::Advance(by)))
     }
 
-    /// Makes the wall clock of the nodes jump backward, and forward again when the fault ends. Needs `clocks`.
+    /// Makes the wall clock of the nodes jump backward, and forward again when the fault ends.
+    /// Needs `clocks`.
     pub fn set_back_clock(by: Duration) -> Self {
         Self::new(Action::Clock(ClockFault::SetBack(by)))
     }
 
-    /// Lets the wall clock of the nodes [drift](peer_runtime::Clock::drift) at this rate. When the fault ends, a jump
-    /// undoes what the clock has gained or lost. Needs `clocks`.
+    /// Lets the wall clock of the nodes [drift](peer_runtime::Clock::drift) at this rate. When the
+    /// fault ends, a jump undoes what the clock has gained or lost. Needs `clocks`.
     pub fn drift_clock(rate: f64) -> Self {
         Self::new(Action::Clock(ClockFault::Drift(rate)))
     }
 
-    /// Makes the wall clock of the nodes [jump back and forth](peer_runtime::Clock::strobe). Needs `clocks`.
+    /// Makes the wall clock of the nodes [jump back and forth](peer_runtime::Clock::strobe). Needs
+    /// `clocks`.
     pub fn strobe_clock(by: Duration, period: Duration) -> Self {
         Self::new(Action::Clock(ClockFault::Strobe { by, period }))
     }
@@ -171,21 +179,21 @@ impl Fault {
         Self::new(Action::Isolate)
     }
 
-    /// Splits the cluster in two. By default one side is a random half of the nodes, rounded down. Nodes that share an
-    /// address are always on the same side.
+    /// Splits the cluster in two. By default one side is a random half of the nodes, rounded down.
+    /// Nodes that share an address are always on the same side.
     pub fn partition() -> Self {
         Self::new(Action::Partition)
     }
 
-    /// Places all nodes in a ring, in random order, and cuts each node off from all but its nearest neighbours. Each
-    /// node still reaches a majority, but no two nodes reach the same majority. Needs at least four nodes, and takes no
-    /// target.
+    /// Places all nodes in a ring, in random order, and cuts each node off from all but its nearest
+    /// neighbours. Each node still reaches a majority, but no two nodes reach the same majority.
+    /// Needs at least four nodes, and takes no target.
     pub fn ring() -> Self {
         Self::new(Action::Ring).of_all()
     }
 
-    /// Drops the packets that the target nodes send to other nodes. The target nodes still receive UDP, but TCP stalls
-    /// in both directions.
+    /// Drops the packets that the target nodes send to other nodes. The target nodes still receive
+    /// UDP, but TCP stalls in both directions.
     pub fn mute() -> Self {
         Self::new(Action::Mute)
     }
@@ -200,23 +208,26 @@ impl Fault {
         Self::new(Action::Loss(share))
     }
 
-    /// Kills the nodes, flips one bit in one file of each, and restarts them when the fault ends. Needs `own_dirs` or
-    /// `disks`, and nodes on this machine.
+    /// Kills the nodes, flips one bit in one file of each, and restarts them when the fault ends.
+    /// Needs `own_dirs` or `disks`, and nodes on this machine.
     ///
-    /// `pattern` is a case-sensitive glob, relative to the node's directory: `*` and `?` match within a name, `[0-9]`
-    /// matches one of several characters, and `**` matches any number of directories. A seed in the schedule chooses
-    /// the file, the bit, and the byte as a share of the file's length. The report names them. The fault leaves out
-    /// empty files, files with more than one hard link, other file systems, and symbolic links with all that lies
-    /// behind them. With `disks`, the whole damaged file counts as synced, so a later power loss does not undo the
-    /// damage.
+    /// `pattern` is a case-sensitive glob, relative to the node's directory: `*` and `?` match
+    /// within a name, `[0-9]` matches one of several characters, and `**` matches any number of
+    /// directories. A seed in the schedule chooses the file, the bit, and the byte as a share of
+    /// the file's length. The report names them. The fault leaves out empty files, files with more
+    /// than one hard link, other file systems, and symbolic links with all that lies behind them.
+    /// With `disks`, the whole damaged file counts as synced, so a later power loss does not undo
+    /// the damage.
     ///
-    /// [`run`](super::Nemesis::run) fails before the workload starts if the pattern is absolute or contains `..`, or if
-    /// another node of the nemesis works in the node's directory. It also fails if the pattern never matches a file, or
-    /// if a node crashes or does not restart. If your server rightly refuses a damaged file, start it through a script
-    /// that then repairs or removes that file, as an operator would.
+    /// [`run`](super::Nemesis::run) fails before the workload starts if the pattern is absolute or
+    /// contains `..`, or if another node of the nemesis works in the node's directory. It also
+    /// fails if the pattern never matches a file, or if a node crashes or does not restart. If your
+    /// server rightly refuses a damaged file, start it through a script that then repairs or
+    /// removes that file, as an operator would.
     ///
-    /// The damage adds up: in a long run it reaches the files of a majority, which few systems survive. To keep it on
-    /// one node, give the fault a [role](Self::of) that always returns that node.
+    /// The damage adds up: in a long run it reaches the files of a majority, which few systems
+    /// survive. To keep it on one node, give the fault a [role](Self::of) that always returns that
+    /// node.
     ///
     /// ```no_run
     /// # use peer::nemesis::Fault;
@@ -239,19 +250,22 @@ impl Fault {
         })
     }
 
-    /// Defines a fault of your own, such as a membership change or a compaction. The nemesis calls `begin` for each
-    /// target node, waits for the duration of the fault, and calls `end` for each. The calls for several nodes run
-    /// concurrently. `end` also runs if `begin` has failed, or if the run ends early.
+    /// Defines a fault of your own, such as a membership change or a compaction. The nemesis calls
+    /// `begin` for each target node, waits for the duration of the fault, and calls `end` for each.
+    /// The calls for several nodes run concurrently. `end` also runs if `begin` has failed, or if
+    /// the run ends early.
     ///
-    /// `name` stands for the fault in reports and schedule files. To replay a file, list the fault in
-    /// [`faults`](super::Nemesis::faults) or [`beside`](super::Nemesis::beside). To list it twice, clone it.
+    /// `name` stands for the fault in reports and schedule files. To replay a file, list the fault
+    /// in [`faults`](super::Nemesis::faults) or [`beside`](super::Nemesis::beside). To list it
+    /// twice, clone it.
     ///
-    /// [`run`](super::Nemesis::run) fails if a function returns an error, or if it takes longer than
-    /// [`recovery`](super::Nemesis::recovery) while no other fault is in effect. Beside another lane, the node may be
-    /// down, paused or cut off, so retry with [`eventually`](peer_runtime::eventually).
+    /// [`run`](super::Nemesis::run) fails if a function returns an error, or if it takes longer
+    /// than [`recovery`](super::Nemesis::recovery) while no other fault is in effect. Beside
+    /// another lane, the node may be down, paused or cut off, so retry with
+    /// [`eventually`](peer_runtime::eventually).
     ///
-    /// A fault that is due after a custom fault waits until `end` has returned. A custom fault also waits for the
-    /// restart that ends the previous one.
+    /// A fault that is due after a custom fault waits until `end` has returned. A custom fault also
+    /// waits for the restart that ends the previous one.
     ///
     /// ```no_run
     /// # use peer::{nemesis::Fault, prelude::*};
@@ -271,16 +285,17 @@ impl Fault {
         }
     }
 
-    /// Allows the target nodes of a [`custom`](Self::custom) fault to go down during the fault, with any exit status. A
-    /// crash signal, such as SIGSEGV or SIGABRT, still fails the run, and so does a crash of a process that `end` has
-    /// started. After `end`, the nemesis restarts a node that is still down. For any other fault,
-    /// [`run`](super::Nemesis::run) fails.
+    /// Allows the target nodes of a [`custom`](Self::custom) fault to go down during the fault,
+    /// with any exit status. A crash signal, such as SIGSEGV or SIGABRT, still fails the run, and
+    /// so does a crash of a process that `end` has started. After `end`, the nemesis restarts a
+    /// node that is still down. For any other fault, [`run`](super::Nemesis::run) fails.
     ///
-    /// A node may take a moment to exit. So `end` waits until the node is down, or until 5 s after `begin` has
-    /// returned. A shorter [`recovery`](super::Nemesis::recovery) shortens that time.
+    /// A node may take a moment to exit. So `end` waits until the node is down, or until 5 s after
+    /// `begin` has returned. A shorter [`recovery`](super::Nemesis::recovery) shortens that time.
     ///
-    /// If another fault overlaps this one, the node may learn late that it has to exit. It may then do so until no
-    /// fault has been in effect for 5 s. The test prints a warning if such a late exit has another status than 0.
+    /// If another fault overlaps this one, the node may learn late that it has to exit. It may then
+    /// do so until no fault has been in effect for 5 s. The test prints a warning if such a late
+    /// exit has another status than 0.
     ///
     /// Outside a nemesis, expect an exit with [`Peer::gone`].
     pub fn stops_node(self) -> Self {
@@ -290,9 +305,10 @@ impl Fault {
         }
     }
 
-    /// Makes a [`power_off`](Self::power_off) keep a part of the unsynced changes, as [`Disk::tear`](peer_runtime::Disk::tear)
-    /// does. The schedule has a seed for each such power loss. The power fails during the node's next sync, if one
-    /// begins within 250 ms. For any other fault, [`run`](super::Nemesis::run) fails.
+    /// Makes a [`power_off`](Self::power_off) keep a part of the unsynced changes, as
+    /// [`Disk::tear`](peer_runtime::Disk::tear) does. The schedule has a seed for each such power
+    /// loss. The power fails during the node's next sync, if one begins within 250 ms. For any
+    /// other fault, [`run`](super::Nemesis::run) fails.
     pub fn torn(self) -> Self {
         Self {
             is_torn: true,
@@ -300,8 +316,9 @@ impl Fault {
         }
     }
 
-    /// Makes the fault wait for a node to print a line that contains `text`, and then hit that node. [`of`](Self::of),
-    /// [`of_any`](Self::of_any) and [`of_all`](Self::of_all) aim it elsewhere.
+    /// Makes the fault wait for a node to print a line that contains `text`, and then hit that
+    /// node. [`of`](Self::of), [`of_any`](Self::of_any) and [`of_all`](Self::of_all) aim it
+    /// elsewhere.
     ///
     /// ```no_run
     /// # use peer::{nemesis::Fault, prelude::*};
@@ -312,13 +329,15 @@ impl Fault {
     /// ];
     /// ```
     ///
-    /// Such a *trigger* takes no turn in its lane: it waits during the whole run, and overlaps the other faults. So
-    /// that the cluster can recover, it fires only one to three times in a row, and is armed again after one gap and
-    /// one duration of the fault. It does not fire again for a node that it is still affecting. While no other fault is
-    /// in effect, its duration adds to that of the run.
+    /// Such a *trigger* takes no turn in its lane: it waits during the whole run, and overlaps the
+    /// other faults. So that the cluster can recover, it fires only one to three times in a row,
+    /// and is armed again after one gap and one duration of the fault. It does not fire again for a
+    /// node that it is still affecting. While no other fault is in effect, its duration adds to
+    /// that of the run.
     ///
-    /// The text is case-sensitive, and colour codes in the line do not count. The line must be printed after the run has
-    /// begun, on standard output or standard error. A test that passes prints a warning if the trigger never fired.
+    /// The text is case-sensitive, and colour codes in the line do not count. The line must be
+    /// printed after the run has begun, on standard output or standard error. A test that passes
+    /// prints a warning if the trigger never fired.
     #[doc(alias("trigger", "on_line"))]
     pub fn when(self, text: impl Into<String>) -> Self {
         Self {
@@ -327,15 +346,17 @@ impl Fault {
         }
     }
 
-    /// Like [`when`](Self::when), but waits until a node has synced a file or a directory that matches `pattern`. The
-    /// pattern is a glob, as for [`flip_bit`](Self::flip_bit), or `.` for the node's own directory. Needs `disks`.
+    /// Like [`when`](Self::when), but waits until a node has synced a file or a directory that
+    /// matches `pattern`. The pattern is a glob, as for [`flip_bit`](Self::flip_bit), or `.` for
+    /// the node's own directory. Needs `disks`.
     ///
-    /// The sync has saved its data, but does not return until the fault is in effect, or for 5 s at most. Other threads of
-    /// the node keep running. The sync is not held for a fault with a [delay](Self::after), a [custom](Self::custom)
-    /// fault, a fault on a [role](Self::of), a `pause`, `slow` or `skip_clock`.
+    /// The sync has saved its data, but does not return until the fault is in effect, or for 5 s at
+    /// most. Other threads of the node keep running. The sync is not held for a fault with a
+    /// [delay](Self::after), a [custom](Self::custom) fault, a fault on a [role](Self::of), a
+    /// `pause`, `slow` or `skip_clock`.
     ///
-    /// A seed that this release has not chosen, such as 7, draws a delay of up to 50 ms. To hold the sync with any seed,
-    /// add `.after(Duration::ZERO..Duration::ZERO)`.
+    /// A seed that this release has not chosen, such as 7, draws a delay of up to 50 ms. To hold
+    /// the sync with any seed, add `.after(Duration::ZERO..Duration::ZERO)`.
     pub fn when_synced(self, pattern: impl Into<String>) -> Self {
         Self {
             event: Some(Event::Sync(Moment::After, pattern.into())),
@@ -343,8 +364,9 @@ impl Fault {
         }
     }
 
-    /// Like [`when_synced`](Self::when_synced), but holds the sync before it has saved anything, with any seed. So a power
-    /// loss discards or [tears](Self::torn) what the node was about to sync.
+    /// Like [`when_synced`](Self::when_synced), but holds the sync before it has saved anything,
+    /// with any seed. So a power loss discards or [tears](Self::torn) what the node was about to
+    /// sync.
     pub fn when_syncing(self, pattern: impl Into<String>) -> Self {
         Self {
             event: Some(Event::Sync(Moment::Before, pattern.into())),
@@ -352,9 +374,10 @@ impl Fault {
         }
     }
 
-    /// Sets the time between the event of a [trigger](Self::when) and its fault. The default is 0 ms to 50 ms after a line,
-    /// and none after a sync. The node keeps running meanwhile, and injecting a fault takes a few milliseconds more. For a
-    /// fault without an event, [`run`](super::Nemesis::run) fails.
+    /// Sets the time between the event of a [trigger](Self::when) and its fault. The default is
+    /// 0 ms to 50 ms after a line, and none after a sync. The node keeps running meanwhile, and
+    /// injecting a fault takes a few milliseconds more. For a fault without an event,
+    /// [`run`](super::Nemesis::run) fails.
     pub fn after(self, delay: Range<Duration>) -> Self {
         Self {
             delay: Some(delay),

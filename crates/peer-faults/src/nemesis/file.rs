@@ -387,7 +387,8 @@ fn holders(words: &[&str]) -> Result<Vec<Holder>, Mistake> {
     })
 }
 
-/// Consumes a duration from the start of `words`. The duration may have several parts, and a space before each unit.
+/// Consumes a duration from the start of `words`. The duration may have several parts, and a space
+/// before each unit.
 fn take_time(words: &mut &[&str]) -> Result<Duration, Mistake> {
     let is_part = |part: &[&str]| {
         let is_whole = part[0].ends_with(char::is_alphabetic) == (part.len() == 1);
@@ -517,14 +518,16 @@ fn share(text: &str) -> Result<f64, Mistake> {
     })
 }
 
-/// A schedule with every kind of line in format version 1. Later releases must still be able to parse it.
+/// A schedule with every kind of line in format version 1. Later releases must still be able to
+/// parse it.
 #[cfg(test)]
 pub(crate) const PINNED: &str = "peer schedule 1\nwait 1.5s\nkill 0,2 for 2s\nwait 0ns\npause leader for 250ms\n\
     wait 1s\npower_off all for 1s\nwait 1s\ndelay_syncs 500µs 1 for 1s\nwait 1s\nisolate 1 for 1s\nwait 1s\n\
     partition 0,1 for 90s\nwait 1s\nmute 2 for 1s\nwait 1s\ndelay 50ms all for 1s\nwait 1s\nloss 0.1 0 for 1s\n\
     wait 3s\nend\n";
 
-/// A schedule with every kind of line that format version 3 adds. Later releases must still be able to parse it.
+/// A schedule with every kind of line that format version 3 adds. Later releases must still be able
+/// to parse it.
 #[cfg(test)]
 pub(crate) const PINNED_3: &str = r#"peer schedule 3
 wait 1s
@@ -543,7 +546,8 @@ wait 2s
 end
 "#;
 
-/// A schedule with every kind of line that format version 4 adds. Later releases must still be able to parse it.
+/// A schedule with every kind of line that format version 4 adds. Later releases must still be able
+/// to parse it.
 #[cfg(test)]
 pub(crate) const PINNED_4: &str = r#"peer schedule 4
 wait 0ns
@@ -558,7 +562,8 @@ wait 3s
 end
 "#;
 
-/// A schedule with every kind of line that format version 5 adds. Later releases must still be able to parse it.
+/// A schedule with every kind of line that format version 5 adds. Later releases must still be able
+/// to parse it.
 #[cfg(test)]
 pub(crate) const PINNED_5: &str = r#"peer schedule 5
 wait 1s
@@ -573,7 +578,8 @@ wait 1s
 end
 "#;
 
-/// A schedule with every kind of line that format version 6 adds. Later releases must still be able to parse it.
+/// A schedule with every kind of line that format version 6 adds. Later releases must still be able
+/// to parse it.
 #[cfg(test)]
 pub(crate) const PINNED_6: &str = r#"peer schedule 6
 repeat 3

@@ -24,8 +24,8 @@ pub(crate) struct Injection {
 }
 
 impl Injection {
-    /// Whether the fault has certainly done nothing. Other kinds of faults can fail a run before they take effect, as a
-    /// custom one does with an error.
+    /// Whether the fault has certainly done nothing. Other kinds of faults can fail a run before
+    /// they take effect, as a custom one does with an error.
     pub(super) fn was_idle(&self) -> bool {
         let action = &self.played.action;
         self.healed.is_some()
@@ -61,7 +61,8 @@ pub(super) fn played(planned: &Schedule, injected: &[Injection]) -> Schedule {
     }
 }
 
-/// Returns the faults that may have caused a failure at `time`, in the order in which they last began.
+/// Returns the faults that may have caused a failure at `time`, in the order in which they last
+/// began.
 pub(super) fn suspects(injected: &[Injection], time: Duration) -> Vec<Injection> {
     let early = injected
         .iter()

@@ -1,4 +1,5 @@
-//! Plays a schedule: runs the faults that the conductor cues, records them, and explains a run that fails.
+//! Plays a schedule: runs the faults that the conductor cues, records them, and explains a run that
+//! fails.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -140,7 +141,8 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Warns of the roles that the default faults, a campaign or a regression test have looked for in vain.
+    /// Warns of the roles that the default faults, a campaign or a regression test have looked for
+    /// in vain.
     fn doubt_roles(&self, plan: &Plan) {
         for (role, was_found) in self
             .roles
@@ -179,7 +181,8 @@ impl<'a> Player<'a> {
             .filter(|it| it.had_files)
             .for_each(|it| self.doubt(Doubt::NothingSynced, !it.had_syncs));
         match evidence.losses {
-            // The first round of a campaign has checked this. A later one may have few faults, and early ones.
+            // The first round of a campaign has checked this. A later one may have few faults, and
+            // early ones.
             _ if self.trial.hunt.as_ref().is_some_and(|hunt| !hunt.is_first) => return Ok(()),
             Some(Losses {
                 had_files: false, ..
@@ -190,7 +193,8 @@ impl<'a> Player<'a> {
             }
             _ => {}
         }
-        // A shortened schedule may come too early for its file. The shrinker must not take that for the same failure.
+        // A shortened schedule may come too early for its file. The shrinker must not take that for
+        // the same failure.
         if self.trial.candidate.is_some() {
             Ok(())
         } else {
@@ -198,7 +202,8 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Returns the first error of a fault, and the result of the schedule. The latter is `None` if the run was stopped.
+    /// Returns the first error of a fault, and the result of the schedule. The latter is `None` if
+    /// the run was stopped.
     async fn play_steps(
         &self,
         Plan {
@@ -255,7 +260,8 @@ impl<'a> Player<'a> {
         )
     }
 
-    /// Runs a fault for each cue, until no more cues come and all faults are healed. An error stops the run.
+    /// Runs a fault for each cue, until no more cues come and all faults are healed. An error stops
+    /// the run.
     async fn run_faults(
         &self,
         mut cues: mpsc::UnboundedReceiver<Cue>,
@@ -356,8 +362,9 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Injects a triggered fault when its delay is over, unless the run stops first or its role is vacant. The fault
-    /// does not wait for other roles, and records only those that were found in time.
+    /// Injects a triggered fault when its delay is over, unless the run stops first or its role is
+    /// vacant. The fault does not wait for other roles, and records only those that were found in
+    /// time.
     async fn after_event(
         &self,
         step: &Step,

@@ -1,6 +1,8 @@
-//! Waits for the clients to succeed again after faults, and explains a cluster that does not recover.
+//! Waits for the clients to succeed again after faults, and explains a cluster that does not
+//! recover.
 //!
-//! Clients must make progress only while no fault is in effect, because a fault may itself be what stops them.
+//! Clients must make progress only while no fault is in effect, because a fault may itself be what
+//! stops them.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,9 +20,11 @@ use super::nodes::evidence::{Evidence, error};
 use super::trial::Trial;
 use crate::history::{Changes, Manner, violation};
 
-/// How many operations of each history must succeed between two episodes, unless the test sets another number.
+/// How many operations of each history must succeed between two episodes, unless the test sets
+/// another number.
 pub(super) const PROGRESS: usize = 20;
-/// How long the end of a run waits for the last client to succeed, after the others have, if that is only a warning.
+/// How long the end of a run waits for the last client to succeed, after the others have, if that
+/// is only a warning.
 const LAST_CLIENT: Duration = Duration::from_secs(3);
 
 pub(super) struct Recovery {
@@ -55,8 +59,8 @@ impl Stall {
 }
 
 impl Recovery {
-    /// Waits for `time`, and then until so many operations have succeeded. This ensures that every episode hits a
-    /// working cluster, even on a slow machine.
+    /// Waits for `time`, and then until so many operations have succeeded. This ensures that every
+    /// episode hits a working cluster, even on a slow machine.
     pub(super) async fn progress(&self, time: Duration, operations: usize) -> Result<(), Stall> {
         let histories = if operations == 0 {
             Vec::new()
@@ -93,7 +97,8 @@ impl Recovery {
             }
             let lack = match history.changes(begun) {
                 _ if !has_gained(1) => Lack::Success,
-                // One failure proves nothing, because its connection may have broken during the fault.
+                // One failure proves nothing, because its connection may have broken during the
+                // fault.
                 Changes {
                     accepted: 0,
                     failed: 2..,
@@ -142,8 +147,8 @@ impl Recovery {
             .for_each(|history| history.fault_ended());
     }
 
-    /// Raises a caveat for each client that has not succeeded since the last faults ended at `since`. The progress of
-    /// the other clients hides such a client.
+    /// Raises a caveat for each client that has not succeeded since the last faults ended at
+    /// `since`. The progress of the other clients hides such a client.
     pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str) {
         let policy = self.incidents.policy();
         let histories = self.trial.histories.lock().clone();
@@ -152,7 +157,8 @@ impl Recovery {
                 .iter()
                 .all(|history| history.silent_clients(since).is_empty())
         };
-        // A node may need much longer than the others, for example until TCP retransmits after a long partition.
+        // A node may need much longer than the others, for example until TCP retransmits after a
+        // long partition.
         let fails = policy.is_strict && !policy.allows(Warning::History);
         let limit = Deadline::after(if fails {
             self.limit

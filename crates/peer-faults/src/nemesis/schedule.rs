@@ -1,7 +1,9 @@
-//! A schedule: which fault hits which nodes, when, and for how long. Its `Display` is the format of its file.
+//! A schedule: which fault hits which nodes, when, and for how long. Its `Display` is the format of
+//! its file.
 //!
-//! A schedule specifies the gaps between faults, not wall-clock times, because the duration of restarts and elections
-//! varies. So a slow machine injects the same faults, into a cluster that has recovered.
+//! A schedule specifies the gaps between faults, not wall-clock times, because the duration of
+//! restarts and elections varies. So a slow machine injects the same faults, into a cluster that
+//! has recovered.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,10 +17,10 @@ use crate::history::Manner;
 
 /// The start of the first line of a schedule file. The format version follows it.
 pub(super) const MAGIC: &str = "peer schedule";
-/// The versions of the format. Version 2 adds `torn_power_off`. Version 3 adds `start`, `ring`, `flip_bit`,
-/// `truncate` and `custom`. Version 4 adds `slow`, `when` and `where`. Version 5 adds the faults of clocks. Version 6
-/// adds `repeat`, `client_patience`, `client_pace`, `skip_clock`, `same node` and `when syncing`. A schedule is written
-/// in the first version that can express it.
+/// The versions of the format. Version 2 adds `torn_power_off`. Version 3 adds `start`, `ring`,
+/// `flip_bit`, `truncate` and `custom`. Version 4 adds `slow`, `when` and `where`. Version 5 adds
+/// the faults of clocks. Version 6 adds `repeat`, `client_patience`, `client_pace`, `skip_clock`,
+/// `same node` and `when syncing`. A schedule is written in the first version that can express it.
 pub(super) const VERSIONS: [&str; 6] = ["1", "2", "3", "4", "5", "6"];
 /// The maximum value of a duration in a schedule, except for the jump of a clock.
 pub(super) const LONGEST: Duration = Duration::from_secs(7 * 24 * 60 * 60);
@@ -29,21 +31,24 @@ pub(crate) struct Schedule {
     pub(crate) steps: Vec<Step>,
     /// The fault-free time after all faults have ended.
     pub(crate) rest: Duration,
-    /// The least number of *passes* through the steps. If it is set, further passes follow while a fault has had no effect.
+    /// The least number of *passes* through the steps. If it is set, further passes follow while a
+    /// fault has had no effect.
     pub(super) repeat: Option<u32>,
     pub(super) clients: Manner,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Step {
-    /// When the fault begins. This time counts only gaps and faults: it stands still while the nemesis waits for a
-    /// restart, a role or the clients. A fault with a trigger is armed at this time, and takes none of it.
+    /// When the fault begins. This time counts only gaps and faults: it stands still while the
+    /// nemesis waits for a restart, a role or the clients. A fault with a trigger is armed at this
+    /// time, and takes none of it.
     pub(super) at: Duration,
     pub(super) action: Action,
     pub(super) target: Target,
     pub(super) lasting: Duration,
     pub(super) trigger: Option<Trigger>,
-    /// The ranks of the target assume these holders. If another node has the role, the two nodes change places.
+    /// The ranks of the target assume these holders. If another node has the role, the two nodes
+    /// change places.
     pub(super) holders: Vec<Holder>,
 }
 
@@ -122,8 +127,8 @@ impl Schedule {
         self.steps.iter().map(Step::end).max().unwrap_or_default()
     }
 
-    /// Returns the rest for a schedule with only these steps. The last of them may be a trigger whose event comes only
-    /// just before the next step is due.
+    /// Returns the rest for a schedule with only these steps. The last of them may be a trigger
+    /// whose event comes only just before the next step is due.
     pub(super) fn rest_after(&self, indices: impl Iterator<Item = usize> + Clone) -> Duration {
         let end = indices
             .clone()
@@ -160,8 +165,8 @@ impl Schedule {
         [count].into_iter().chain(names).chain(passes).collect()
     }
 
-    /// Sets the least number of passes. One pass needs a setting only if a fault may miss its effect by chance. Damage to
-    /// files is never repeated, because it adds up.
+    /// Sets the least number of passes. One pass needs a setting only if a fault may miss its
+    /// effect by chance. Damage to files is never repeated, because it adds up.
     pub(super) fn repeated(self, passes: u32) -> Self {
         let may_miss = |Step {
                             action,
@@ -234,8 +239,9 @@ impl Step {
         self.trigger.as_ref().map(|trigger| &trigger.event)
     }
 
-    /// Whether the sync that triggers this step waits until the fault is in effect. It does not if the fault first calls
-    /// a function of the test, which may need an answer of that node. Nor can a pause or a skip complete meanwhile.
+    /// Whether the sync that triggers this step waits until the fault is in effect. It does not if
+    /// the fault first calls a function of the test, which may need an answer of that node. Nor can
+    /// a pause or a skip complete meanwhile.
     pub(super) fn holds_sync(&self) -> bool {
         let calls_test =
             matches!(self.action, Action::Custom(_)) || matches!(self.target, Target::Role(_));
@@ -270,7 +276,8 @@ impl Step {
         }
     }
 
-    /// Describes the configured fault from which this step was generated, without its concrete ranks and timing.
+    /// Describes the configured fault from which this step was generated, without its concrete
+    /// ranks and timing.
     pub(super) fn fault(&self) -> String {
         let action = self.action.configured();
         let fault = match (&self.target, &self.holders[..]) {

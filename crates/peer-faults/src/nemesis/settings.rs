@@ -9,7 +9,8 @@ use peer_base::util::setting;
 
 /// The file name of the schedule in a bundle.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.txt";
-/// The file name of the faults that began, with their roles. A bundle has it only if it says more than the schedule.
+/// The file name of the faults that began, with their roles. A bundle has it only if it says more
+/// than the schedule.
 pub(crate) const PLAYED_FILE: &str = "played.txt";
 const FILE_BYTES: u64 = 16 << 20;
 /// The time limit for shrinking when `PEER_SHRINK` is enabled without a duration.

@@ -1,7 +1,7 @@
 //! The order in which the faults of a schedule begin and end.
 //!
-//! An *episode* is a stretch of time in which at least one fault is in effect. Without overlaps, each fault is an
-//! episode of its own.
+//! An *episode* is a stretch of time in which at least one fault is in effect. Without overlaps,
+//! each fault is an episode of its own.
 //!
 //! The faults of all lanes are merged into this one order, so that a replay keeps their overlaps.
 
@@ -19,8 +19,8 @@ pub(super) enum Turn {
     Arm(usize),
 }
 
-/// Returns all turns in order, each with the time since the previous one. At equal times, an end precedes the begin
-/// of a later step, so that those two faults do not overlap.
+/// Returns all turns in order, each with the time since the previous one. At equal times, an end
+/// precedes the begin of a later step, so that those two faults do not overlap.
 pub(super) fn turns(schedule: &Schedule) -> Vec<(Duration, Turn)> {
     let (mut turns, mut ends) = (Vec::new(), BTreeSet::new());
     for (index, step) in schedule.steps.iter().enumerate() {
@@ -43,8 +43,8 @@ pub(super) fn turns(schedule: &Schedule) -> Vec<(Duration, Turn)> {
         .collect()
 }
 
-/// Returns for each step the gap before its episode, if the step is the first of that episode. The arming of a
-/// trigger does not end a gap.
+/// Returns for each step the gap before its episode, if the step is the first of that episode. The
+/// arming of a trigger does not end a gap.
 fn gaps(schedule: &Schedule) -> impl Iterator<Item = Option<Duration>> {
     let mut end = Duration::ZERO;
     schedule.steps.iter().map(move |step| {
@@ -66,9 +66,9 @@ pub(super) fn fault_free_time(schedule: &Schedule) -> Duration {
         .sum()
 }
 
-/// Returns the steps whose index `keeps` accepts. Those that overlapped keep their distance. The time that the other
-/// steps took is cut out: no gap is longer than the gap before the original episode. A step on the same node as
-/// a removed one takes over its target.
+/// Returns the steps whose index `keeps` accepts. Those that overlapped keep their distance. The
+/// time that the other steps took is cut out: no gap is longer than the gap before the original
+/// episode. A step on the same node as a removed one takes over its target.
 pub(super) fn only(schedule: &Schedule, keeps: impl Fn(usize) -> bool) -> Vec<Step> {
     let [mut gap, mut end, mut cut] = [Duration::ZERO; 3];
     let (mut steps, mut removed) = (Vec::new(), None);

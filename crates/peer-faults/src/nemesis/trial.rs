@@ -1,5 +1,5 @@
-//! A *trial* collects the injected faults and the histories of one scope. The code that runs and reports the scope's
-//! test reads them.
+//! A *trial* collects the injected faults and the histories of one scope. The code that runs and
+//! reports the scope's test reads them.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -22,7 +22,8 @@ use crate::seed;
 
 #[derive(Default)]
 pub(crate) struct Trial {
-    /// Whether this is an attempt of a `#[peer_test]`, which the harness can repeat with another schedule.
+    /// Whether this is an attempt of a `#[peer_test]`, which the harness can repeat with another
+    /// schedule.
     pub(crate) is_attempt: bool,
     /// A schedule that the shrinker wants to try. It overrides the test's own schedule.
     pub(crate) candidate: Option<Schedule>,
@@ -57,7 +58,8 @@ pub(crate) struct Plan {
     pub(super) lanes: Vec<Option<usize>>,
     /// No fault begins after the run has taken this long.
     pub(super) time_limit: Duration,
-    /// Whether the run is longer than the test has asked for, so that its time limit may not suffice.
+    /// Whether the run is longer than the test has asked for, so that its time limit may not
+    /// suffice.
     pub(crate) is_long: bool,
 }
 
@@ -71,7 +73,8 @@ pub(crate) struct Hunt {
     pub(crate) fitness: Arc<Fitness>,
 }
 
-/// Set when the nemesis of the first round begins: its seed if the test can run in rounds, or else why it cannot.
+/// Set when the nemesis of the first round begins: its seed if the test can run in rounds, or else
+/// why it cannot.
 pub(crate) type Fitness = OnceLock<Result<u64, &'static str>>;
 
 impl Trial {
@@ -84,8 +87,8 @@ impl Trial {
         scope.trial(Arc::default)
     }
 
-    /// Returns the trial for a new nemesis in `scope`. Only the first nemesis of a scope is in its report. Returns
-    /// `None` if the scope allows no further one.
+    /// Returns the trial for a new nemesis in `scope`. Only the first nemesis of a scope is in its
+    /// report. Returns `None` if the scope allows no further one.
     pub(super) fn for_nemesis(scope: &Scope) -> Option<Arc<Self>> {
         let first = Self::of(scope);
         let further = || {
@@ -111,15 +114,16 @@ impl Trial {
             .for_each(change);
     }
 
-    /// Returns the hunt if this is a round of a campaign, and not the only run of a test that cannot have rounds.
+    /// Returns the hunt if this is a round of a campaign, and not the only run of a test that
+    /// cannot have rounds.
     pub(crate) fn round(&self) -> Option<&Hunt> {
         self.hunt
             .as_ref()
             .filter(|hunt| hunt.fitness.get().is_some_and(Result::is_ok))
     }
 
-    /// Returns the schedule that repeats the injected faults. That of a round is made to pass in strict mode, although
-    /// the round itself may have faults without an effect.
+    /// Returns the schedule that repeats the injected faults. That of a round is made to pass in
+    /// strict mode, although the round itself may have faults without an effect.
     pub(crate) fn played(&self) -> Option<Schedule> {
         let (planned, mut injected) = (&self.plan.get()?.schedule, self.injected.lock().clone());
         let played = injection::played(planned, &injected);
@@ -137,7 +141,8 @@ impl Trial {
         )
     }
 
-    /// Returns the faults that may have caused a failure at `time`, in the order in which they last began.
+    /// Returns the faults that may have caused a failure at `time`, in the order in which they last
+    /// began.
     pub(crate) fn suspects(&self, time: Duration) -> Vec<Injection> {
         injection::suspects(&self.injected.lock(), time)
     }
@@ -202,8 +207,8 @@ pub(crate) fn watch_histories() {
     history::observe(add_history);
 }
 
-/// Returns a seed for a test that has set none. It is that of the network, so that a single `PEER_SEED` reproduces the
-/// schedule, the workload and the packet losses.
+/// Returns a seed for a test that has set none. It is that of the network, so that a single
+/// `PEER_SEED` reproduces the schedule, the workload and the packet losses.
 pub(super) fn fresh_seed() -> u64 {
     // The harness reports an invalid `PEER_SEED`.
     let seed = setting::seed()
@@ -217,7 +222,8 @@ fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
     let scope = scope::scope();
     let trial = Trial::of(&scope);
     let mut histories = trial.histories.lock();
-    // The scope of the program has no report that would show a history after its last handle is gone.
+    // The scope of the program has no report that would show a history after its last handle is
+    // gone.
     histories.retain(|history| scope.is_test() || Arc::strong_count(history) > 1);
     let seed: Box<dyn Fn() -> u64 + Send> = if trial.is_attempt {
         // Give each history of the test its own numbers.

@@ -1,5 +1,5 @@
-//! Judges the caveats about faults over several passes or rounds. One of those may miss an effect by chance, so a caveat
-//! counts only if none of them has had that effect.
+//! Judges the caveats about faults over several passes or rounds. One of those may miss an effect
+//! by chance, so a caveat counts only if none of them has had that effect.
 
 use std::mem::discriminant;
 
@@ -25,7 +25,8 @@ fn is_refuted(doubt: &Doubt, caveats: &[Caveat]) -> bool {
     }
 }
 
-/// Withdraws the caveats of a repeated schedule that the others refute. Returns whether another pass may refute more.
+/// Withdraws the caveats of a repeated schedule that the others refute. Returns whether another
+/// pass may refute more.
 pub(super) fn needs_pass(caveats: &[Caveat]) -> bool {
     use Doubt::*;
     caveats
@@ -41,8 +42,8 @@ pub(super) fn needs_pass(caveats: &[Caveat]) -> bool {
     })
 }
 
-/// What a campaign has not tested. Its first round has all faults of the test, and so raises the doubts. Any round can
-/// refute them.
+/// What a campaign has not tested. Its first round has all faults of the test, and so raises the
+/// doubts. Any round can refute them.
 #[derive(Default)]
 pub(crate) struct Untested {
     /// `None` until the first round has ended.

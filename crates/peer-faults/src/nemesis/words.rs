@@ -1,6 +1,7 @@
 //! Splits a line of a schedule file into words. A word in quotes may contain spaces and `#`.
 
-/// The opening quotes, each with its closing quote. Word processors and chat programs insert the curly ones.
+/// The opening quotes, each with its closing quote. Word processors and chat programs insert the
+/// curly ones.
 const QUOTES: [(char, char); 5] = [
     ('"', '"'),
     ('\'', '\''),

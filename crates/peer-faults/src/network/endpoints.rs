@@ -4,7 +4,8 @@ use peer_runtime::control::peer::Peer;
 use peer_runtime::options::Endpoint;
 use peer_runtime::scope::Nodes;
 
-/// One side of a network fault: a [`Peer`], an [`Endpoint`], [`Nodes`], or a slice, array or vector of those.
+/// One side of a network fault: a [`Peer`], an [`Endpoint`], [`Nodes`], or a slice, array or vector
+/// of those.
 ///
 /// Needs the feature `faults`.
 ///
@@ -19,7 +20,8 @@ use peer_runtime::scope::Nodes;
     note = "pass `&nodes[0]`, `&nodes[1..]`, `[&a, &b]`, or an `Endpoint`"
 )]
 pub trait Endpoints {
-    /// Returns one entry per member of this side: its name for error messages, and its endpoint if it is in a network.
+    /// Returns one entry per member of this side: its name for error messages, and its endpoint if
+    /// it is in a network.
     #[doc(hidden)]
     fn __endpoints(&self) -> Vec<(String, Option<Endpoint>)>;
 }

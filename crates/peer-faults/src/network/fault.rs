@@ -12,7 +12,8 @@ use tokio::sync::oneshot;
 
 use crate::switched::session::NetworkSession;
 
-/// A fault of a [`Net`](crate::Net). It lasts until it is healed or its test ends, even if this handle is dropped.
+/// A fault of a [`Net`](crate::Net). It lasts until it is healed or its test ends, even if this
+/// handle is dropped.
 ///
 /// Needs the feature `faults`.
 ///
@@ -32,7 +33,8 @@ pub struct NetFault {
 }
 
 impl NetFault {
-    /// Ends this fault, and leaves other faults in place. Does nothing if the fault has already ended.
+    /// Ends this fault, and leaves other faults in place. Does nothing if the fault has already
+    /// ended.
     ///
     /// # Errors
     /// Fails with `is_noscope` if the fault's test has ended.
@@ -40,7 +42,8 @@ impl NetFault {
         self.session.heal(Some(self.number)).await
     }
 
-    /// Ends this fault, and returns whether it has met traffic. If not, the caller decides about a warning.
+    /// Ends this fault, and returns whether it has met traffic. If not, the caller decides about a
+    /// warning.
     pub(crate) async fn heal_without_doubt(&self) -> Result<bool, Error> {
         self.session.heal_without_doubt(self.number).await
     }
@@ -74,8 +77,8 @@ impl Operation {
         }
     }
 
-    /// Validates the sides of a fault, which are the groups of endpoints that it affects. Returns the simulated hosts
-    /// of each side.
+    /// Validates the sides of a fault, which are the groups of endpoints that it affects. Returns
+    /// the simulated hosts of each side.
     pub(super) fn hosts(&self, sides: &[Side], may_overlap: bool) -> Result<Vec<Hosts>, Error> {
         let mut all: Vec<Hosts> = Vec::new();
         for side in sides {
@@ -113,8 +116,8 @@ impl Operation {
         sides.iter().map(names).collect::<Vec<_>>().join(between)
     }
 
-    /// Injects the fault `rule`. The report's timeline shows the fault as an interval labelled `text`, across the peers
-    /// on `hosts`.
+    /// Injects the fault `rule`. The report's timeline shows the fault as an interval labelled
+    /// `text`, across the peers on `hosts`.
     pub(super) async fn inject(
         self,
         rule: Rule,

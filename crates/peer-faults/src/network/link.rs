@@ -12,9 +12,9 @@ use super::fault::{self, NetFault, Operation, Side};
 ///
 /// Needs the feature `faults`.
 ///
-/// Each effect, such as a delay or a loss rate, applies separately to each direction between each pair of endpoints. If
-/// two faults set the same effect for a frame, the newer fault wins. An invalid value fails with `is_bad_option`, and
-/// changes nothing.
+/// Each effect, such as a delay or a loss rate, applies separately to each direction between each
+/// pair of endpoints. If two faults set the same effect for a frame, the newer fault wins. An
+/// invalid value fails with `is_bad_option`, and changes nothing.
 ///
 /// ```no_run
 /// # use peer::prelude::*;
@@ -43,8 +43,9 @@ impl Link {
         }
     }
 
-    /// Affects only frames from the first side to the second. A one-way cut stalls a TCP connection in both directions,
-    /// because it also drops the acknowledgements. UDP still flows the other way.
+    /// Affects only frames from the first side to the second. A one-way cut stalls a TCP connection
+    /// in both directions, because it also drops the acknowledgements. UDP still flows the other
+    /// way.
     pub fn one_way(mut self) -> Self {
         self.rule.is_one_way = true;
         self
@@ -80,14 +81,15 @@ impl Link {
         self
     }
 
-    /// Holds back this fraction of the frames (from 0 to 1) for 10 ms, so that later frames overtake them.
+    /// Holds back this fraction of the frames (from 0 to 1) for 10 ms, so that later frames
+    /// overtake them.
     pub fn reorder(mut self, share: f64) -> Self {
         self.rule.effect.reorder = Some(share);
         self
     }
 
-    /// Limits the throughput, counting IP headers. The link queues up to 200 ms of traffic or 64 KiB, whichever is
-    /// more, and drops frames that do not fit.
+    /// Limits the throughput, counting IP headers. The link queues up to 200 ms of traffic or
+    /// 64 KiB, whichever is more, and drops frames that do not fit.
     pub fn rate(mut self, bytes_per_second: u64) -> Self {
         self.rule.effect.rate = Some(bytes_per_second);
         self

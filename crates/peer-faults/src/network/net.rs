@@ -18,15 +18,16 @@ use super::fault::{self, NetFault, Operation};
 use super::link::Link;
 use crate::switched::session::NetworkSession;
 
-/// The virtual network of a test or a group that is declared with the `network` argument. Requires Linux and the
-/// `faults` feature.
+/// The virtual network of a test or a group that is declared with the `network` argument. Requires
+/// Linux and the `faults` feature.
 ///
-/// Each peer has its own address and ports. The test reaches the peers with ordinary clients, regardless of cuts
-/// between the peers. Faults never affect calls, messages or barriers. Faults accumulate, persist across restarts, and
-/// end with their test.
+/// Each peer has its own address and ports. The test reaches the peers with ordinary clients,
+/// regardless of cuts between the peers. Faults never affect calls, messages or barriers. Faults
+/// accumulate, persist across restarts, and end with their test.
 ///
-/// Many methods take *sides*, which are the sets of nodes that a fault affects. Such a method fails with
-/// `is_bad_option`, and changes nothing, if a side is empty or contains a node of another network.
+/// Many methods take *sides*, which are the sets of nodes that a fault affects. Such a method fails
+/// with `is_bad_option`, and changes nothing, if a side is empty or contains a node of another
+/// network.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -43,20 +44,22 @@ use crate::switched::session::NetworkSession;
 ///
 /// # Addresses
 ///
-/// Every peer that the test starts joins its network, unless it has the start option `network: None`. Faults apply to
-/// TCP and UDP, including broadcast and multicast. `Ready::Tcp`, `Ready::Http` and `Ready::Probe` check from inside the
-/// node's namespace, so no fault affects them.
+/// Every peer that the test starts joins its network, unless it has the start option
+/// `network: None`. Faults apply to TCP and UDP, including broadcast and multicast. `Ready::Tcp`,
+/// `Ready::Http` and `Ready::Probe` check from inside the node's namespace, so no fault affects
+/// them.
 ///
-/// Faults never affect Unix sockets. The test reaches a node's Unix socket if it has a path. An abstract Unix socket is
-/// reachable only for the peers at the same address.
+/// Faults never affect Unix sockets. The test reaches a node's Unix socket if it has a path. An
+/// abstract Unix socket is reachable only for the peers at the same address.
 ///
-/// Peers do not inherit `http_proxy`, `https_proxy` and `all_proxy`. They do not use the machine's nscd, not even for
-/// user names.
+/// Peers do not inherit `http_proxy`, `https_proxy` and `all_proxy`. They do not use the machine's
+/// nscd, not even for user names.
 ///
 /// # Half-open connections
 ///
-/// After `kill` or `power_off`, the kernel closes the node's sockets, and the other ends notice at once. A machine that
-/// loses power sends nothing, so a client without a time-out hangs. To test that, cut the node off first:
+/// After `kill` or `power_off`, the kernel closes the node's sockets, and the other ends notice at
+/// once. A machine that loses power sends nothing, so a client without a time-out hangs. To test
+/// that, cut the node off first:
 ///
 /// ```no_run
 /// async fn lose_power_silently(nodes: peer::Nodes, net: peer::Net) -> peer::Result {
@@ -74,46 +77,52 @@ use crate::switched::session::NetworkSession;
 /// }
 /// ```
 ///
-/// The resets stand for the rebooted machine, which no longer knows the connections. Unlike that machine, they also
-/// reach a client that sends nothing. Reset before you heal, or the other ends may see an orderly close.
+/// The resets stand for the rebooted machine, which no longer knows the connections. Unlike that
+/// machine, they also reach a client that sends nothing. Reset before you heal, or the other ends
+/// may see an orderly close.
 ///
 /// # Groups
 ///
-/// With `#[peer_group(network)]` or `peer::main!(network)`, the tests join the network in which the `init` hook has
-/// started its nodes. Hooks and tests can take a `Net`. The faults of the `init` hook last until the group ends. The
-/// end of a test heals the faults of that test, and then stops its nodes. Add `sequence` if tests cut shared nodes.
+/// With `#[peer_group(network)]` or `peer::main!(network)`, the tests join the network in which the
+/// `init` hook has started its nodes. Hooks and tests can take a `Net`. The faults of the `init`
+/// hook last until the group ends. The end of a test heals the faults of that test, and then stops
+/// its nodes. Add `sequence` if tests cut shared nodes.
 ///
-/// A test with its own argument `network` gets a separate network. In that test, and on a thread that belongs to no
-/// test, a fault that is injected through the group's `Net` lasts until the group ends. Heal it with its [`NetFault`].
+/// A test with its own argument `network` gets a separate network. In that test, and on a thread
+/// that belongs to no test, a fault that is injected through the group's `Net` lasts until the
+/// group ends. Heal it with its [`NetFault`].
 ///
 /// # Clients in the test
 ///
-/// A socket of the test moves into the network when it first connects, binds or sends to an address there, such as one
-/// that the cluster advertises. Its duplicates and its epoll registrations move with it. All other sockets stay on your
-/// machine. So tests with and without networks can share a runtime, or a TCP client with a pool. They cannot share a
-/// UDP socket: it stays in its first network, and no longer reaches your machine.
+/// A socket of the test moves into the network when it first connects, binds or sends to an address
+/// there, such as one that the cluster advertises. Its duplicates and its epoll registrations move
+/// with it. All other sockets stay on your machine. So tests with and without networks can share a
+/// runtime, or a TCP client with a pool. They cannot share a UDP socket: it stays in its first
+/// network, and no longer reaches your machine.
 ///
-/// This works on every thread of the test process, because the feature `faults` defines the symbols `connect`, `bind`,
-/// `sendto`, `sendmsg` and `sendmmsg`. Invalid arguments result in the C library's errors. With an address outside the
-/// networks, these functions are safe in a signal handler and after `fork`. On a thread with a seccomp filter, they are
-/// not cancellation points for `pthread_cancel`. If the executable defines one of these symbols itself, its own
-/// function runs, and counts as a direct system call.
+/// This works on every thread of the test process, because the feature `faults` defines the symbols
+/// `connect`, `bind`, `sendto`, `sendmsg` and `sendmmsg`. Invalid arguments result in the C
+/// library's errors. With an address outside the networks, these functions are safe in a signal
+/// handler and after `fork`. On a thread with a seccomp filter, they are not cancellation points
+/// for `pthread_cancel`. If the executable defines one of these symbols itself, its own function
+/// runs, and counts as a direct system call.
 ///
-/// For child processes and direct system calls, the test's thread gets a seccomp filter, which the threads and
-/// processes that it starts inherit. A thread that is older than the network has no filter, for example a worker of a
-/// shared runtime or of `#[tokio::main]`.
+/// For child processes and direct system calls, the test's thread gets a seccomp filter, which the
+/// threads and processes that it starts inherit. A thread that is older than the network has no
+/// filter, for example a worker of a shared runtime or of `#[tokio::main]`.
 ///
 /// ## Signals
 ///
-/// Signals have their usual effect on the calls that the test process makes through those five functions, unless a
-/// preloaded library also overrides them.
+/// Signals have their usual effect on the calls that the test process makes through those five
+/// functions, unless a preloaded library also overrides them.
 ///
-/// In a child process, and for a direct system call, a signal can cancel the call while the filter holds it, whatever
-/// its address. Linux has no way to prevent that, and before version 5.19 it happens more often. If the handler has
-/// `SA_RESTART`, as those of Go and tokio do, the kernel repeats the call. Otherwise the call fails with `EINTR` before
-/// it has begun. Python then takes a `connect` for successful, and the first `send` fails with `EPIPE`. Set
-/// `SA_RESTART`, in Python with `signal.siginterrupt(number, False)`, or start the client as a `program`, which has no
-/// such filter.
+/// In a child process, and for a direct system call, a signal can cancel the call while the filter
+/// holds it, whatever its address. Linux has no way to prevent that, and before version 5.19 it
+/// happens more often. If the handler has `SA_RESTART`, as those of Go and tokio do, the kernel
+/// repeats the call. Otherwise the call fails with `EINTR` before it has begun. Python then takes a
+/// `connect` for successful, and the first `send` fails with `EPIPE`. Set `SA_RESTART`, in Python
+/// with `signal.siginterrupt(number, False)`, or start the client as a `program`, which has no such
+/// filter.
 ///
 /// ## Clients that cannot join
 ///
@@ -130,26 +139,28 @@ use crate::switched::session::NetworkSession;
 ///
 /// Do not give a node's address to a client that uses your machine's routes.
 ///
-/// The test may not trace, for example, a fork of a child that has cleared `PR_SET_DUMPABLE`, a daemon under Yama, or
-/// another user's process in a container. `peer` cannot read the addresses that such a process uses. So while a network
-/// exists, it refuses each address that has the usual size of an IP address (16, 28 or 128 bytes), and each `sendmsg`
-/// and `sendmmsg`.
+/// The test may not trace, for example, a fork of a child that has cleared `PR_SET_DUMPABLE`, a
+/// daemon under Yama, or another user's process in a container. `peer` cannot read the addresses
+/// that such a process uses. So while a network exists, it refuses each address that has the usual
+/// size of an IP address (16, 28 or 128 bytes), and each `sendmsg` and `sendmmsg`.
 ///
 /// # Reports
 ///
-/// The report of a failed test counts the frames of each link. `dropped` counts those that a fault has dropped, and
-/// `overload` those for which the switch had no room. The switch holds 32 MiB of delayed frames, and for each sender as
-/// much as `net.core.rmem_max` allows, up to 4 MiB.
+/// The report of a failed test counts the frames of each link. `dropped` counts those that a fault
+/// has dropped, and `overload` those for which the switch had no room. The switch holds 32 MiB of
+/// delayed frames, and for each sender as much as `net.core.rmem_max` allows, up to 4 MiB.
 ///
-/// The report calls a node by its label, or else by its host name, such as `n2`. `network.txt` in the bundle has only
-/// host names. `network.pcapng` has the first 256 bytes of the last 10,000 packets.
+/// The report calls a node by its label, or else by its host name, such as `n2`. `network.txt` in
+/// the bundle has only host names. `network.pcapng` has the first 256 bytes of the last 10,000
+/// packets.
 ///
 /// # Limits
-/// - In Docker, `/sys/class/net` shows the container's interfaces. Where `/proc/sys` is read-only, one address can make
-///   about 28,000 connections a minute to one port.
+/// - In Docker, `/sys/class/net` shows the container's interfaces. Where `/proc/sys` is read-only,
+///   one address can make about 28,000 connections a minute to one port.
 /// - A daemon among the test's children cannot connect after the test process has ended.
-/// - Do not close a duplicate of a socket while another thread first connects it. In a child with over 256 descriptors,
-///   a duplicate may stay outside the network. With 10,000 descriptors, a `connect` takes milliseconds.
+/// - Do not close a duplicate of a socket while another thread first connects it. In a child with
+///   over 256 descriptors, a duplicate may stay outside the network. With 10,000 descriptors, a
+///   `connect` takes milliseconds.
 #[derive(Clone)]
 pub struct Net {
     scope: Scope,
@@ -157,15 +168,15 @@ pub struct Net {
 }
 
 impl Net {
-    /// Creates a network for the current scope. Peers that the scope starts afterwards join this network. Use this
-    /// function outside tests, and in tests that can also run without a network.
+    /// Creates a network for the current scope. Peers that the scope starts afterwards join this
+    /// network. Use this function outside tests, and in tests that can also run without a network.
     ///
-    /// A child process can reach the nodes only if it is started by this thread, or by a thread that this thread starts
-    /// later. Other processes need [`forward`](Self::forward).
+    /// A child process can reach the nodes only if it is started by this thread, or by a thread
+    /// that this thread starts later. Other processes need [`forward`](Self::forward).
     ///
     /// # Errors
-    /// Fails with `is_not_available` if this machine does not allow creating a network, and with `is_bad_option` if the
-    /// scope already has a network.
+    /// Fails with `is_not_available` if this machine does not allow creating a network, and with
+    /// `is_bad_option` if the scope already has a network.
     ///
     /// ```no_run
     /// # async fn test() -> peer::Result {
@@ -194,8 +205,8 @@ impl Net {
         })
     }
 
-    /// Creates the context for one method call. If a test uses its group's `Net`, the call is attributed to the test
-    /// instead of the group.
+    /// Creates the context for one method call. If a test uses its group's `Net`, the call is
+    /// attributed to the test instead of the group.
     fn operation(&self, name: &'static str) -> Operation {
         let current = Self::current().filter(|current| current.client() == self.client());
         let Self { scope, session } = current.unwrap_or_else(|| self.clone());
@@ -206,7 +217,8 @@ impl Net {
         }
     }
 
-    /// Reserves an address for the start option [`network`](peer_runtime::StartOptions::network). See [`Endpoint`].
+    /// Reserves an address for the start option [`network`](peer_runtime::StartOptions::network).
+    /// See [`Endpoint`].
     ///
     /// # Errors
     /// `is_bad_option` if all 253 addresses are in use.
@@ -229,10 +241,11 @@ impl Net {
         )
     }
 
-    /// Returns the endpoint of the test itself. A fault affects the test's traffic only if the fault names this
-    /// endpoint.
+    /// Returns the endpoint of the test itself. A fault affects the test's traffic only if the
+    /// fault names this endpoint.
     ///
-    /// To accept connections from nodes, listen at this endpoint. A listener on `0.0.0.0` stays outside the network.
+    /// To accept connections from nodes, listen at this endpoint. A listener on `0.0.0.0` stays
+    /// outside the network.
     ///
     /// ```no_run
     /// # use peer::prelude::*;
@@ -245,15 +258,15 @@ impl Net {
         self.session.client()
     }
 
-    /// Returns the random seed for losses, duplicates and jitter. It is `PEER_SEED` if that is set, and otherwise
-    /// chosen at random. A failure report shows the seed. It repeats the random choices of each link, but not the
-    /// timing of the nodes.
+    /// Returns the random seed for losses, duplicates and jitter. It is `PEER_SEED` if that is set,
+    /// and otherwise chosen at random. A failure report shows the seed. It repeats the random
+    /// choices of each link, but not the timing of the nodes.
     pub fn seed(&self) -> u64 {
         self.session.seed()
     }
 
-    /// Cuts `nodes` off from all other nodes, including nodes that start later. The isolated nodes can still reach each
-    /// other.
+    /// Cuts `nodes` off from all other nodes, including nodes that start later. The isolated nodes
+    /// can still reach each other.
     pub async fn isolate(&self, nodes: impl Endpoints) -> Result<NetFault, Error> {
         let operation = self.operation("isolate");
         let mut sides = operation.hosts(&[nodes.__endpoints()], false)?;
@@ -275,8 +288,8 @@ impl Net {
             .await
     }
 
-    /// Cuts two or more sides off from each other. A node that is on no side can still reach all nodes. Listing a node
-    /// on two sides is an error.
+    /// Cuts two or more sides off from each other. A node that is on no side can still reach all
+    /// nodes. Listing a node on two sides is an error.
     ///
     /// ```no_run
     /// # use peer::prelude::*;
@@ -313,7 +326,8 @@ impl Net {
             .await
     }
 
-    /// Places `nodes` in a ring, and cuts each node off from all but its `reach` nearest neighbours on either side.
+    /// Places `nodes` in a ring, and cuts each node off from all but its `reach` nearest neighbours
+    /// on either side.
     pub(crate) async fn ring(&self, nodes: &[Peer], reach: usize) -> Result<NetFault, Error> {
         let operation = self.operation("ring");
         let sides = operation.hosts(&Vec::from_iter(nodes.iter().map(Peer::__endpoints)), false)?;
@@ -335,7 +349,8 @@ impl Net {
             .await
     }
 
-    /// Silently drops all frames between two sides. See [`Link`] to restrict the cut to one direction or one port.
+    /// Silently drops all frames between two sides. See [`Link`] to restrict the cut to one
+    /// direction or one port.
     pub fn cut(&self, one: impl Endpoints, other: impl Endpoints) -> Link {
         Link::new(
             self.operation("cut"),
@@ -353,8 +368,8 @@ impl Net {
         )
     }
 
-    /// Resets both ends of each open TCP connection between two sides, even across a cut. Returns the number of
-    /// connections that were reset.
+    /// Resets both ends of each open TCP connection between two sides, even across a cut. Returns
+    /// the number of connections that were reset.
     ///
     /// ```no_run
     /// # use peer::prelude::*;
@@ -380,20 +395,20 @@ impl Net {
         Ok(connections)
     }
 
-    /// Ends all faults that this test injected. In a shared network, faults injected by the group's hooks or by other
-    /// tests remain.
+    /// Ends all faults that this test injected. In a shared network, faults injected by the group's
+    /// hooks or by other tests remain.
     ///
-    /// An open TCP connection resumes only at its next retransmission. Because TCP backs off, that can take as long as
-    /// the cut lasted.
+    /// An open TCP connection resumes only at its next retransmission. Because TCP backs off, that
+    /// can take as long as the cut lasted.
     pub async fn heal(&self) -> Result<(), Error> {
         self.operation("heal").session.heal(None).await
     }
 
-    /// Forwards a loopback port of this machine to a TCP port of `node`, until the test ends. Returns the loopback
-    /// address.
+    /// Forwards a loopback port of this machine to a TCP port of `node`, until the test ends.
+    /// Returns the loopback address.
     ///
-    /// Use it for clients outside the network, such as a browser or a peer with `network: None`. Connecting to the
-    /// returned address succeeds even if the node's port is closed or cut off.
+    /// Use it for clients outside the network, such as a browser or a peer with `network: None`.
+    /// Connecting to the returned address succeeds even if the node's port is closed or cut off.
     ///
     /// ```no_run
     /// # use peer::prelude::*;

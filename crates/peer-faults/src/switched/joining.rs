@@ -31,11 +31,12 @@ pub(crate) async fn enter(
     request.namespaces = namespaces
         .map_err(|error| Error::new(ErrorKind::Io, Operation::Start, error.to_string()))?;
     if request.user.is_some() {
-        // The network's user namespace has only one user. Root can enter the other namespaces without it.
+        // The network's user namespace has only one user. Root can enter the other namespaces
+        // without it.
         request.namespaces.retain(|path| !path.ends_with("ns/user"));
     }
-    // Remove the proxy variables, because the machine's proxy is unreachable from the network. The option `env` is
-    // applied later and can set them again.
+    // Remove the proxy variables, because the machine's proxy is unreachable from the network. The
+    // option `env` is applied later and can set them again.
     request
         .env
         .splice(..0, PROXIES.map(|name| (name.into(), EnvValue::Remove)));

@@ -1,5 +1,5 @@
-//! One scope's use of a network: its endpoints, faults and forwarded ports. All of these are released when the scope
-//! ends.
+//! One scope's use of a network: its endpoints, faults and forwarded ports. All of these are
+//! released when the scope ends.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io;
@@ -68,7 +68,8 @@ impl NetworkSession {
         self.endpoint(CLIENT)
     }
 
-    /// Returns the name of a host in reports: its node's label, or its host name if there is no label.
+    /// Returns the name of a host in reports: its node's label, or its host name if there is no
+    /// label.
     pub(crate) fn shown(&self, host: u8) -> String {
         self.labels
             .lock()
@@ -76,8 +77,8 @@ impl NetworkSession {
             .map_or_else(|| host_name(host), ToString::to_string)
     }
 
-    /// Runs `change` with the state locked, so that the switch and the state are updated together. Fails if the scope
-    /// has ended.
+    /// Runs `change` with the state locked, so that the switch and the state are updated together.
+    /// Fails if the scope has ended.
     async fn change<T: Send + 'static>(
         self: &Arc<Self>,
         operation: &'static str,
@@ -99,8 +100,9 @@ impl NetworkSession {
         unblocked(run).await
     }
 
-    /// Activates a rule, and returns its number. `show` receives the `FaultBand`, the time span that represents the
-    /// fault on the report's timeline. That time span is labelled `text`, and covers the peers on `hosts`.
+    /// Activates a rule, and returns its number. `show` receives the `FaultBand`, the time span
+    /// that represents the fault on the report's timeline. That time span is labelled `text`, and
+    /// covers the peers on `hosts`.
     pub(crate) async fn inject(
         self: &Arc<Self>,
         operation: &'static str,
@@ -124,7 +126,8 @@ impl NetworkSession {
             .await
     }
 
-    /// Heals one fault, and returns whether it has matched a frame. Raises no warning if it has not.
+    /// Heals one fault, and returns whether it has matched a frame. Raises no warning if it has
+    /// not.
     pub(crate) async fn heal_without_doubt(self: &Arc<Self>, number: u64) -> Result<bool, Error> {
         let heal = move |network: &Network, state: &mut SessionState| {
             let before = state.idle.len();
@@ -134,8 +137,8 @@ impl NetworkSession {
         self.change("heal", heal).await
     }
 
-    /// Resets the connections that match `rule`. Returns how many were reset, and the band that represents the reset on
-    /// the report's timeline. The band has already ended.
+    /// Resets the connections that match `rule`. Returns how many were reset, and the band that
+    /// represents the reset on the report's timeline. The band has already ended.
     pub(crate) async fn reset(
         self: &Arc<Self>,
         rule: Rule,
@@ -281,8 +284,8 @@ impl SessionState {
     }
 }
 
-/// Returns warnings about faults without effect and about frames lost to overload. `idle` lists the faults that matched
-/// no frame.
+/// Returns warnings about faults without effect and about frames lost to overload. `idle` lists the
+/// faults that matched no frame.
 fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
     let mut seen = HashSet::new();
     let idle = idle

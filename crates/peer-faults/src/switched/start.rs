@@ -15,8 +15,8 @@ use peer_switch::protocol::SWITCH;
 use super::session::NetworkSession;
 use crate::seed;
 
-/// Starts a network, and returns the session that owns it. If its switch exits unexpectedly, `on_lost` is called with
-/// the reason. `seed` overrides `PEER_SEED`.
+/// Starts a network, and returns the session that owns it. If its switch exits unexpectedly,
+/// `on_lost` is called with the reason. `seed` overrides `PEER_SEED`.
 pub(crate) async fn start(
     on_lost: impl FnOnce(String) + Send + 'static,
     seed: Option<u64>,

@@ -1,4 +1,5 @@
-//! Shares the work of a campaign among its threads. The runs that shrink a finding come before further rounds.
+//! Shares the work of a campaign among its threads. The runs that shrink a finding come before
+//! further rounds.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Runs an attempt outside a campaign, and shrinks its schedule if `PEER_SHRINK` asks for that. The runs follow each other,
-//! because only a campaign requires that a test can run beside itself.
+//! Runs an attempt outside a campaign, and shrinks its schedule if `PEER_SHRINK` asks for that. The
+//! runs follow each other, because only a campaign requires that a test can run beside itself.
 
 use peer_base::util::setting;
 use peer_base::util::timeouts::Deadline;

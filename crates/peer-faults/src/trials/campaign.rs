@@ -1,7 +1,7 @@
 //! Runs a test in rounds until the time of its campaign is over.
 //!
-//! Only the test's body shows whether it has a nemesis. So the first round begins as any attempt does, and the other
-//! rounds join it as soon as its nemesis has drawn a schedule.
+//! Only the test's body shows whether it has a nemesis. So the first round begins as any attempt
+//! does, and the other rounds join it as soon as its nemesis has drawn a schedule.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -204,7 +204,8 @@ impl Rounds<'_> {
         }
     }
 
-    /// Returns for how long a new finding is shrunk. A late one gets some time beyond the end of the campaign.
+    /// Returns for how long a new finding is shrunk. A late one gets some time beyond the end of
+    /// the campaign.
     fn shrinking_time(&self) -> Option<Duration> {
         let wanted = if setting::text("PEER_SHRINK").is_some() {
             shrink_limit().ok()??
@@ -221,8 +222,9 @@ impl Rounds<'_> {
     /// Counts a round that has ended.
     fn add(&self, mut ran: Ran, round: u32) {
         let attempting = &self.harness.attempting;
-        // A round may have so many faults that few operations succeed. That is no defect of the system.
-        // Nor is it one that the test's time limit does not suffice for a longer run than the test has asked for.
+        // A round may have so many faults that few operations succeed. That is no defect of the
+        // system. Nor is it one that the test's time limit does not suffice for a longer run than
+        // the test has asked for.
         let is_overlong = matches!(
             ran.cause,
             Some(Cause::InTest {
@@ -306,7 +308,8 @@ impl Rounds<'_> {
         });
     }
 
-    /// Reports a failure if its cause is new. Its bundle is written before the shrinking, which an interrupt may end.
+    /// Reports a failure if its cause is new. Its bundle is written before the shrinking, which an
+    /// interrupt may end.
     fn failed(&self, mut ran: Ran, round: u32) {
         let (attempting, seed) = (
             &self.harness.attempting,

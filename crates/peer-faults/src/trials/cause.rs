@@ -1,7 +1,7 @@
 //! Decides whether two failures are the same. The shrinker and a campaign ask this.
 //!
-//! One bug can fail a test at several lines: a panic in a node may show as a stall, or as an error of the last reads.
-//! So the test's own line counts only if nothing earlier is known.
+//! One bug can fail a test at several lines: a panic in a node may show as a stall, or as an error
+//! of the last reads. So the test's own line counts only if nothing earlier is known.
 
 use peer_base::diag::location::Location;
 use peer_report::cause::first_cause::{Class, Finding};
@@ -27,8 +27,8 @@ pub(super) enum Cause {
     InTest {
         verdict: TestVerdict,
         location: Option<Location>,
-        /// A crashed node and a cluster that does not recover both fail the test at the call of `Nemesis::run`. This field
-        /// distinguishes the two failures.
+        /// A crashed node and a cluster that does not recover both fail the test at the call of
+        /// `Nemesis::run`. This field distinguishes the two failures.
         is_timeout: bool,
     },
 }
@@ -78,7 +78,8 @@ fn is_inconclusive(problem: &Problem, trial: &Trial) -> bool {
         })
 }
 
-/// Returns the location in a node that the failure itself names, if it is that node's panic or crash.
+/// Returns the location in a node that the failure itself names, if it is that node's panic or
+/// crash.
 fn named_in_node(attempt: &Attempt) -> Option<Location> {
     let problem = attempt.problem.as_ref()?.innermost();
     let is_of_node = matches!(problem, Problem::UnnoticedCrash(_) | Problem::Warned { .. });

@@ -11,15 +11,16 @@ use peer_runtime::scope::Scope;
 use crate::histories;
 use crate::nemesis::{PLAYED_FILE, Plan, SCHEDULE_FILE, Schedule, Trial};
 
-/// Adds the histories and the fault schedule of `scope` to the outcome of a failed hook or plain test.
+/// Adds the histories and the fault schedule of `scope` to the outcome of a failed hook or plain
+/// test.
 pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
     if !outcome.attempt.is_skip() {
         add_trial(outcome, &Trial::of(scope));
     }
 }
 
-/// Also checks the histories that the test did not check before it failed. Returns the name of the file that repeats
-/// the faults best, if a nemesis has run.
+/// Also checks the histories that the test did not check before it failed. Returns the name of the
+/// file that repeats the faults best, if a nemesis has run.
 pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&'static str> {
     let histories = trial.histories.lock().clone();
     let is_interrupted = matches!(
@@ -101,7 +102,8 @@ pub(super) fn add_replay(
         + &command;
     // No seed draws the learned triggers of a round, or a schedule of the shrinker.
     let is_rerun = trial.round().is_some() || trial.candidate.is_some();
-    // If the nemesis ran in the workload of an exploration that failed, the crash state is what reproduces the failure.
+    // If the nemesis ran in the workload of an exploration that failed, the crash state is what
+    // reproduces the failure.
     outcome.attempt.bundle.replay.get_or_insert(Replay {
         variable: NEMESIS,
         file,

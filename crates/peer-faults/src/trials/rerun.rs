@@ -90,7 +90,8 @@ impl Ran {
             .unwrap_or_default();
         let verdict =
             match TestVerdict::of_attempt(test.should_panic, outcome.attempt.problem.as_ref()) {
-                // An init hook has failed. Only the hook of an announced attempt gets a result of its own.
+                // An init hook has failed. Only the hook of an announced attempt gets a result of
+                // its own.
                 TestVerdict::Skipped(_) if voice != Voice::Loud => outcome.attempt.verdict(),
                 verdict => verdict,
             };
@@ -113,8 +114,8 @@ impl Ran {
         }
     }
 
-    /// Returns the faults that may have caused this failure. If the checker has found a wrong reply, the faults after it
-    /// are innocent.
+    /// Returns the faults that may have caused this failure. If the checker has found a wrong
+    /// reply, the faults after it are innocent.
     pub(super) fn suspects(&self) -> Vec<Injection> {
         let rows = &self.outcome.attempt.bundle.violation.rows;
         let wrong = rows

@@ -80,8 +80,8 @@ impl Shrinking {
         Some(job)
     }
 
-    /// `progress` gets a line about the run. A run that fails with another cause leaves a bundle, but no result: the test
-    /// may rightly fail without its faults.
+    /// `progress` gets a line about the run. A run that fails with another cause leaves a bundle,
+    /// but no result: the test may rightly fail without its faults.
     pub(super) fn run(&self, job: Job, attempting: &Attempting<'_>, progress: &dyn Fn(String)) {
         let kinds = [
             &[Warning::Fault][..],

@@ -1,4 +1,5 @@
-//! Adds up the rounds of a campaign. Everything that it keeps has a limit, because a campaign may run all night.
+//! Adds up the rounds of a campaign. Everything that it keeps has a limit, because a campaign may
+//! run all night.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -85,7 +86,8 @@ impl Tally {
         }
     }
 
-    /// Adds a failure of `round` to the finding with its cause. Returns the index of that finding if it is new.
+    /// Adds a failure of `round` to the finding with its cause. Returns the index of that finding
+    /// if it is new.
     pub(super) fn find(
         &mut self,
         cause: &Cause,
@@ -112,7 +114,8 @@ impl Tally {
         Some(self.causes.len() - 1)
     }
 
-    /// Counts a warning. Returns whether it is the first that is listed with these words, apart from numbers and names.
+    /// Counts a warning. Returns whether it is the first that is listed with these words, apart
+    /// from numbers and names.
     pub(super) fn warn(&mut self, text: &str) -> bool {
         let (warnings, words) = (&mut self.summary.warnings, pattern(text));
         if let Some((_, count)) = warnings

@@ -10,21 +10,23 @@ use crate::declare::Member;
 
 const OPERATION: &str = "starting a cluster";
 
-/// Starts `count` linked peers that know each other's addresses, as `#[peer_test(nodes = ..)]` does. It works wherever
-/// `ct_peer!` does, such as in a helper or a plain test.
+/// Starts `count` linked peers that know each other's addresses, as `#[peer_test(nodes = ..)]`
+/// does. It works wherever `ct_peer!` does, such as in a helper or a plain test.
 ///
 /// Needs the feature `test`.
 ///
-/// Each member gets a [free port](peer_runtime::free_port) for each name in `ports`, and an address in the test's
-/// network if there is one. `options` is called at once for each [`Member`], in rank order. The members then boot
-/// concurrently when the future is polled, so each may wait for the others before it is ready.
+/// Each member gets a [free port](peer_runtime::free_port) for each name in `ports`, and an address
+/// in the test's network if there is one. `options` is called at once for each [`Member`], in rank
+/// order. The members then boot concurrently when the future is polled, so each may wait for the
+/// others before it is ready.
 ///
-/// Unless they have a `name`, reports call the members `cluster[0]`, `cluster[1]` and so on, and those of a second cluster
-/// `cluster2[0]`. This function reserves no slots: the `weight` of a test does that.
+/// Unless they have a `name`, reports call the members `cluster[0]`, `cluster[1]` and so on, and
+/// those of a second cluster `cluster2[0]`. This function reserves no slots: the `weight` of a test
+/// does that.
 ///
 /// # Errors
-/// If `options` fails, no member starts. Otherwise, the error is that of the first start that fails. The members that
-/// are still booting are then killed, and the others end with the scope.
+/// If `options` fails, no member starts. Otherwise, the error is that of the first start that
+/// fails. The members that are still booting are then killed, and the others end with the scope.
 ///
 /// ```no_run
 /// use peer::prelude::*;

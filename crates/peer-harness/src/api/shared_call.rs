@@ -1,4 +1,5 @@
-//! The call of a shared function: it asks the function's host, and makes the calling test a user of its servers.
+//! The call of a shared function: it asks the function's host, and makes the calling test a user of
+//! its servers.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -17,7 +18,8 @@ use crate::run::shared::wire::{Address, Opened, Request};
 use crate::run::shared::{Client, files, uses};
 use crate::run::{self, Cancel};
 
-/// How many times its own limit a function may take, with its builds and its calls, before that counts for a calling one.
+/// How many times its own limit a function may take, with its builds and its calls, before that
+/// counts for a calling one.
 const NESTED: f64 = 10.0;
 
 /// In the host of a shared function, the test that has called it first.
@@ -37,7 +39,8 @@ pub async fn call_shared(
     let scope = scope::checked(&format!("the shared function `{}`", function.name))?;
     let (done, reply) = oneshot::channel();
     let ask = move || drop(done.send(ask(function, arguments, &scope)));
-    // A thread of the test could pass its test network on to the host. If no thread starts, the reply is missing.
+    // A thread of the test could pass its test network on to the host. If no thread starts, the
+    // reply is missing.
     io_thread::spawn(async { drop(threads::spawn("peer-shared", ask)) });
     match reply
         .await
@@ -76,7 +79,8 @@ fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result
             &Cancel::default(),
         )
     };
-    // The function has its own time limit. In a host, the wait counts in the end, so that a cycle of calls times out.
+    // The function has its own time limit. In a host, the wait counts in the end, so that a cycle
+    // of calls times out.
     let of_host = |_| run::scaled(function.timetrap.unwrap_or(run::TIMETRAP), NESTED);
     let (client, opened) = scope
         .time_off()
@@ -96,12 +100,13 @@ fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result
     result
 }
 
-/// Says that the lines with `text` in the output of shared servers are about the calling test. The reports of other tests
-/// then leave those lines out, unless the server has crashed.
+/// Says that the lines with `text` in the output of shared servers are about the calling test. The
+/// reports of other tests then leave those lines out, unless the server has crashed.
 ///
 /// Needs the feature `test`.
 ///
-/// Call it after the shared function, with a unique name that the server logs. Outside a test, it does nothing.
+/// Call it after the shared function, with a unique name that the server logs. Outside a test, it
+/// does nothing.
 ///
 /// ```
 /// let queue = format!("{}-orders", peer::random_name("queue"));

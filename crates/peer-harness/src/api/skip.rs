@@ -11,22 +11,23 @@ use peer_runtime::scope;
 
 use crate::everywhere;
 
-/// Skips the calling test or init hook, for the reason `why`. It corresponds to `{skip, Reason}` in Common Test.
+/// Skips the calling test or init hook, for the reason `why`. It corresponds to `{skip, Reason}` in
+/// Common Test.
 ///
 /// Needs the feature `test`.
 ///
-/// This function unwinds like a panic, but prints no message. Call it on the test's thread, or in a task whose panic
-/// the test propagates with [`resume_unwind`]. Anywhere else it does not skip the test; if the test fails, its report
-/// mentions the ineffective call.
+/// This function unwinds like a panic, but prints no message. Call it on the test's thread, or in a
+/// task whose panic the test propagates with [`resume_unwind`]. Anywhere else it does not skip the
+/// test; if the test fails, its report mentions the ineffective call.
 ///
-/// A skip does not change the exit status, unless `PEER_FAIL_ON_SKIP=1` turns it into a failure. If an init hook skips,
-/// all tests that it would have prepared are skipped. Stock libtest and nextest cannot skip a running test: under them
-/// the test passes, and the reason is printed on standard error. A reason longer than 64 KiB is truncated in the
-/// middle.
+/// A skip does not change the exit status, unless `PEER_FAIL_ON_SKIP=1` turns it into a failure. If
+/// an init hook skips, all tests that it would have prepared are skipped. Stock libtest and nextest
+/// cannot skip a running test: under them the test passes, and the reason is printed on standard
+/// error. A reason longer than 64 KiB is truncated in the middle.
 ///
-/// A skip hides no failure. A test still fails if an earlier attempt has failed, if one of its peers has crashed
-/// unnoticed before the skip, or if it has leaked a process under `leaks = "fail"`. The same holds for an init hook
-/// and its group.
+/// A skip hides no failure. A test still fails if an earlier attempt has failed, if one of its
+/// peers has crashed unnoticed before the skip, or if it has leaked a process under
+/// `leaks = "fail"`. The same holds for an init hook and its group.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -63,17 +64,18 @@ pub fn ct_peer_or_skip(
     }
 }
 
-/// Adds a comment line to the report of the calling test. It corresponds to `ct:comment/1` in Common Test.
+/// Adds a comment line to the report of the calling test. It corresponds to `ct:comment/1` in
+/// Common Test.
 ///
 /// Needs the feature `test`.
 ///
-/// JSON and JUnit reports always contain the comment. The text report contains it only if the test fails. A comment
-/// from a per-test hook is added to that test's report. A comment from a group hook or a suite hook is added to the
-/// hook's own report, which is shown only if the hook fails.
+/// JSON and JUnit reports always contain the comment. The text report contains it only if the test
+/// fails. A comment from a per-test hook is added to that test's report. A comment from a group
+/// hook or a suite hook is added to the hook's own report, which is shown only if the hook fails.
 ///
-/// In a body that runs [everywhere](crate::Rank), the comment is prefixed with the rank. Outside of tests and hooks,
-/// the comment is discarded. A text longer than 64 KiB is truncated in the middle. Only the last MiB of a test's
-/// comments is kept.
+/// In a body that runs [everywhere](crate::Rank), the comment is prefixed with the rank. Outside of
+/// tests and hooks, the comment is discarded. A text longer than 64 KiB is truncated in the middle.
+/// Only the last MiB of a test's comments is kept.
 ///
 /// ```no_run
 /// use peer::prelude::*;

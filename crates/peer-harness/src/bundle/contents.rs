@@ -29,7 +29,8 @@ pub(super) fn is_data(path: &Path) -> bool {
         .is_ok_and(|head| head.contains(&0))
 }
 
-/// Compares two files. Their times would not do, because they miss a write within the clock tick of a copy.
+/// Compares two files. Their times would not do, because they miss a write within the clock tick of
+/// a copy.
 pub(super) fn are_equal(a: &Path, b: &Path) -> io::Result<bool> {
     let (a, b) = (open(a)?, open(b)?);
     loop {

@@ -1,7 +1,9 @@
-//! Finds the core file of a node that a signal killed. core(5) describes where the kernel writes it.
+//! Finds the core file of a node that a signal killed. core(5) describes where the kernel writes
+//! it.
 //!
-//! A report has the `gdb` command that opens the core file. The file contains the environment of its process, and so
-//! the secrets of a CI job. A bundle therefore includes it only with `PEER_DUMP_CORES=1`.
+//! A report has the `gdb` command that opens the core file. The file contains the environment of
+//! its process, and so the secrets of a CI job. A bundle therefore includes it only with
+//! `PEER_DUMP_CORES=1`.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -18,14 +20,15 @@ use rustix::process::{Resource, getrlimit};
 
 use super::error::WriteError;
 
-/// The environment variable that enables copying core files into bundles. Copying is opt-in because a core file
-/// contains the process environment, including the secrets of a CI job.
+/// The environment variable that enables copying core files into bundles. Copying is opt-in because
+/// a core file contains the process environment, including the secrets of a CI job.
 pub(super) const COPY: &str = "PEER_DUMP_CORES";
-/// How many leading bytes of a core file are searched for its ELF notes, which follow the program headers.
+/// How many leading bytes of a core file are searched for its ELF notes, which follow the program
+/// headers.
 const HEAD: u64 = 4 << 20;
 
-/// Looks for the core file of `node`. Returns `None` unless the node was killed by a signal that dumps core. `seen`
-/// lists the core files that were already found in the test's directories.
+/// Looks for the core file of `node`. Returns `None` unless the node was killed by a signal that
+/// dumps core. `seen` lists the core files that were already found in the test's directories.
 pub(crate) fn find(node: &Footprint, seen: &[PathBuf]) -> Option<Core> {
     let dumps =
         matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
@@ -58,14 +61,15 @@ pub(crate) fn find(node: &Footprint, seen: &[PathBuf]) -> Option<Core> {
     })
 }
 
-/// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES` is set.
+/// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES`
+/// is set.
 pub(crate) fn copy(core: &Core, bundle: &Path, number: usize) -> Result<(), WriteError> {
     let Some(path) = core.path.as_ref().filter(|_| setting::is_on(COPY)) else {
         return Ok(());
     };
     let folder = bundle.join(format!("cores/{number}"));
-    // A core file is readable only by its owner, and `fs::copy` would preserve that. Create a new file instead, so
-    // that the copy gets the same permissions as the rest of the bundle.
+    // A core file is readable only by its owner, and `fs::copy` would preserve that. Create a new
+    // file instead, so that the copy gets the same permissions as the rest of the bundle.
     let copy =
         |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
     let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
@@ -96,11 +100,13 @@ pub(super) fn is_core(head: &[u8]) -> bool {
     head.starts_with(b"\x7fELF") && head.get(16..18) == Some(&elf::ET_CORE.to_ne_bytes())
 }
 
-/// Whether `path` is the core file of process `pid`. This reads the process id from the `NT_PRPSINFO` note, because
-/// nodes may share a directory and the file name may not contain the id.
+/// Whether `path` is the core file of process `pid`. This reads the process id from the
+/// `NT_PRPSINFO` note, because nodes may share a directory and the file name may not contain the
+/// id.
 fn is_core_of(path: &Path, pid: u32) -> bool {
     let note = [&elf::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
-    // In the `NT_PRPSINFO` note, the process id follows 24 bytes that hold the state, the flags and the owner.
+    // In the `NT_PRPSINFO` note, the process id follows 24 bytes that hold the state, the flags and
+    // the owner.
     let is_it = |bytes: &[u8]| bytes.starts_with(&note) && bytes.ends_with(&pid.to_ne_bytes());
     let head = |bytes| {
         let mut head = Vec::new();

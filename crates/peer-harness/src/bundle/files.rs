@@ -1,12 +1,13 @@
 //! Copies the logs and the data of nodes when an attempt fails, before cleanup changes them.
 //!
-//! End hooks or SIGTERM could change the files. So `run` has them copied at once, although `report` writes the bundle
-//! only later.
+//! End hooks or SIGTERM could change the files. So `run` has them copied at once, although `report`
+//! writes the bundle only later.
 //!
-//! The copy is made after the stacks have been taken. The nodes keep running, so it is not atomic. `files/` has the
-//! directory of the test, and `group-files/N/` those of its groups. `other-files/NODE/` has the files elsewhere that
-//! changed while the node ran, if the node has them open for writing or its `args` or `env` name them. A directory
-//! there is only listed. Characters that an upload refuses are percent-encoded, so `db:7000` becomes `db%3A7000`.
+//! The copy is made after the stacks have been taken. The nodes keep running, so it is not atomic.
+//! `files/` has the directory of the test, and `group-files/N/` those of its groups.
+//! `other-files/NODE/` has the files elsewhere that changed while the node ran, if the node has
+//! them open for writing or its `args` or `env` name them. A directory there is only listed.
+//! Characters that an upload refuses are percent-encoded, so `db:7000` becomes `db%3A7000`.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::ffi::OsStr;
@@ -33,15 +34,18 @@ const COPY_FILES: Duration = Duration::from_secs(2);
 /// The maximum number of bytes that an attempt copies from one file, and from all files together.
 const FILE_BYTES: u64 = 16 << 20;
 const ALL_BYTES: u64 = 64 << 20;
-/// Once a run has copied this many bytes into bundles, each further bundle is limited to [`LEAST_BYTES`].
+/// Once a run has copied this many bytes into bundles, each further bundle is limited to
+/// [`LEAST_BYTES`].
 const RUN_BYTES: u64 = 1 << 30;
 const LEAST_BYTES: u64 = 1 << 20;
 /// The file in the run directory in which each attempt records how many bytes it has copied.
 const LEDGER: &str = "copied-bytes.txt";
-/// The free disk space, in bytes, that must remain after copying, so that reports can still be written.
+/// The free disk space, in bytes, that must remain after copying, so that reports can still be
+/// written.
 const RESERVE: u64 = 32 << 20;
-/// Names of files and directories that usually hold credentials. The list includes the configuration files of an Erlang
-/// release, because they can contain the values of a CI job's environment variables.
+/// Names of files and directories that usually hold credentials. The list includes the
+/// configuration files of an Erlang release, because they can contain the values of a CI job's
+/// environment variables.
 const SECRETS: [&str; 12] = [
     ".aws",
     ".docker",
@@ -60,8 +64,8 @@ const SECRETS: [&str; 12] = [
 const COPIED: usize = 1_000;
 const LISTED: usize = 10_000;
 
-/// The files that were collected for a failed attempt. The copies stay in a hidden subdirectory of the run directory
-/// until the bundle is written.
+/// The files that were collected for a failed attempt. The copies stay in a hidden subdirectory of
+/// the run directory until the bundle is written.
 #[derive(Default)]
 pub(crate) struct Files {
     staging: Option<PathBuf>,
@@ -73,16 +77,17 @@ pub(crate) struct Files {
 
 struct Found {
     source: PathBuf,
-    /// The path to read the file from. It differs from `source` for a file that a node has open, because that file may
-    /// have been deleted.
+    /// The path to read the file from. It differs from `source` for a file that a node has open,
+    /// because that file may have been deleted.
     readable: PathBuf,
     path: String,
     metadata: Metadata,
 }
 
 impl Files {
-    /// Copies the directories of a test and of its groups, and the files that `nodes` write outside these directories.
-    /// The `shared` directories have the data of all tests, so only their logs are copied.
+    /// Copies the directories of a test and of its groups, and the files that `nodes` write outside
+    /// these directories. The `shared` directories have the data of all tests, so only their logs
+    /// are copied.
     pub(crate) fn copy(
         own: Option<PathBuf>,
         groups: impl Iterator<Item = PathBuf>,
@@ -240,8 +245,8 @@ impl Files {
         Ok(found)
     }
 
-    /// Lists files breadth first. The number of entries is limited, and a depth-first walk could use them all on one
-    /// large data directory and miss the log of another node.
+    /// Lists files breadth first. The number of entries is limited, and a depth-first walk could
+    /// use them all on one large data directory and miss the log of another node.
     fn walk(&mut self, mut folders: VecDeque<(PathBuf, String)>) -> Vec<Found> {
         let (mut found, mut listed) = (Vec::new(), 0);
         while let Some((folder, path)) = folders.pop_front() {
@@ -266,8 +271,8 @@ impl Files {
                         path,
                         metadata,
                     }),
-                    // Skip a relative symlink to a directory, such as the short alias of a node's directory. The walk
-                    // reaches the link's target anyway.
+                    // Skip a relative symlink to a directory, such as the short alias of a node's
+                    // directory. The walk reaches the link's target anyway.
                     Ok(_)
                         if source.is_dir()
                             && fs::read_link(&source)
@@ -292,8 +297,8 @@ impl Files {
         found
     }
 
-    /// Copies logs first and data files last, and small files before large ones. Large logs get equal shares of the byte
-    /// budget. Returns the data files.
+    /// Copies logs first and data files last, and small files before large ones. Large logs get
+    /// equal shares of the byte budget. Returns the data files.
     fn copy_all(&mut self, mut found: Vec<Found>) -> HashSet<PathBuf> {
         if found.is_empty() {
             return HashSet::new();
@@ -321,13 +326,14 @@ impl Files {
             .iter()
             .filter(|file| is_log(&file.source) && !data.contains(&file.source))
             .count();
-        // If the run directory cannot be created, there will be no bundle. The report shows that error.
+        // If the run directory cannot be created, there will be no bundle. The report shows that
+        // error.
         let Ok(run) = run::create() else { return data };
         let budget = budget(&run);
         let (deadline, mut room) = (Deadline::after(COPY_FILES), budget);
         for (number, file) in found.into_iter().enumerate() {
-            // Divide the remaining budget into one share for each remaining log, plus one share for all files that are
-            // not logs.
+            // Divide the remaining budget into one share for each remaining log, plus one share for
+            // all files that are not logs.
             let limit = FILE_BYTES.min(room / (logs.saturating_sub(number) as u64 + 1));
             let copied = if deadline.left().is_zero() {
                 Err(io::Error::other(format!(
@@ -383,7 +389,8 @@ impl Files {
                     "too large: the file exceeds the limit of {limit} bytes"
                 )));
             }
-            // Keep the start of an Erlang crash dump, which has the crash reason and the process list.
+            // Keep the start of an Erlang crash dump, which has the crash reason and the process
+            // list.
             _ if head.starts_with(b"=erl_crash_dump") => {
                 (0, Some(format!("only the first {limit} bytes")))
             }
@@ -398,8 +405,8 @@ impl Files {
         };
         to.parent().map_or(Ok(()), fs::create_dir_all)?;
         from.seek(SeekFrom::Start(start))?;
-        // Remove a partial copy, because on a full disk the report needs the space. Return the copy error even if the
-        // removal fails.
+        // Remove a partial copy, because on a full disk the report needs the space. Return the copy
+        // error even if the removal fails.
         io::copy(
             &mut from.take(bytes.min(limit)),
             &mut File::create_new(&to)?,
@@ -452,8 +459,9 @@ fn budget(run: &Path) -> u64 {
         .min(free.saturating_sub(RESERVE))
 }
 
-/// Reduces `found` to at most [`COPIED`] files, and returns the removed files. Files whose names differ only in their
-/// digits, such as `1.wal` and `2.wal`, form a series. The oldest files of the longest series are removed first.
+/// Reduces `found` to at most [`COPIED`] files, and returns the removed files. Files whose names
+/// differ only in their digits, such as `1.wal` and `2.wal`, form a series. The oldest files of the
+/// longest series are removed first.
 fn take_excess(found: &mut Vec<Found>) -> Vec<Found> {
     sort::by_key(found, |file| {
         std::cmp::Reverse(file.metadata.modified().ok())
@@ -482,8 +490,8 @@ fn identity(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
 }
 
-/// Returns the local directories that are named in the node's options and whose entries have changed since the node
-/// started.
+/// Returns the local directories that are named in the node's options and whose entries have
+/// changed since the node started.
 fn changed_directories(node: &Footprint) -> impl Iterator<Item = PathBuf> {
     let has_changed = |it: Metadata| it.is_dir() && it.modified().is_ok_and(|at| at >= node.since);
     let named = node
@@ -493,16 +501,17 @@ fn changed_directories(node: &Footprint) -> impl Iterator<Item = PathBuf> {
     named.filter_map(|path| path.canonicalize().ok())
 }
 
-/// Returns the files that the node has probably written. A file qualifies if it has changed since the node started, and
-/// the node either has it open for writing or names it in its options.
+/// Returns the files that the node has probably written. A file qualifies if it has changed since
+/// the node started, and the node either has it open for writing or names it in its options.
 fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     let is_up = !matches!(node.state, PeerState::Down(_));
     let open = is_up.then(|| os::written_files(pid)).into_iter().flatten();
     let open = open
         .filter(|(fd, ..)| !(node.shares_output && matches!(fd, 1 | 2)))
         .map(|(_, name, path)| (name, path));
-    // The test may have written an input file just before it started the node. So a file that the options name counts
-    // as output only if it is a log, or was modified more than `FILE_TIME` after the node started.
+    // The test may have written an input file just before it started the node. So a file that the
+    // options name counts as output only if it is a log, or was modified more than `FILE_TIME`
+    // after the node started.
     let is_output = |path: &&PathBuf| {
         is_log(path)
             || path
@@ -541,8 +550,8 @@ fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     })
 }
 
-/// Percent-encodes the characters that GitHub's upload action rejects in a file name. Also encodes a leading dot,
-/// because the action omits hidden files.
+/// Percent-encodes the characters that GitHub's upload action rejects in a file name. Also encodes
+/// a leading dot, because the action omits hidden files.
 fn encoded(name: &OsStr) -> String {
     let mut text = String::new();
     for chunk in name.as_encoded_bytes().utf8_chunks() {

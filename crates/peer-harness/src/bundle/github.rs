@@ -1,4 +1,5 @@
-//! Writes the GitHub Actions job summary: one line of Markdown for each attempt that failed, was skipped or was flaky.
+//! Writes the GitHub Actions job summary: one line of Markdown for each attempt that failed, was
+//! skipped or was flaky.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -52,8 +53,8 @@ pub(crate) fn add(entry: &IndexEntry<'_>) -> Result<(), WriteError> {
     })
 }
 
-/// Formats `text` as a Markdown code span, so that no character acts as markup. The delimiter is longer than any run of
-/// backticks in the text.
+/// Formats `text` as a Markdown code span, so that no character acts as markup. The delimiter is
+/// longer than any run of backticks in the text.
 fn code(text: &str) -> String {
     let longest = text
         .split(|c| c != '`')

@@ -1,11 +1,11 @@
-//! The index page of a test run. No test process knows whether it is the last of the run. So each process only appends
-//! its rows, and the page itself computes the totals.
+//! The index page of a test run. No test process knows whether it is the last of the run. So each
+//! process only appends its rows, and the page itself computes the totals.
 //!
-//! The run directory is not created before the first failure. Until then, the rows are kept in a journal file in
-//! cargo's `tmp` directory.
+//! The run directory is not created before the first failure. Until then, the rows are kept in a
+//! journal file in cargo's `tmp` directory.
 //!
-//! The page lists each `#[peer_test]` that ran, failed and flaky ones first, each with its cause and its first fact.
-//! Tests with the same cause stand together.
+//! The page lists each `#[peer_test]` that ran, failed and flaky ones first, each with its cause
+//! and its first fact. Tests with the same cause stand together.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -57,8 +57,8 @@ pub(crate) fn add(entry: &IndexEntry<'_>) -> io::Result<()> {
     if index.metadata()?.len() == 0 {
         let started = run::time_of(&run::NAME).unwrap_or_else(SystemTime::now);
         text = page::of_run(&humantime::format_rfc3339_seconds(started).to_string());
-        // If the journal could not be opened, continue without it. The index then lacks only the tests that passed
-        // before the first failure.
+        // If the journal could not be opened, continue without it. The index then lacks only the
+        // tests that passed before the first failure.
         if let Ok(Locked(journal)) = &journal {
             (&*journal).read_to_string(&mut text)?;
         }
@@ -70,14 +70,15 @@ struct Locked(File);
 
 impl Drop for Locked {
     fn drop(&mut self) {
-        // Unlock explicitly: closing the file is not enough while a forked child shares the descriptor. Ignore errors,
-        // because the lock is still released when the last descriptor is closed.
+        // Unlock explicitly: closing the file is not enough while a forked child shares the
+        // descriptor. Ignore errors, because the lock is still released when the last descriptor is
+        // closed.
         let _ = flock(&self.0, FlockOperation::Unlock);
     }
 }
 
-/// Opens and locks the journal of this run. The lock also guards the index. When the journal is first created, the
-/// journals of old runs are removed.
+/// Opens and locks the journal of this run. The lock also guards the index. When the journal is
+/// first created, the journals of old runs are removed.
 fn journal() -> io::Result<Locked> {
     let folder =
         resources::base().join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
@@ -120,7 +121,8 @@ fn row(entry: &IndexEntry<'_>, run: &Path) -> String {
         escaped(&run::executable()),
         escaped(headline),
     );
-    // The path needs no escaping: bundle directory names contain no characters that are special in a URL.
+    // The path needs no escaping: bundle directory names contain no characters that are special in
+    // a URL.
     let link = |page: &Option<&Path>| {
         Some(format!(
             " href=\"{}\"",

@@ -1,7 +1,8 @@
-//! The run directory, which holds the bundles of one `cargo test` run. All test executables of the run share it.
-//! Whichever needs it first creates it.
+//! The run directory, which holds the bundles of one `cargo test` run. All test executables of the
+//! run share it. Whichever needs it first creates it.
 //!
-//! An absolute `PEER_DUMP_DIR` names the parent of the run directories for every build. Without it, the parent is:
+//! An absolute `PEER_DUMP_DIR` names the parent of the run directories for every build. Without it,
+//! the parent is:
 //!
 //! | build | directory |
 //! |---|---|
@@ -23,8 +24,8 @@ use peer_runtime::process::client;
 use peer_runtime::resources::retention;
 use peer_runtime::util::cargo;
 
-/// The environment variable that selects a directory for bundles instead of `peer-dumps`. A relative path is resolved
-/// in cargo's target directory. An empty value or `off` disables bundles.
+/// The environment variable that selects a directory for bundles instead of `peer-dumps`. A
+/// relative path is resolved in cargo's target directory. An empty value or `off` disables bundles.
 pub(super) const DIRECTORY: &str = "PEER_DUMP_DIR";
 
 /// The name of the directory of this run.
@@ -42,8 +43,8 @@ pub(crate) fn is_wanted() -> bool {
     std::env::var_os(DIRECTORY).is_none() || setting::is_on(DIRECTORY)
 }
 
-/// The directory that contains all run directories. `None` if cargo did not build this executable and `PEER_DUMP_DIR`
-/// names no directory.
+/// The directory that contains all run directories. `None` if cargo did not build this executable
+/// and `PEER_DUMP_DIR` names no directory.
 pub(super) fn parent() -> Option<PathBuf> {
     let chosen = setting::text(DIRECTORY)
         .filter(|text| setting::switch(text).is_err())
@@ -77,7 +78,8 @@ pub(super) fn remove_if_empty(run: &Path) {
     }
 }
 
-/// Returns the directory of this run. If it does not exist yet, creates it and removes the directories of old runs.
+/// Returns the directory of this run. If it does not exist yet, creates it and removes the
+/// directories of old runs.
 pub(super) fn create() -> io::Result<PathBuf> {
     let parent = parent().ok_or(io::ErrorKind::NotFound)?;
     let run = parent.join(&*NAME);
@@ -85,15 +87,16 @@ pub(super) fn create() -> io::Result<PathBuf> {
         fs::create_dir_all(&parent)?;
         remove_old(&parent)?;
     }
-    // In CI, use default permissions: a job may run its tests in a container and upload the bundles as another user.
+    // In CI, use default permissions: a job may run its tests in a container and upload the bundles
+    // as another user.
     let created = if setting::is_on("CI") {
         fs::create_dir(&run)
     } else {
         secure_dir::create(&run)
     };
     match created {
-        // Accept an existing directory if this user owns it. Do not check its permissions, because some file systems do
-        // not report the permissions that were set.
+        // Accept an existing directory if this user owns it. Do not check its permissions, because
+        // some file systems do not report the permissions that were set.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => {
             Ok(run)
         }
@@ -111,8 +114,8 @@ pub(crate) fn save(suffix: &str, text: &str) -> io::Result<PathBuf> {
     fs::write(&file, text).map(|()| file)
 }
 
-/// The name of this executable, prefixed with its package name as in nextest. The prefix is needed because test targets
-/// in different packages often have the same name, such as `tests/it.rs`.
+/// The name of this executable, prefixed with its package name as in nextest. The prefix is needed
+/// because test targets in different packages often have the same name, such as `tests/it.rs`.
 pub(crate) fn executable() -> String {
     let name = name::of_program(&name::own_path());
     let package = std::env::var("CARGO_PKG_NAME")
@@ -121,8 +124,8 @@ pub(crate) fn executable() -> String {
     package.map_or_else(|| name.clone(), |package| format!("{package}::{name}"))
 }
 
-/// Creates the directory `name`. If it exists, as for a later round of the same test, tries `name-2`, `name-3` and so
-/// on.
+/// Creates the directory `name`. If it exists, as for a later round of the same test, tries
+/// `name-2`, `name-3` and so on.
 pub(super) fn fresh(parent: &Path, name: &str) -> io::Result<PathBuf> {
     let mut path = parent.join(name);
     for n in 2_u32.. {
@@ -160,8 +163,8 @@ fn remove_old(parent: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Parses the start time from the name of a run directory, such as `2026-03-31T09.30.00Z-4711`. Returns `None` for any
-/// other name.
+/// Parses the start time from the name of a run directory, such as `2026-03-31T09.30.00Z-4711`.
+/// Returns `None` for any other name.
 pub(super) fn time_of(name: &str) -> Option<SystemTime> {
     let (time, pid) = name.rsplit_once('-').filter(|_| !name.contains(':'))?;
     pid.parse::<u32>().ok()?;

@@ -14,11 +14,12 @@ const EXCERPTS: usize = 200;
 const AROUND: usize = 4;
 /// The size limit for source files, in bytes. Larger files are assumed to be generated.
 const LARGEST: u64 = 4 << 20;
-/// Only files with these extensions are excerpted. A message may also point into a configuration file, which can hold
-/// secrets.
+/// Only files with these extensions are excerpted. A message may also point into a configuration
+/// file, which can hold secrets.
 const EXTENSIONS: [&str; 8] = ["rs", "c", "cc", "cpp", "h", "erl", "ex", "exs"];
 
-/// Reads the source code around the first [`EXCERPTS`] distinct locations that exist on this machine.
+/// Reads the source code around the first [`EXCERPTS`] distinct locations that exist on this
+/// machine.
 pub(crate) fn excerpts(locations: &[Location]) -> Vec<Excerpt> {
     let mut seen = HashSet::new();
     locations
@@ -29,8 +30,8 @@ pub(crate) fn excerpts(locations: &[Location]) -> Vec<Excerpt> {
         .collect()
 }
 
-/// Reads the source lines around `location`. Returns `None` if the file or the line does not exist on this machine, or
-/// if the file is not source code.
+/// Reads the source lines around `location`. Returns `None` if the file or the line does not exist
+/// on this machine, or if the file is not source code.
 fn excerpt(location: &Location) -> Option<Excerpt> {
     let (file, line) = (Path::new(&location.file), location.line as usize);
     file.extension()?

@@ -11,19 +11,22 @@ use super::error::WriteError;
 use super::files::Files;
 use super::run;
 
-/// The maximum number of bytes of a test name or node name that are used in a file name. File systems allow 255 bytes.
+/// The maximum number of bytes of a test name or node name that are used in a file name. File
+/// systems allow 255 bytes.
 const LONGEST: usize = 200;
 
 /// The contents of the bundle for a failed attempt of a test or a hook.
 pub(crate) struct Bundle<'a> {
-    /// The name and the contents of each text file: the report, the stacks, the crash dumps, the JSON files and the page.
+    /// The name and the contents of each text file: the report, the stacks, the crash dumps, the
+    /// JSON files and the page.
     pub(crate) texts: Vec<(String, String)>,
     pub(crate) attachments: &'a [Attachment],
     pub(crate) files: Option<&'a Files>,
 }
 
 impl Bundle<'_> {
-    /// Creates the directory for the bundle of `name`. `retried` is the attempt number if the attempt will be retried.
+    /// Creates the directory for the bundle of `name`. `retried` is the attempt number if the
+    /// attempt will be retried.
     pub(crate) fn directory(name: &str, retried: Option<usize>) -> Result<PathBuf, WriteError> {
         let create = || {
             let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
@@ -38,8 +41,8 @@ impl Bundle<'_> {
 
     /// Writes the bundle into `directory`, and returns the path of its HTML page.
     pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, WriteError> {
-        // Remove a partly written bundle: it is useless, and on a full disk it takes space from the next bundle. Return
-        // the write error even if the removal fails.
+        // Remove a partly written bundle: it is useless, and on a full disk it takes space from the
+        // next bundle. Return the write error even if the removal fails.
         explained(|| {
             self.fill(directory)
                 .inspect_err(|_| drop(fs::remove_dir_all(directory)))
@@ -47,8 +50,8 @@ impl Bundle<'_> {
         Ok(directory.join(page::FILE))
     }
 
-    /// Removes the bundle that contains `page`. Also removes the executable's directory and the run directory if they
-    /// are then empty.
+    /// Removes the bundle that contains `page`. Also removes the executable's directory and the run
+    /// directory if they are then empty.
     pub(crate) fn remove(page: &Path) {
         let mut directories = page.ancestors().skip(1);
         // Ignore errors: leftovers are removed later, together with the run directory.

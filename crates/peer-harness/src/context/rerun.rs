@@ -1,6 +1,7 @@
 //! Builds the shell command that reruns one test of this executable with the current test runner.
 //!
-//! The command is derived after the failure, because a plain test has no macro that could record its target.
+//! The command is derived after the failure, because a plain test has no macro that could record
+//! its target.
 //!
 //! | the run | the command |
 //! |---|---|
@@ -8,12 +9,14 @@
 //! | nextest | `cargo nextest run -p kv --test cluster -E 'test(=NAME)'` |
 //! | the executable itself | `/path/to/executable --exact NAME` |
 //!
-//! The command is for the workspace directory. It repeats the target, the features of the package, the profiles,
-//! `--target`, and the flag for an ignored test. It sets `PEER_SEED` to the seed of the nemesis, the exploration or the
-//! network, or else to the value of this run, and repeats those of `VARIABLES` that are set. It has no other variable,
-//! such as `RUSTFLAGS`, and no toolchain. A nextest archive does not record the features of its build.
+//! The command is for the workspace directory. It repeats the target, the features of the package,
+//! the profiles, `--target`, and the flag for an ignored test. It sets `PEER_SEED` to the seed of
+//! the nemesis, the exploration or the network, or else to the value of this run, and repeats those
+//! of `VARIABLES` that are set. It has no other variable, such as `RUSTFLAGS`, and no toolchain. A
+//! nextest archive does not record the features of its build.
 //!
-//! There is no command for a hook, for a doctest, or for a test that ran after others of its `sequence`.
+//! There is no command for a hook, for a doctest, or for a test that ran after others of its
+//! `sequence`.
 
 use std::env;
 use std::path::Path;
@@ -25,7 +28,8 @@ use peer_runtime::util::cargo::test_target::{self, Build, Built};
 use super::runner;
 use crate::declare::Test;
 
-/// The environment variables that change a test's behavior. The rerun command includes the variables that are set.
+/// The environment variables that change a test's behavior. The rerun command includes the
+/// variables that are set.
 const VARIABLES: [&str; 8] = [
     "PEER_CRASH_STATE",
     "PEER_NEMESIS",
@@ -54,8 +58,8 @@ impl Ignored {
         }
     }
 
-    /// Infers from the command line whether a plain test may have `#[ignore]`. This crate cannot see the attributes of
-    /// a plain test.
+    /// Infers from the command line whether a plain test may have `#[ignore]`. This crate cannot
+    /// see the attributes of a plain test.
     pub(crate) fn of_plain_test() -> Self {
         let is_included = env::args_os()
             .any(|argument| argument == "--ignored" || argument == "--include-ignored");
@@ -63,8 +67,8 @@ impl Ignored {
     }
 }
 
-/// Returns the result of [`command`], prefixed with this run's environment variables. `seed` is the seed of the test's
-/// faults, and `schedule` replaces the file of `PEER_NEMESIS`.
+/// Returns the result of [`command`], prefixed with this run's environment variables. `seed` is the
+/// seed of the test's faults, and `schedule` replaces the file of `PEER_NEMESIS`.
 pub(crate) fn with_variables(
     test: &str,
     ignored: Ignored,
@@ -89,8 +93,8 @@ pub(crate) fn with_variables(
     Some(variables + &command(test, ignored)?)
 }
 
-/// Returns the command that reruns `test`. Returns `None` if cargo or nextest started an executable that is outside
-/// cargo's directories.
+/// Returns the command that reruns `test`. Returns `None` if cargo or nextest started an executable
+/// that is outside cargo's directories.
 pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
     match test_target::own() {
         Some(Built::AsTest(build)) if runner::is_nextest() => Some(by_nextest(
@@ -156,8 +160,8 @@ fn by_nextest(build: &Build, profile: Option<&str>, test: &str, ignored: Ignored
     line(words.into_iter().chain(["-E", &format!("test(={test})")]))
 }
 
-/// The cargo flags that select the executable. `profile_flag` is the flag for the cargo profile, which cargo and
-/// nextest spell differently.
+/// The cargo flags that select the executable. `profile_flag` is the flag for the cargo profile,
+/// which cargo and nextest spell differently.
 fn selection<'a>(build: &'a Build, profile_flag: &'a str) -> Vec<&'a str> {
     let profile = match &*build.profile {
         "debug" => Vec::new(),
@@ -175,8 +179,8 @@ fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
     words.map(quoted).collect::<Vec<_>>().join(" ")
 }
 
-/// Quotes a word for a shell. Quoting fails only for a NUL byte, which cannot occur in a path or an environment
-/// variable.
+/// Quotes a word for a shell. Quoting fails only for a NUL byte, which cannot occur in a path or an
+/// environment variable.
 fn quoted(word: &str) -> String {
     shlex::try_quote(word).unwrap_or_default().into_owned()
 }

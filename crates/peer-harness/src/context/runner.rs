@@ -6,7 +6,8 @@ use peer_base::diag::libraries::libtest;
 use peer_base::util::setting;
 use peer_runtime::os::functions::has_constant;
 
-/// Whether this executable contains libtest. The answer is the same in every profile, because it needs no symbol.
+/// Whether this executable contains libtest. The answer is the same in every profile, because it
+/// needs no symbol.
 pub(crate) fn has_libtest() -> bool {
     static FOUND: LazyLock<bool> =
         LazyLock::new(|| libtest::variables().iter().any(|name| has_constant(name)));
@@ -18,7 +19,8 @@ pub(crate) fn is_nextest() -> bool {
     std::env::var_os("NEXTEST").is_some()
 }
 
-/// Whether each test runs in its own process. Older versions of nextest do not set `NEXTEST_EXECUTION_MODE`.
+/// Whether each test runs in its own process. Older versions of nextest do not set
+/// `NEXTEST_EXECUTION_MODE`.
 pub(crate) fn is_process_per_test() -> bool {
     match std::env::var_os("NEXTEST_EXECUTION_MODE") {
         Some(mode) => mode == "process-per-test",
@@ -26,7 +28,8 @@ pub(crate) fn is_process_per_test() -> bool {
     }
 }
 
-/// Whether nextest may run the test of this process again if it fails. Older versions do not count the attempts.
+/// Whether nextest may run the test of this process again if it fails. Older versions do not count
+/// the attempts.
 pub(crate) fn may_retry() -> bool {
     is_nextest()
         && setting::text("NEXTEST_ATTEMPT")

@@ -1,7 +1,7 @@
 //! Which tests a run has selected, as far as the documented arguments of its runner say so.
 //!
-//! `cargo nextest list` could resolve every selection. But it builds first, so after an edit it would replace the
-//! executables of the running tests.
+//! `cargo nextest list` could resolve every selection. But it builds first, so after an edit it
+//! would replace the executables of the running tests.
 
 use std::collections::HashSet;
 use std::sync::LazyLock;
@@ -16,7 +16,8 @@ use crate::declare::{Group, TESTS};
 const LIBTEST_OPTIONS: &str =
     "--logfile --test-threads --color --format --shuffle-seed -Z -j --jobs --junit";
 
-/// The arguments of nextest that leave out no test of an executable that runs: with a value, and without one.
+/// The arguments of nextest that leave out no test of an executable that runs: with a value, and
+/// without one.
 const NEXTEST_OPTIONS: &str = "-p --package --exclude --bin --example --test --bench -F --features --build-jobs \
     --cargo-profile --target --target-dir --manifest-path --cargo-message-format --config -Z -j --jobs --test-threads \
     --retries --flaky-result --max-fail --no-tests --stress-count --stress-duration --failure-output --success-output \
@@ -66,8 +67,9 @@ impl TestFilter {
         })
     }
 
-    /// `may_filter` says whether a configuration file, or else the usual one, may have a default filter. Any argument
-    /// that is not known here may leave out tests, as `--partition` and `-E` do.
+    /// `may_filter` says whether a configuration file, or else the usual one, may have a default
+    /// filter. Any argument that is not known here may leave out tests, as `--partition` and `-E`
+    /// do.
     fn parse_nextest(
         mut rest: impl Iterator<Item = String>,
         may_filter: impl Fn(Option<&str>) -> bool,

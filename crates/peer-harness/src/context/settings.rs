@@ -25,7 +25,8 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Fills in each unset setting from the environment. An error holds one message for each invalid variable.
+    /// Fills in each unset setting from the environment. An error holds one message for each
+    /// invalid variable.
     pub(crate) fn or_environment(self) -> Result<Self, Vec<String>> {
         let jobs = |text: &str| setting::number(text, 1..=slots::MOST);
         let threads = |text: &str| setting::number(text, 1..=u32::MAX);
@@ -86,7 +87,8 @@ impl Settings {
     }
 }
 
-/// Returns `set` if it has a value. Otherwise parses the environment variable `name`, and adds any error to `problems`.
+/// Returns `set` if it has a value. Otherwise parses the environment variable `name`, and adds any
+/// error to `problems`.
 fn read<N>(
     set: Option<N>,
     name: &str,

@@ -24,7 +24,8 @@ pub struct BodyError {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Content {
-    /// An error of this library. It is not formatted yet, since its text may need a backtrace from a node.
+    /// An error of this library. It is not formatted yet, since its text may need a backtrace from
+    /// a node.
     Own(Error),
     /// The text of any other error, with its causes.
     Text(String),
@@ -36,7 +37,8 @@ pub(crate) type BodyResult = Result<(), BodyError>;
 /// The future of a body. It borrows the inputs.
 pub type BodyFuture<'a> = Pin<Box<dyn Future<Output = BodyResult> + 'a>>;
 
-/// A type that tests and `end_per_*` hooks may return: `()`, or `Result<(), E>` if `E` implements `Debug`.
+/// A type that tests and `end_per_*` hooks may return: `()`, or `Result<(), E>` if `E` implements
+/// `Debug`.
 #[diagnostic::on_unimplemented(
     message = "tests and `end_per_*` hooks cannot return `{Self}`",
     label = "return nothing, or a `Result<(), E>` such as `peer::Result`"
@@ -65,9 +67,9 @@ impl BodyError {
         if let Some(failure) = any.downcast_ref::<Failure>() {
             return Self::of_failure(failure);
         }
-        // The order of these steps matters. First, `failure::met` waits briefly for exiting peers, so that a crash gets
-        // an earlier timestamp than this failure. Then take the timestamp. Format the error last, because `anyhow` may
-        // take a second to resolve its backtrace.
+        // The order of these steps matters. First, `failure::met` waits briefly for exiting peers,
+        // so that a crash gets an earlier timestamp than this failure. Then take the timestamp.
+        // Format the error last, because `anyhow` may take a second to resolve its backtrace.
         failure::met();
         let at = true_time();
         match any.downcast_ref::<Error>() {
@@ -103,8 +105,9 @@ pub fn outcome(outcome: impl Outcome) -> BodyResult {
     outcome.into_result()
 }
 
-/// Runs the future of a body or a hook, and converts its result. Generated code calls this function. Because the future
-/// is boxed, the function is compiled once per result type instead of once per future.
+/// Runs the future of a body or a hook, and converts its result. Generated code calls this
+/// function. Because the future is boxed, the function is compiled once per result type instead of
+/// once per future.
 pub fn run<'a, T: 'a, R: 'a>(
     future: Box<dyn Future<Output = T> + 'a>,
     convert: fn(T) -> R,

@@ -1,5 +1,5 @@
-//! Fixtures: values that init hooks return, and that tests and hooks take as parameters by type. If several fixtures
-//! have the same type, the innermost one is used.
+//! Fixtures: values that init hooks return, and that tests and hooks take as parameters by type. If
+//! several fixtures have the same type, the innermost one is used.
 
 use std::any::{Any, TypeId};
 use std::fmt;

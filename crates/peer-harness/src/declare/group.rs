@@ -11,8 +11,9 @@ use super::moment::Moment;
 #[linkme::distributed_slice]
 pub static GROUPS: [Group];
 
-/// A condition that ends the repetition of a test or a group. It is checked after each round. The children of a group
-/// are the tests and groups directly inside it. A repeated test counts as its own only child.
+/// A condition that ends the repetition of a test or a group. It is checked after each round. The
+/// children of a group are the tests and groups directly inside it. A repeated test counts as its
+/// own only child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
     /// Stop when at least one child has failed.
@@ -45,7 +46,8 @@ impl Repeat {
 /// A module of tests, or the target as a whole.
 #[derive(Debug)]
 pub struct Group {
-    /// The module path, including the crate name. Empty for the group that represents the whole test target.
+    /// The module path, including the crate name. Empty for the group that represents the whole
+    /// test target.
     pub module: &'static str,
     /// The source location of the group.
     pub place: SourceLocation,
@@ -57,9 +59,11 @@ pub struct Group {
     pub seed: Option<u64>,
     /// How often the group runs.
     pub repeat: Repeat,
-    /// The time limit for each test and hook in the group. Defaults to the limit of the enclosing group.
+    /// The time limit for each test and hook in the group. Defaults to the limit of the enclosing
+    /// group.
     pub timetrap: Option<Duration>,
-    /// How many nodes the group's init hook starts. They count against the limit on concurrent nodes.
+    /// How many nodes the group's init hook starts. They count against the limit on concurrent
+    /// nodes.
     pub weight: Option<u32>,
     /// Whether the group's hooks and tests share a network.
     pub network: bool,
@@ -108,7 +112,8 @@ impl Group {
             .unwrap_or(&Self::DEFAULT)
     }
 
-    /// Returns the `Moment` at which the group's init hook runs, and the `Moment` at which its end hook runs.
+    /// Returns the `Moment` at which the group's init hook runs, and the `Moment` at which its end
+    /// hook runs.
     pub(crate) fn moments(&self) -> [Moment; 2] {
         match self.module {
             "" => [Moment::InitPerSuite, Moment::EndPerSuite],

@@ -28,8 +28,8 @@ pub type HookFuture<'a> = Pin<Box<dyn Future<Output = HookResult> + 'a>>;
 /// A function that runs around tests.
 #[derive(Debug)]
 pub struct Hook {
-    /// The module path of the hook's group, including the crate name. For a suite hook, the path of the module that
-    /// defines the hook.
+    /// The module path of the hook's group, including the crate name. For a suite hook, the path of
+    /// the module that defines the hook.
     pub module: &'static str,
     /// When the hook runs.
     pub moment: Moment,
@@ -55,8 +55,9 @@ impl Hook {
         }
     }
 
-    /// The module of the hook's group, which is empty for the suite. Outside any group, a hook around each test belongs to
-    /// the suite if it stands in the root of the crate or beside a hook of the suite.
+    /// The module of the hook's group, which is empty for the suite. Outside any group, a hook
+    /// around each test belongs to the suite if it stands in the root of the crate or beside a hook
+    /// of the suite.
     pub(crate) fn group(&self) -> &'static str {
         let is_of_suite = self.moment.is_of_suite()
             || matches!(
@@ -81,9 +82,9 @@ impl Hook {
     }
 }
 
-/// Converts `T`, the return type of an init hook, into a fixture. If `T` is a `Result`, generated code resolves to the
-/// inherent items below, because the compiler prefers them to trait items. For any other type, the same code resolves
-/// to the items of [`Infallible`].
+/// Converts `T`, the return type of an init hook, into a fixture. If `T` is a `Result`, generated
+/// code resolves to the inherent items below, because the compiler prefers them to trait items. For
+/// any other type, the same code resolves to the items of [`Infallible`].
 #[derive(Debug)]
 pub struct Returned<T>(PhantomData<T>);
 

@@ -1,5 +1,5 @@
-//! The parameters of tests and hooks. As with axum's extractors, the type of a parameter selects the value that is
-//! passed.
+//! The parameters of tests and hooks. As with axum's extractors, the type of a parameter selects
+//! the value that is passed.
 
 use peer_runtime::scope::Nodes;
 
@@ -63,8 +63,8 @@ pub trait FromInputs<'a>: Sized {
     /// Takes the parameter out of `inputs`.
     ///
     /// # Panics
-    /// If `inputs` does not contain the value. A function with such a parameter is rejected before any test runs,
-    /// either by the compiler or by `plan::check`.
+    /// If `inputs` does not contain the value. A function with such a parameter is rejected before
+    /// any test runs, either by the compiler or by `plan::check`.
     fn from_inputs(inputs: &'a Inputs) -> Self;
 }
 
@@ -113,8 +113,8 @@ impl<'a, T: Send + Sync + 'static> FromInputs<'a> for &'a T {
 }
 
 impl Requirement {
-    /// Rejects a parameter that the function cannot take. Generated code calls this method in a separate constant for
-    /// each parameter, so that the compile error points at that parameter.
+    /// Rejects a parameter that the function cannot take. Generated code calls this method in a
+    /// separate constant for each parameter, so that the compile error points at that parameter.
     #[track_caller]
     pub const fn check(self, role: Role) {
         match (self, role) {

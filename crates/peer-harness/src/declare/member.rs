@@ -8,13 +8,15 @@ use peer_node::diag::error::Error;
 use peer_runtime::options::{Endpoint, NamedPorts, StartOptions};
 use peer_runtime::scope::{self, Scope};
 
-/// Describes a node of a `#[peer_test]` before the node starts. A start option that is written as a closure receives a
-/// `Member` as its argument, and so does the closure of [`cluster`](crate::cluster()).
+/// Describes a node of a `#[peer_test]` before the node starts. A start option that is written as a
+/// closure receives a `Member` as its argument, and so does the closure of
+/// [`cluster`](crate::cluster()).
 ///
 /// Needs the feature `test`.
 ///
-/// The closure can use `?`, for example to write a configuration file into `peer::priv_dir()?`. With
-/// `ready = |node| Ready::Tcp(node.port("raft"))`, the start of each node waits for that node's own port.
+/// The closure can use `?`, for example to write a configuration file into `peer::priv_dir()?`.
+/// With `ready = |node| Ready::Tcp(node.port("raft"))`, the start of each node waits for that
+/// node's own port.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -38,7 +40,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates the descriptions of `count` nodes, and leases their ports and addresses for the current scope.
+    /// Creates the descriptions of `count` nodes, and leases their ports and addresses for the
+    /// current scope.
     pub(crate) fn plan(count: usize, ports: &[&str], scope: &Scope) -> Result<Vec<Self>, Error> {
         let lease = |name: &&str| Ok(((*name).to_owned(), scope::free_port()?));
         let of_one = |_| {
@@ -75,8 +78,9 @@ impl Member {
         self.ports().get(name)
     }
 
-    /// Returns this node's IP address in the test's `network`, or this machine's address if the test has no network. A
-    /// node on another host has no address before it starts: use [`Peer::ip`](peer_runtime::Peer::ip) for such a node.
+    /// Returns this node's IP address in the test's `network`, or this machine's address if the
+    /// test has no network. A node on another host has no address before it starts: use
+    /// [`Peer::ip`](peer_runtime::Peer::ip) for such a node.
     pub fn ip(&self) -> IpAddr {
         self.endpoint()
             .map_or_else(ip::own, |endpoint| endpoint.ip())

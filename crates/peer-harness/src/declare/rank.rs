@@ -7,20 +7,21 @@ use peer_node::api::barrier::Barrier;
 use peer_node::api::mailbox::Mailbox;
 use serde::Serialize;
 
-/// Identifies the node that runs the body of a `#[peer_test(nodes = 3, everywhere)]`, and lets the body communicate
-/// with the other nodes. It is the only parameter of such a test. Akka's multi-node tests and sbt's multi-jvm work in
-/// the same way; OTP has no equivalent.
+/// Identifies the node that runs the body of a `#[peer_test(nodes = 3, everywhere)]`, and lets the
+/// body communicate with the other nodes. It is the only parameter of such a test. Akka's
+/// multi-node tests and sbt's multi-jvm work in the same way; OTP has no equivalent.
 ///
 /// Needs the feature `test`.
 ///
-/// The body runs in every node at once. If it panics, returns an error or skips in one node, so does the test. When one
-/// rank fails, all other ranks are stopped. The report shows the rank that failed first, with the source location and
-/// the backtrace.
+/// The body runs in every node at once. If it panics, returns an error or skips in one node, so
+/// does the test. When one rank fails, all other ranks are stopped. The report shows the rank that
+/// failed first, with the source location and the backtrace.
 ///
-/// In the body, [`mailbox`](peer_runtime::mailbox) and [`priv_dir`](peer_runtime::priv_dir) refer to the node's own mailboxes and
-/// directory, and peers that the body starts are stopped together with the node. The test's `flavor` and
-/// `worker_threads` arguments configure the runtime in each node. The timetrap also ends a body that blocks its
-/// runtime. Hooks around the test run in the test's own process.
+/// In the body, [`mailbox`](peer_runtime::mailbox) and [`priv_dir`](peer_runtime::priv_dir) refer
+/// to the node's own mailboxes and directory, and peers that the body starts are stopped together
+/// with the node. The test's `flavor` and `worker_threads` arguments configure the runtime in each
+/// node. The timetrap also ends a body that blocks its runtime. Hooks around the test run in the
+/// test's own process.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -108,9 +109,9 @@ impl Rank {
         peer_node::node::route::mailbox(name)
     }
 
-    /// Sends `message` to the mailbox `name` of the rank `to`, which may be this rank. The message is queued until it
-    /// is received, even if the mailbox is not open yet. Messages from one task to one mailbox arrive in order. A
-    /// dropped message is reported on the console.
+    /// Sends `message` to the mailbox `name` of the rank `to`, which may be this rank. The message
+    /// is queued until it is received, even if the mailbox is not open yet. Messages from one task
+    /// to one mailbox arrive in order. A dropped message is reported on the console.
     ///
     /// # Panics
     /// If rank `to` does not exist.

@@ -40,8 +40,9 @@ pub struct SharedFunction {
 }
 
 impl SharedFunction {
-    /// Identifies the function in all executables of a run. Each file in `tests/` is a crate of its own, so the module
-    /// path counts only if one source location defines several functions of this name.
+    /// Identifies the function in all executables of a run. Each file in `tests/` is a crate of its
+    /// own, so the module path counts only if one source location defines several functions of this
+    /// name.
     pub(crate) fn id(&self) -> String {
         let source = self.source();
         let is_unique = SHARED
@@ -132,8 +133,8 @@ pub fn decode_argument<T: Transferable>(bytes: &[u8]) -> Result<T, String> {
     value::decode(bytes).map_err(|why| format!("an argument cannot be decoded: {why}"))
 }
 
-/// Converts `T`, the return type of a shared function. As with `Returned`, generated code resolves to the inherent
-/// functions for a `Result`, and to those of [`SharedValue`] for any other type.
+/// Converts `T`, the return type of a shared function. As with `Returned`, generated code resolves
+/// to the inherent functions for a `Result`, and to those of [`SharedValue`] for any other type.
 #[derive(Debug)]
 pub struct SharedResult<T>(PhantomData<T>);
 
@@ -162,7 +163,8 @@ impl<T, E> SharedResult<Result<T, E>> {
 
 /// Converts the return type of a shared function that returns no `Result`.
 pub trait SharedValue<T> {
-    /// Encodes what the body has returned. The value is not dropped, because its `Drop` may end a server.
+    /// Encodes what the body has returned. The value is not dropped, because its `Drop` may end a
+    /// server.
     fn encode(value: T) -> Encoded
     where
         T: Transferable,

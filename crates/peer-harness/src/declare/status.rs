@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use peer_base::util::timeouts;
 
-/// The status of a test, which an `#[end_per_testcase]` hook can take as a parameter. It corresponds to `tc_status` in
-/// Common Test.
+/// The status of a test, which an `#[end_per_testcase]` hook can take as a parameter. It
+/// corresponds to `tc_status` in Common Test.
 ///
 /// Needs the feature `test`.
 ///
@@ -43,7 +43,8 @@ pub enum TestStatus {
     },
     /// The test exceeded its timetrap. The value is the time limit.
     TimedOut(Duration),
-    /// The test or its `#[init_per_testcase]` hook called [`skip`](crate::skip), or that hook failed.
+    /// The test or its `#[init_per_testcase]` hook called [`skip`](crate::skip), or that hook
+    /// failed.
     Skipped(String),
 }
 

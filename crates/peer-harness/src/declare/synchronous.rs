@@ -1,10 +1,13 @@
-//! Runs synchronous tests and hooks outside the harness's tokio runtime, so that they can start a runtime of their own.
+//! Runs synchronous tests and hooks outside the harness's tokio runtime, so that they can start a
+//! runtime of their own.
 //!
-//! A synchronous body is wrapped in a future, like any other body. On its first poll, the future signals [`drive`] to
-//! leave the runtime. `drive` then polls the future again, outside the runtime.
+//! A synchronous body is wrapped in a future, like any other body. On its first poll, the future
+//! signals [`drive`] to leave the runtime. `drive` then polls the future again, outside the
+//! runtime.
 //!
-//! The init hooks, the start of the nodes and the body of an attempt thus stay one future on one thread. So time
-//! limits, stack reports and abandoned threads need no separate code for synchronous tests.
+//! The init hooks, the start of the nodes and the body of an attempt thus stay one future on one
+//! thread. So time limits, stack reports and abandoned threads need no separate code for
+//! synchronous tests.
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
@@ -40,8 +43,9 @@ async fn move_to(place: Place) {
             PLACE.set(Place::Leaving);
             Poll::Pending
         }
-        // The body has finished, and the future must return to the runtime. No waker is needed: `drive` polls the
-        // future only once outside the runtime, and then polls it inside the runtime again.
+        // The body has finished, and the future must return to the runtime. No waker is needed:
+        // `drive` polls the future only once outside the runtime, and then polls it inside the
+        // runtime again.
         _ => Poll::Pending,
     })
     .await;

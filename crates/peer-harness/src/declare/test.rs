@@ -68,7 +68,8 @@ impl std::fmt::Debug for Given {
 /// Sets the start options of one node.
 type Configure = fn(StartOptions, &Member) -> Result<StartOptions, Failure>;
 
-/// A function that runs for each node of a test after the node has booted. It receives the node and its rank.
+/// A function that runs for each node of a test after the node has booted. It receives the node and
+/// its rank.
 pub(crate) type Each = fn(Peer, usize) -> Pin<Box<dyn Future<Output = BodyResult> + Send>>;
 
 /// A `#[peer_test]`.
@@ -80,8 +81,8 @@ pub struct Test {
     pub name: &'static str,
     /// The source location of the test.
     pub place: SourceLocation,
-    /// The reason given in `#[ignore]`, or an empty string if the attribute has none. `None` if the test is not
-    /// ignored.
+    /// The reason given in `#[ignore]`, or an empty string if the attribute has none. `None` if the
+    /// test is not ignored.
     pub ignore: Option<&'static str>,
     /// The `#[should_panic]` of the test.
     pub should_panic: ShouldPanic,
@@ -123,8 +124,8 @@ pub struct Test {
     pub repeat: Repeat,
     /// How many times the test is retried after a failure.
     pub retries: u32,
-    /// How many slots the test occupies. Slots limit the number of nodes that run at once. The default is one slot per
-    /// node.
+    /// How many slots the test occupies. Slots limit the number of nodes that run at once. The
+    /// default is one slot per node.
     pub weight: Option<u32>,
     /// Whether no other test may run at the same time.
     pub exclusive: bool,
@@ -202,12 +203,14 @@ impl Test {
         }
     }
 
-    /// The test's path including the crate name. It has the same form as the paths of remote functions in reports.
+    /// The test's path including the crate name. It has the same form as the paths of remote
+    /// functions in reports.
     pub(crate) fn whole_path(&self) -> String {
         format!("{}::{}", self.module, self.name)
     }
 
-    /// The expression by which the test's source code refers to the node with this rank, such as `nodes[1]`.
+    /// The expression by which the test's source code refers to the node with this rank, such as
+    /// `nodes[1]`.
     pub(crate) fn label(&self, rank: usize) -> String {
         let mut parameters = self.requires.iter().zip(self.parameters);
         let nodes = parameters
@@ -215,12 +218,12 @@ impl Test {
         format!("{}[{rank}]", nodes.map_or("nodes", |(_, name)| name))
     }
 
-    /// The runtime settings for the test body. `has_inits` says whether init hooks run on the same runtime before the
-    /// body.
+    /// The runtime settings for the test body. `has_inits` says whether init hooks run on the same
+    /// runtime before the body.
     pub(crate) fn runtime(&self, has_inits: bool) -> RuntimeSpec {
         if self.is_synchronous && (has_inits || self.each.is_some()) {
-            // Use a worker thread, so that tasks spawned by init hooks or by `each` keep running while the body blocks
-            // its own thread.
+            // Use a worker thread, so that tasks spawned by init hooks or by `each` keep running
+            // while the body blocks its own thread.
             return RuntimeSpec {
                 flavor: Flavor::MultiThread,
                 worker_threads: Some(1),
@@ -248,8 +251,8 @@ pub(crate) fn tests() -> Vec<&'static Test> {
     tests
 }
 
-/// Whether this is a test executable. A node must not run the `main` function of such an executable, because that
-/// function runs the tests.
+/// Whether this is a test executable. A node must not run the `main` function of such an
+/// executable, because that function runs the tests.
 pub(crate) fn is_test_executable() -> bool {
     !TESTS.is_empty()
 }

@@ -1,7 +1,7 @@
 //! The list of tests and hooks that are running in this process.
 //!
-//! If the process exits, the list tells which of them were running. On SIGQUIT, it is used to show the stacks of their
-//! nodes.
+//! If the process exits, the list tells which of them were running. On SIGQUIT, it is used to show
+//! the stacks of their nodes.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -46,7 +46,8 @@ pub(crate) fn names() -> Vec<String> {
     ALL.lock().iter().map(|(name, _)| name.clone()).collect()
 }
 
-/// The latest attempts of all running tests and hooks, in the order in which the tests and hooks started.
+/// The latest attempts of all running tests and hooks, in the order in which the tests and hooks
+/// started.
 #[cfg(feature = "harness")]
 pub(crate) fn attempts() -> Vec<Arc<Running>> {
     ALL.lock()

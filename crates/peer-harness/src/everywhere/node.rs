@@ -1,5 +1,5 @@
-//! The node's side of an `everywhere` test. The body has its own thread and runtime, so the node keeps answering the
-//! origin even if the body blocks.
+//! The node's side of an `everywhere` test. The body has its own thread and runtime, so the node
+//! keeps answering the origin even if the body blocks.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock, mpsc};
@@ -34,8 +34,8 @@ pub(super) type Comment = (usize, String);
 /// Tells a node which test to run, and which rank the node has.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Assignment {
-    /// The test's module. The module and the name identify the test, because the node runs the same executable as the
-    /// origin.
+    /// The test's module. The module and the name identify the test, because the node runs the same
+    /// executable as the origin.
     pub(super) module: String,
     pub(super) name: String,
     pub(super) rank: usize,
@@ -92,13 +92,15 @@ pub(crate) fn comment(text: &str) -> bool {
         .is_some()
 }
 
-/// Whether a panic or an error has occurred in this node. If so, the test body may be about to fail.
+/// Whether a panic or an error has occurred in this node. If so, the test body may be about to
+/// fail.
 pub(super) fn is_failing() -> bool {
     panic::have_happened() || failure::has_been_made()
 }
 
-/// Runs the body of a test in this node. The job and the result are passed as bytes, to avoid compiling their types for
-/// every encoding that [`answer`] supports. One encoding is enough, because the origin and the node are the same build.
+/// Runs the body of a test in this node. The job and the result are passed as bytes, to avoid
+/// compiling their types for every encoding that [`answer`] supports. One encoding is enough,
+/// because the origin and the node are the same build.
 pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
     let result = match codec::from_postcard(&job) {
         Ok(job) => run(job).await,
@@ -138,7 +140,8 @@ async fn run(job: Assignment) -> Result<(), RankError> {
         ))
     });
     if outcome.is_ok() {
-        // Only a rank that passed ends its scope. A failed rank reports at once, and the origin then stops its node.
+        // Only a rank that passed ends its scope. A failed rank reports at once, and the origin
+        // then stops its node.
         scope::Scope::end(
             &[scope::root()],
             scope::Occasion::DuringTest {
@@ -169,15 +172,15 @@ fn failed(text: String) -> RankError {
     }
 }
 
-/// Installs a callback through which the origin can ask where the test body currently is. The body must run on the
-/// calling thread. Returns the arguments for [`awaits::observed`].
+/// Installs a callback through which the origin can ask where the test body currently is. The body
+/// must run on the calling thread. Returns the arguments for [`awaits::observed`].
 fn watch(test: &Test) -> (Arc<Notify>, impl Fn(awaits::Suspended) + use<>) {
     let (thread, look) = (OwnThread::current(), Arc::new(Notify::new()));
     let (say, said) = mpsc::channel::<awaits::Suspended>();
     let (asked, said) = (Arc::clone(&look), Mutex::new(said));
     let place = move || {
-        // If the body is blocking its thread, that thread's stack gives the location. Otherwise ask the body's future
-        // at which `await` it is suspended.
+        // If the body is blocking its thread, that thread's stack gives the location. Otherwise ask
+        // the body's future at which `await` it is suspended.
         let trace = thread.trace().or_else(|| {
             asked.notify_one();
             said.lock().recv_timeout(PLACE).ok()?.trace()

@@ -1,4 +1,5 @@
-//! The origin's side of an `everywhere` test: calls the body on each node, and finds the first failure.
+//! The origin's side of an `everywhere` test: calls the body on each node, and finds the first
+//! failure.
 
 use std::time::Duration;
 
@@ -22,8 +23,8 @@ use peer_runtime::state::incarnation::Incarnation;
 use super::node::{self, Assignment, Comment, RankError};
 use crate::declare::Test;
 
-/// After one rank has failed, how long the test waits for other ranks that are also failing. One of those ranks may
-/// have caused the first reported failure.
+/// After one rank has failed, how long the test waits for other ranks that are also failing. One of
+/// those ranks may have caused the first reported failure.
 const FIRST_CAUSE: Duration = Duration::from_secs(1);
 
 /// How much longer the test then waits for a node that seems to crash, but may live on.
@@ -54,8 +55,8 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
     while ranks.failed.is_empty() && ranks.next(Deadline::after(UNLIMITED)).await {}
     ranks.settle().await;
     ranks.last_comments().await;
-    // Drop the pending calls. Otherwise the report would list each unfinished rank twice: as a running rank, and as a
-    // call in flight.
+    // Drop the pending calls. Otherwise the report would list each unfinished rank twice: as a
+    // running rank, and as a call in flight.
     ranks.calls.clear();
     match ranks.first_cause() {
         None => Ok(()),
@@ -72,8 +73,8 @@ impl Ranks {
     fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
         let comments = peer_node::node::route::mailbox::<Comment>(COMMENTS);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
-        // A node's `home` is the number that identifies its process in mailbox addresses. The node sent this number in
-        // its hello message.
+        // A node's `home` is the number that identifies its process in mailbox addresses. The node
+        // sent this number in its hello message.
         let homes: Vec<u128> = nodes
             .iter()
             .map(|node| node.handle.current().link.home().unwrap_or_default())
@@ -108,7 +109,8 @@ impl Ranks {
         }
     }
 
-    /// Waits until one more rank has ended. Returns false if none is running or the deadline passes.
+    /// Waits until one more rank has ended. Returns false if none is running or the deadline
+    /// passes.
     async fn next(&mut self, deadline: Deadline) -> bool {
         loop {
             tokio::select! {
@@ -188,8 +190,9 @@ impl Ranks {
             });
     }
 
-    /// After the first failure, waits for ranks that may have failed earlier but report later. Asks each running rank
-    /// whether it is failing, and waits only for those that say yes or do not answer.
+    /// After the first failure, waits for ranks that may have failed earlier but report later. Asks
+    /// each running rank whether it is failing, and waits only for those that say yes or do not
+    /// answer.
     async fn settle(&mut self) {
         if self.failed.is_empty() {
             return;

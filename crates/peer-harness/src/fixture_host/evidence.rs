@@ -63,7 +63,8 @@ pub(super) fn diagnose(
     let took = began.elapsed().unwrap_or_default();
     scope::settle_fully(scope);
     io_thread::handle().block_on(scope.finish_crashes());
-    // This process learns of an exit by itself, and may do so after the test has seen its connection close.
+    // This process learns of an exit by itself, and may do so after the test has seen its
+    // connection close.
     let exits = scope.incidents().exits().into_iter().map(|exit| exit.at);
     let failed_at = exits.chain(now.checked_sub(ago)).max().unwrap_or(now);
     let peers = Peers::after(scope, Some(&problem));

@@ -1,7 +1,7 @@
 //! The host of one call of a shared function.
 //!
-//! Each test judges the incidents of the servers when it ends. A crash also fails every later user, so no retry hides
-//! it. The end of the run kills the servers, which leaves nothing to judge.
+//! Each test judges the incidents of the servers when it ends. A crash also fails every later user,
+//! so no retry hides it. The end of the run kills the servers, which leaves nothing to judge.
 
 use std::io;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -165,8 +165,9 @@ impl FunctionHost {
         )
     }
 
-    /// Returns the incidents that no test has judged. A test that `began` at some time also gets those since then, and all
-    /// crashes. Its `policy` applies only to what has happened during that test.
+    /// Returns the incidents that no test has judged. A test that `began` at some time also gets
+    /// those since then, and all crashes. Its `policy` applies only to what has happened during
+    /// that test.
     fn check(&self, began: Option<SystemTime>, policy: Policy) -> Checked {
         // The error of the function stands for its incidents.
         if self
@@ -199,7 +200,8 @@ impl FunctionHost {
         evidence::checked(scope, all.collect(), began.unwrap_or_else(SystemTime::now))
     }
 
-    /// Whether the function has passed, and all its peers have ended as planned. They explain no failure of a test.
+    /// Whether the function has passed, and all its peers have ended as planned. They explain no
+    /// failure of a test.
     fn has_only_prepared(&self) -> bool {
         let (peers, is_ready) = (
             self.scope.peers(),
@@ -217,7 +219,8 @@ impl FunctionHost {
                 .is_empty()
     }
 
-    /// Kills all peers, also if the function is still running. The directories stay only for a user that has failed.
+    /// Kills all peers, also if the function is still running. The directories stay only for a user
+    /// that has failed.
     fn end(&self) {
         let has_passed = !self.has_failed_user.load(Ordering::SeqCst);
         let removes = has_passed || self.has_only_prepared();

@@ -1,8 +1,9 @@
 //! The host of a group with a `shared` init hook.
 //!
-//! Nextest's verdict is that of its tests, so a failure of the group must fail one of them. The host therefore closes
-//! the group while its last selected test waits. If the selection is unknown, any test may be the last one, so the group
-//! closes whenever no test is using it, and the next test starts another host.
+//! Nextest's verdict is that of its tests, so a failure of the group must fail one of them. The
+//! host therefore closes the group while its last selected test waits. If the selection is unknown,
+//! any test may be the last one, so the group closes whenever no test is using it, and the next
+//! test starts another host.
 
 use std::collections::HashSet;
 use std::io;
@@ -73,8 +74,8 @@ pub(super) fn serve(
     let (cancel, (inputs, inbox)) = (Cancel::default(), mpsc::channel());
     watch_run(wait_for_run, cancel.clone(), inputs.clone())?;
     threads::spawn("peer-listener", move || {
-        // The client that has started this host counts from the beginning, so that it is never overtaken. A send fails only
-        // if the host is closing.
+        // The client that has started this host counts from the beginning, so that it is never
+        // overtaken. A send fails only if the host is closing.
         let _ = inputs.send(Input::Connected);
         for (number, stream) in listener.incoming().flatten().enumerate() {
             let (own, is_first) = (inputs.clone(), number == 0);
@@ -113,7 +114,8 @@ pub(super) fn serve(
     };
     let opened = host.open(&path, factor);
     if !matches!(opened, Opened::Ready(..)) {
-        // This host stays to repeat its refusal, and must not keep the groups around it open meanwhile.
+        // This host stays to repeat its refusal, and must not keep the groups around it open
+        // meanwhile.
         host.close();
     }
     let last = host.attend(opened, &inbox);
@@ -147,7 +149,8 @@ fn watch_run(
     })
 }
 
-/// Reads the requests of one client. A send fails only if the host is closing, or if the client has been killed.
+/// Reads the requests of one client. A send fails only if the host is closing, or if the client has
+/// been killed.
 fn converse(stream: &Arc<UnixStream>, is_first: bool, inputs: &Sender<Input>) {
     let test = match (wire::receive(stream), SCOPE.get()) {
         (Ok(Request::Open { test, .. }), _) => test,
@@ -193,7 +196,8 @@ fn converse(stream: &Arc<UnixStream>, is_first: bool, inputs: &Sender<Input>) {
                 }),
                 Some(scope),
             ) => {
-                // The tests of one process ask one after the other. One wait serves all that had ended before it.
+                // The tests of one process ask one after the other. One wait serves all that had
+                // ended before it.
                 if rested <= ended {
                     rested = SystemTime::now();
                     io_thread::handle().block_on(scope.come_to_rest());
@@ -287,8 +291,8 @@ impl GroupHost<'_> {
         )))
     }
 
-    /// Serves the clients until the group must close. Returns the last client and its reply so far, or `None` if the run
-    /// has ended.
+    /// Serves the clients until the group must close. Returns the last client and its reply so far,
+    /// or `None` if the run has ended.
     fn attend(
         &mut self,
         mut opened: Opened,
@@ -323,7 +327,8 @@ impl GroupHost<'_> {
                     (clients, hosts) = (clients - 1, hosts - usize::from(is_host));
                     let closed = self.leave(&closing, clients == hosts);
                     let closed = self.kept(&closing, closed);
-                    // After a failed init hook, the host stays to refuse the other tests and the retries.
+                    // After a failed init hook, the host stays to refuse the other tests and the
+                    // retries.
                     let is_needed = clients > 0
                         || !self.remaining.is_empty()
                         || matches!(opened, Opened::FailedBefore { .. });
@@ -342,8 +347,9 @@ impl GroupHost<'_> {
         None
     }
 
-    /// Returns what a client that leaves must report. Nextest's verdict is that of its tests, so a crash must fail one of
-    /// them. Unless the test `is_alone`, a running test may still allow a warning.
+    /// Returns what a client that leaves must report. Nextest's verdict is that of its tests, so a
+    /// crash must fail one of them. Unless the test `is_alone`, a running test may still allow a
+    /// warning.
     fn leave(
         &mut self,
         Closing {
@@ -393,7 +399,8 @@ impl GroupHost<'_> {
         closed
     }
 
-    /// Stops the peers that belong to this process and not to the group, and reports their incidents.
+    /// Stops the peers that belong to this process and not to the group, and reports their
+    /// incidents.
     fn end_root(&self) {
         io_thread::handle().block_on(Scope::end(
             &Vec::from_iter(&scope::remaining_scopes()),

@@ -129,8 +129,8 @@ impl AttemptOutcome {
             .for_each(|(name, content)| scope.attach(name, content));
     }
 
-    /// Collects the evidence for the cause of the problem from the peers and their output. Adds comments about what could
-    /// not be inspected.
+    /// Collects the evidence for the cause of the problem from the peers and their output. Adds
+    /// comments about what could not be inspected.
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
         let Self { attempt, peers, .. } = self;
         let Some(problem) = &attempt.problem else {
@@ -150,9 +150,9 @@ impl AttemptOutcome {
         .evidence();
         let symptom = attempt.evidence.insert(evidence).symptom.clone();
         let (cause, nodes) = (attempt.diagnosis().cause, peers.stacks.nodes());
-        // Each node's `notes` say what could not be inspected when its stacks were captured. Add the notes to the
-        // report's comments only if the test timed out and the diagnosis found no source line. In all other cases, only
-        // the bundle contains them.
+        // Each node's `notes` say what could not be inspected when its stacks were captured. Add
+        // the notes to the report's comments only if the test timed out and the diagnosis found no
+        // source line. In all other cases, only the bundle contains them.
         if symptom.has_waited
             && cause
                 .as_ref()
@@ -166,8 +166,8 @@ impl AttemptOutcome {
                     .collect::<BTreeSet<_>>(),
             );
         }
-        // A source line in the diagnosis does not replace this comment: with the missing names, the diagnosis might
-        // have found a deadlock behind that line.
+        // A source line in the diagnosis does not replace this comment: with the missing names, the
+        // diagnosis might have found a deadlock behind that line.
         if symptom.has_waited {
             let unrecognised: BTreeSet<_> =
                 nodes.iter().flat_map(|node| &node.unrecognised).collect();
@@ -180,7 +180,8 @@ impl AttemptOutcome {
         }
     }
 
-    /// Adds the output that other tests' peers printed between the start of this attempt and its failure.
+    /// Adds the output that other tests' peers printed between the start of this attempt and its
+    /// failure.
     pub(crate) fn add_shared_output(&mut self, scope: &Scope) {
         let Some(until) = self
             .failed_at
@@ -198,7 +199,8 @@ impl AttemptOutcome {
         sort::by_key(&mut self.attempt.output, |line| line.at);
     }
 
-    /// Adds the facts about the nodes to the evidence. Call it when the attempt has the output of all peers.
+    /// Adds the facts about the nodes to the evidence. Call it when the attempt has the output of
+    /// all peers.
     pub(crate) fn add_facts(&mut self, scope: &Scope) {
         let (
             until,
@@ -243,8 +245,8 @@ impl AttemptOutcome {
         });
     }
 
-    /// The time of the failure or of the first snapshot. After a timeout, the recorded failure time is too late, because
-    /// it is taken after the stacks have been captured.
+    /// The time of the failure or of the first snapshot. After a timeout, the recorded failure time
+    /// is too late, because it is taken after the stacks have been captured.
     fn seen_at(&self) -> Option<Duration> {
         let earliest = self
             .peers
@@ -255,7 +257,8 @@ impl AttemptOutcome {
         Some(earliest.saturating_duration_since(self.peers.since.unwrap_or_else(Instant::now)))
     }
 
-    /// Adds a comment for each peer that was traced, if the tracing may have contributed to the failure.
+    /// Adds a comment for each peer that was traced, if the tracing may have contributed to the
+    /// failure.
     pub(crate) fn note_tracing(&mut self) {
         self.attempt
             .comments
@@ -286,7 +289,8 @@ impl AttemptOutcome {
         self.finish(false).0
     }
 
-    /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt `has_failed`.
+    /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt
+    /// `has_failed`.
     #[cfg_attr(
         not(feature = "harness"),
         expect(unused_variables, reason = "there are no bundles")
@@ -296,7 +300,8 @@ impl AttemptOutcome {
         self.attempt.failed_at =
             earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
-        // The snapshots are from the end of the body. The crash that fails the test may have been found only at the stop.
+        // The snapshots are from the end of the body. The crash that fails the test may have been
+        // found only at the stop.
         if matches!(self.attempt.problem, Some(Problem::UnnoticedCrash(_))) {
             self.peers
                 .own

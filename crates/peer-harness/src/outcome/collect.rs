@@ -35,12 +35,12 @@ pub(super) struct Failure<'a> {
 }
 
 impl Failure<'_> {
-    /// Collects the evidence. Omits events that the test has already observed, or that its failure message already
-    /// shows.
+    /// Collects the evidence. Omits events that the test has already observed, or that its failure
+    /// message already shows.
     pub(super) fn evidence(&self) -> Evidence {
         let (text, mut hang) = (self.problem.message(), self.peers.stacks.hang());
-        // A client's error message may contain the server's address. Sort the requests so that those whose port appears
-        // in the message come first.
+        // A client's error message may contain the server's address. Sort the requests so that
+        // those whose port appears in the message come first.
         sort::by_key(&mut hang.requests, |request| {
             !mentions(text, &format!(":{}", request.port))
         });
@@ -62,7 +62,8 @@ impl Failure<'_> {
         }
     }
 
-    /// Classifies the failure. `text` is the failure message, which may quote errors from any client library.
+    /// Classifies the failure. `text` is the failure message, which may quote errors from any
+    /// client library.
     fn symptom(&self, text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
         let error = self.problem.own_error();
         let is_subject = |name: &str| {
@@ -174,8 +175,8 @@ impl Failure<'_> {
     }
 
     fn panics(&self, text: &str, symptom: &Symptom, exits: &[Exit]) -> Vec<Panic> {
-        // If the failure mentions a poisoned lock, include panics that the test received as errors: such a panic may
-        // have poisoned the lock.
+        // If the failure mentions a poisoned lock, include panics that the test received as errors:
+        // such a panic may have poisoned the lock.
         let printed = self
             .peers
             .panics
@@ -187,9 +188,9 @@ impl Failure<'_> {
             .unwrap_or_default();
         let panic = |(at, panic): (usize, &NodePanic)| {
             let (node, message) = (self.peers.id(&panic.node), panic.message.clone());
-            // A line of output gets its timestamp when the origin reads it, which may be only after the node has
-            // exited. A panic can thus appear to be later than the failure that it caused. So treat every panic on a
-            // node that has exited as earlier than the failure.
+            // A line of output gets its timestamp when the origin reads it, which may be only after
+            // the node has exited. A panic can thus appear to be later than the failure that it
+            // caused. So treat every panic on a node that has exited as earlier than the failure.
             let is_earlier = panic.at <= self.at && !self.is_in_teardown(&panic.node, panic.at)
                 || exits.iter().any(|exit| exit.node == node);
             if !is_earlier
@@ -202,8 +203,9 @@ impl Failure<'_> {
             let next = printed[at + 1..]
                 .iter()
                 .find(|next| next.node == panic.node);
-            // A panic closes the node's connections, so the test may fail while the panicking process is still exiting.
-            // A panic therefore counts as `Role::Past` only if its process had already crashed before the failure.
+            // A panic closes the node's connections, so the test may fail while the panicking
+            // process is still exiting. A panic therefore counts as `Role::Past` only if its
+            // process had already crashed before the failure.
             let has_crashed =
                 |peer: &&Snapshot| peer.crashed_between(&panic.node, panic.at, self.at);
             let is_past = |peer: &Snapshot| {
@@ -328,7 +330,8 @@ fn is_abort_notice(panic: &NodePanic) -> bool {
         || panic.location.contains("core/src/panicking.rs")
 }
 
-/// Whether this panic is only the standard library's notice that the preceding panic happened during unwinding.
+/// Whether this panic is only the standard library's notice that the preceding panic happened
+/// during unwinding.
 fn is_cleanup_notice(panic: &NodePanic) -> bool {
     panic.message == peer_node::diag::panic::IN_CLEANUP
 }

@@ -9,7 +9,8 @@ use crate::declare::{BodyError, Content};
 /// Why a job did not pass.
 pub(crate) enum Raised {
     Problem(Problem),
-    /// The text of this error may need a backtrace from a node, which must not count against the job's time limit.
+    /// The text of this error may need a backtrace from a node, which must not count against the
+    /// job's time limit.
     Error(BodyError),
 }
 
@@ -83,8 +84,9 @@ fn outline(error: &BodyError) -> ErrorProblem {
     }
 }
 
-/// Takes the panic of `problem` out of the scope's output, since the report shows it as the failure. A backtrace takes
-/// long to resolve, so it is added only now, and only if the problem `is_reported`.
+/// Takes the panic of `problem` out of the scope's output, since the report shows it as the
+/// failure. A backtrace takes long to resolve, so it is added only now, and only if the problem
+/// `is_reported`.
 pub(crate) fn claim_panic(problem: &mut Problem, scope: &Scope, is_reported: bool) {
     match problem.innermost_mut() {
         Problem::Panicked(panic) => {

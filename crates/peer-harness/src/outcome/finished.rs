@@ -31,7 +31,8 @@ pub(crate) struct Finished {
         expect(dead_code, reason = "there are no bundles")
     )]
     pub(crate) contents: Contents,
-    /// The arguments for the command that reruns a failed test: whether the test is ignored, and its seed.
+    /// The arguments for the command that reruns a failed test: whether the test is ignored, and
+    /// its seed.
     rerun: Option<(Ignored, Option<u64>)>,
 }
 
@@ -86,7 +87,8 @@ impl Finished {
         }
     }
 
-    /// Adds the command that reruns a failed test. That may ask cargo, so the reporter does it, while the run goes on.
+    /// Adds the command that reruns a failed test. That may ask cargo, so the reporter does it,
+    /// while the run goes on.
     pub(crate) fn add_rerun(&mut self) {
         self.report.rerun = self.rerun_with(None);
     }
@@ -145,7 +147,8 @@ fn failed_hooks(attempt: &Attempt) -> impl Iterator<Item = &str> {
         .map(String::as_str)
 }
 
-/// Returns `None` for what cannot be rerun alone: a hook, and a test that depends on earlier tests in its sequence.
+/// Returns `None` for what cannot be rerun alone: a hook, and a test that depends on earlier tests
+/// in its sequence.
 fn rerun_as(subject: Subject) -> Option<Ignored> {
     match subject {
         Subject::Test(test) if runner::is_process_per_test() || before_in_sequence(test) == 0 => {

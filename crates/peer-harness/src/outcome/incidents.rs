@@ -17,7 +17,8 @@ const SHOWN: usize = 10;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ended {
     Passed,
-    /// It did not reach its end, and no report of a failure will show its incidents. A skip is one example.
+    /// It did not reach its end, and no report of a failure will show its incidents. A skip is one
+    /// example.
     CutShort,
     Failed,
 }
@@ -37,7 +38,8 @@ impl Ended {
 pub(crate) struct Consequences {
     /// Replaces a pass or a skip.
     pub(crate) problem: Option<Problem>,
-    /// The lines to print. After a failure, these are only the incidents that its report does not show otherwise.
+    /// The lines to print. After a failure, these are only the incidents that its report does not
+    /// show otherwise.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -56,7 +58,8 @@ impl Consequences {
         let problem = if crashes.is_empty() {
             forbidden(incidents.extract_if(.., |it| it.fails()).collect())
         } else {
-            // The report of the crash has its fatal output, and there is no pass that could prove less.
+            // The report of the crash has its fatal output, and there is no pass that could prove
+            // less.
             incidents.retain(|it| match &it.incident {
                 Incident::Printed(printed) => !printed.is_fatal.load(Ordering::Acquire),
                 _ => !it.kind().is_some_and(Warning::is_about_pass),
@@ -76,7 +79,8 @@ impl Consequences {
         }
     }
 
-    /// Returns the lines for what the peers of a group did during one of its tests. The group answers for these.
+    /// Returns the lines for what the peers of a group did during one of its tests. The group
+    /// answers for these.
     pub(crate) fn of_group(mut incidents: Vec<Judged>, ended: Ended) -> Vec<String> {
         incidents.retain(|it| match ended {
             Ended::Failed => is_missing_in_report(it),
@@ -139,8 +143,8 @@ fn is_missing_in_report(judged: &Judged) -> bool {
     }
 }
 
-/// Returns a line for each distinct incident, up to a limit for each kind. The lines that fail a strict test are not
-/// `labelled` as warnings.
+/// Returns a line for each distinct incident, up to a limit for each kind. The lines that fail a
+/// strict test are not `labelled` as warnings.
 fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
     // Repetitions of a printed report may differ in a port or an id. Their line has their number.
     let key = |it: &Judged| match &it.incident {

@@ -1,5 +1,5 @@
-//! Collects the panics in the nodes of a failed test. There are two sources: the panics that the nodes have printed or
-//! logged, and the lists that the nodes return on request.
+//! Collects the panics in the nodes of a failed test. There are two sources: the panics that the
+//! nodes have printed or logged, and the lists that the nodes return on request.
 //!
 //! The output alone is not enough, because a server's own panic hook may print nothing.
 
@@ -41,14 +41,16 @@ pub(super) struct NodePanic {
 /// The information that the nodes returned when they were asked about their panics.
 #[derive(Clone, Default)]
 pub(crate) struct NodePanics {
-    /// Panics that were not printed in the usual form, because the server installed its own panic hook.
+    /// Panics that were not printed in the usual form, because the server installed its own panic
+    /// hook.
     unprinted: Vec<NodePanic>,
     /// The node name and source location of each panic that the node's program caught.
     caught: HashSet<(String, String)>,
-    /// For each panic inside a library: the node name, the panic's location, and the location of the call in the user's
-    /// code.
+    /// For each panic inside a library: the node name, the panic's location, and the location of
+    /// the call in the user's code.
     callers: Vec<(String, String, Location)>,
-    /// Numbers of calls and requests that the nodes have answered, each with a time after which they did.
+    /// Numbers of calls and requests that the nodes have answered, each with a time after which
+    /// they did.
     replies: Vec<(Instant, usize)>,
 }
 
@@ -135,12 +137,12 @@ impl NodePanics {
             .sum()
     }
 
-    /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller received as an error
-    /// are included only if `with_received` is true.
+    /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller
+    /// received as an error are included only if `with_received` is true.
     pub(super) fn of_test(&self, scope: &Scope, with_received: bool) -> Vec<NodePanic> {
         let mut all = printed(scope);
-        // Avoid duplicates. A node may have listed a panic before the origin read that panic in the node's output. The
-        // panic is then in both `self.unprinted` and `all`.
+        // Avoid duplicates. A node may have listed a panic before the origin read that panic in the
+        // node's output. The panic is then in both `self.unprinted` and `all`.
         let is_new = |all: &[NodePanic], it: &NodePanic| {
             let is_same = |known: &NodePanic| {
                 known
@@ -203,7 +205,8 @@ impl NodePanics {
 #[derive(Default)]
 pub(super) struct Caller {
     pub(super) location: Option<Location>,
-    /// Whether the caller is unknown and the node has printed no backtrace. A backtrace would reveal the caller.
+    /// Whether the caller is unknown and the node has printed no backtrace. A backtrace would
+    /// reveal the caller.
     pub(super) lacks_backtrace: bool,
 }
 

@@ -20,7 +20,8 @@ use peer_runtime::snapshot::Snapshot;
 use super::node_panics::NodePanics;
 use super::readings::Readings;
 
-/// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
+/// If a test fails within this time after `eventually` returned an error, the failure is attributed
+/// to that error.
 pub(super) const AT_ONCE: Duration = Duration::from_millis(250);
 
 /// The peers as they were when the attempt ended.
@@ -33,7 +34,8 @@ pub(crate) struct Peers {
     pub(crate) barriers: Vec<String>,
     /// The peers of the groups around the test.
     pub(crate) of_groups: Vec<Snapshot>,
-    /// Peers that other tests have started, and that this test may depend on. Their stacks are not captured.
+    /// Peers that other tests have started, and that this test may depend on. Their stacks are not
+    /// captured.
     pub(crate) shared: Vec<Snapshot>,
     /// The long-lasting faults that were injected before the attempt ended.
     pub(crate) bands: Vec<BandSpan>,
@@ -100,8 +102,8 @@ impl Peers {
         }
     }
 
-    /// Like [`of`](Self::of), but after a failure it also captures the peers' stacks, because the cause may be on
-    /// another node.
+    /// Like [`of`](Self::of), but after a failure it also captures the peers' stacks, because the
+    /// cause may be on another node.
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
         let before = scope
             .view_before_teardown()
@@ -167,8 +169,8 @@ impl Peers {
         }
     }
 
-    /// Records the peers before a guard ends one of them. The test may be returning an error, but may also pass. So the
-    /// slow inspection needs a sign of trouble.
+    /// Records the peers before a guard ends one of them. The test may be returning an error, but
+    /// may also pass. So the slow inspection needs a sign of trouble.
     fn before_drop(
         Dropping {
             scope,
@@ -214,8 +216,8 @@ impl Peers {
         })
     }
 
-    /// Monitors the connections to the peers until the returned `Watch` is dropped, so that [`after`](Self::after) can
-    /// report the requests that are unanswered.
+    /// Monitors the connections to the peers until the returned `Watch` is dropped, so that
+    /// [`after`](Self::after) can report the requests that are unanswered.
     pub(crate) fn watch(scope: &Scope) -> Watch {
         scope::look_before_drops(Self::before_drop);
         let scope = scope.clone();
@@ -228,8 +230,8 @@ impl Peers {
         })
     }
 
-    /// Like [`of`](Self::of), but also captures the stacks. If `with_awaits` is true, also finds where async functions
-    /// are waiting.
+    /// Like [`of`](Self::of), but also captures the stacks. If `with_awaits` is true, also finds
+    /// where async functions are waiting.
     #[cfg(feature = "harness")]
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::sampled(scope, with_awaits, deadline);
@@ -257,8 +259,8 @@ impl Peers {
                 .collect(),
             ask,
         );
-        // Thread stacks do not show where async functions are waiting, so the nodes must be asked. Answering runs user
-        // code in the node, so ask only if `with_awaits` is true.
+        // Thread stacks do not show where async functions are waiting, so the nodes must be asked.
+        // Answering runs user code in the node, so ask only if `with_awaits` is true.
         let waiting = peers
             .all()
             .filter(|peer| with_awaits && !peer.is_at_barrier());
@@ -297,7 +299,8 @@ impl Peers {
         self.own.iter().chain(&self.of_groups)
     }
 
-    /// Returns the registered remote functions and the calls in flight, which are needed to interpret the stacks.
+    /// Returns the registered remote functions and the calls in flight, which are needed to
+    /// interpret the stacks.
     pub(crate) fn functions(&self) -> Functions {
         let all = self.own.iter().chain(&self.of_groups);
         let in_flight = all.flat_map(|peer| {
@@ -340,7 +343,8 @@ impl Peers {
     }
 }
 
-/// Returns the barrier whose time-out the problem reports. The error may have passed through a node, and so be only text.
+/// Returns the barrier whose time-out the problem reports. The error may have passed through a
+/// node, and so be only text.
 pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedBarrier> {
     let text = Some(problem.message()).filter(|text| mentions_timeout(text))?;
     let named =
@@ -354,8 +358,8 @@ pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedB
         .map(|(_, barrier)| barrier)
 }
 
-/// Describes a peer. Adds the current source location to each call in flight, and lists the functions that were started
-/// by a cast.
+/// Describes a peer. Adds the current source location to each call in flight, and lists the
+/// functions that were started by a cast.
 fn described(peer: &Snapshot, running: &[RunningFunction]) -> Description {
     let mut running: Vec<_> = running.iter().filter(|it| it.node == peer.name()).collect();
     let mut description = peer.description_with_places(|call| {

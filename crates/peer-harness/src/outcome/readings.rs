@@ -17,7 +17,8 @@ pub(crate) struct Readings {
     /// Only of the peers of the test and of its groups.
     pub(super) limits: HashMap<String, Limits>,
     pub(super) processes: HashMap<String, Vec<Process>>,
-    /// The TCP connections of this process, if they all belong to the test and may lead to a shared server.
+    /// The TCP connections of this process, if they all belong to the test and may lead to a shared
+    /// server.
     pub(super) connections: Vec<[SocketAddr; 2]>,
 }
 

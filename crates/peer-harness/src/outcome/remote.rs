@@ -89,8 +89,8 @@ impl Remote {
         self.problem.as_ref().is_some_and(Problem::is_skip)
     }
 
-    /// Leaves out the panics and the output from before the last `span`, and counts the time from its beginning. `age`
-    /// is that of the fixture's scope.
+    /// Leaves out the panics and the output from before the last `span`, and counts the time from
+    /// its beginning. `age` is that of the fixture's scope.
     pub(crate) fn during(mut self, span: Duration, age: Duration) -> Self {
         let has_exited = |panic: &Panic| self.exits.iter().any(|exit| exit.node == panic.node);
         self.panics
@@ -126,8 +126,8 @@ impl Remote {
         }
     }
 
-    /// Leaves out the lines that are foreign to a test, with their indented continuations. A crash may have its cause in any
-    /// line, so all stay after one.
+    /// Leaves out the lines that are foreign to a test, with their indented continuations. A crash
+    /// may have its cause in any line, so all stay after one.
     pub(crate) fn without_lines(mut self, is_foreign: impl Fn(&str) -> bool) -> Self {
         let mut is_left_out = false;
         self.output.retain(|line| {

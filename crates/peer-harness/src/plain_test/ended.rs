@@ -1,8 +1,8 @@
 //! Stores the evidence of finished plain tests until the process exits.
 //!
-//! If the run fails, plain tests keep their directories. For those that seem to have passed, the limit is 256 MiB in
-//! total, and nothing is kept on other hosts. A test that has passed after a panic, as with `#[should_panic]`, then
-//! leaves a bundle, too.
+//! If the run fails, plain tests keep their directories. For those that seem to have passed, the
+//! limit is 256 MiB in total, and nothing is kept on other hosts. A test that has passed after a
+//! panic, as with `#[should_panic]`, then leaves a bundle, too.
 
 use std::path::{Path, PathBuf};
 
@@ -18,8 +18,9 @@ use crate::outcome::{AttemptOutcome, Remote};
 use crate::report::{self, PlainReport};
 use crate::run::shared::uses;
 
-/// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
-/// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.
+/// A test that shows no sign of failure may still have failed, so its directory is kept until the
+/// process exits. This is the maximum total size of such directories, in bytes. A directory that
+/// does not fit is removed at once.
 const UNDECIDED_BYTES: u64 = 256 << 20;
 
 /// How many of the last lines of such a test's peers are kept.
@@ -34,8 +35,8 @@ pub(super) struct EndedTest {
     pub(super) is_alone: bool,
     /// The reports that have already been printed for the test, oldest first.
     pub(super) reports: Vec<PlainReport>,
-    /// The outcome of the test. Its `problem` is set if the test seems to have failed after the last entry of
-    /// `reports`.
+    /// The outcome of the test. Its `problem` is set if the test seems to have failed after the
+    /// last entry of `reports`.
     pub(super) outcome: AttemptOutcome,
     /// The crash that fails the run, or the warnings that do so in strict mode.
     pub(super) crash: Option<Problem>,
@@ -64,7 +65,8 @@ static WAITING: Mutex<Waiting> = Mutex::new(Waiting {
     has_shared_output: false,
 });
 
-/// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at process exit.
+/// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at
+/// process exit.
 pub(super) fn add(mut test: EndedTest) {
     let scope = test.scope.clone();
     if !test.seems_failed() {
@@ -73,8 +75,8 @@ pub(super) fn add(mut test: EndedTest) {
     }
     let may_get_report =
         test.is_alone || test.outcome.attempt.problem.is_some() || test.crash.is_some();
-    // If the test seems to have failed and used other hosts, do not call `forget_peers` below. Only the scope's records
-    // of its peers contain the peers' directories on the other hosts.
+    // If the test seems to have failed and used other hosts, do not call `forget_peers` below. Only
+    // the scope's records of its peers contain the peers' directories on the other hosts.
     if may_get_report || test.seems_failed() && scope.has_other_hosts() {
         return WAITING.lock().tests.push(test);
     }
@@ -108,8 +110,8 @@ fn print_warnings(scope: &Scope, lines: Vec<String>) {
         .for_each(|line| report::print_note(scope.name(), &Note::Caveat(line)));
 }
 
-/// Adds the size of `directory` to the total, unless that would exceed [`UNDECIDED_BYTES`]. Returns whether the
-/// directory fits.
+/// Adds the size of `directory` to the total, unless that would exceed [`UNDECIDED_BYTES`]. Returns
+/// whether the directory fits.
 fn reserve(directory: &Path) -> bool {
     let size = size_of_files(directory);
     let mut waiting = WAITING.lock();
@@ -144,8 +146,9 @@ pub(crate) fn any_has_crash() -> bool {
     WAITING.lock().tests.iter().any(|test| test.crash.is_some())
 }
 
-/// Prints the reports that have not been printed yet, and removes the tests' directories if the run `has_passed`.
-/// A run fails if libtest has failed a test, which is `has_failed_test`, or because of a crash.
+/// Prints the reports that have not been printed yet, and removes the tests' directories if the run
+/// `has_passed`. A run fails if libtest has failed a test, which is `has_failed_test`, or because
+/// of a crash.
 pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
     report::print_all_postponed();
     let tests = std::mem::take(&mut WAITING.lock().tests);
@@ -196,11 +199,12 @@ impl EndedTest {
         !self.reports.is_empty() || self.outcome.attempt.problem.is_some()
     }
 
-    /// Reports the test if it has failed or has a crash, and clears its scope. Returns the directory that the test
-    /// keeps in a failed run, unless a report names it.
+    /// Reports the test if it has failed or has a crash, and clears its scope. Returns the
+    /// directory that the test keeps in a failed run, unless a report names it.
     fn conclude(mut self, has_failed_test: bool, has_passed: bool) -> Option<PathBuf> {
         let scope = self.scope.clone();
-        // The failure of a test that runs alone needs no sign. But its crash explains more than an unknown error.
+        // The failure of a test that runs alone needs no sign. But its crash explains more than an
+        // unknown error.
         let has_failed =
             has_failed_test && (self.seems_failed() || self.is_alone && self.crash.is_none());
         let has_report = has_failed || self.crash.is_some();
@@ -252,8 +256,8 @@ impl EndedTest {
             }
             Some(Problem::Warned { .. }) => {}
             Some(_) if outcome.attempt.has_proof() => {}
-            // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
-            // crash may also have happened after that report was written.
+            // Print the crash in a separate note, for two reasons. Libtest may have hidden the
+            // report of the panic. The crash may also have happened after that report was written.
             Some(Problem::UnnoticedCrash(exits)) => {
                 exits
                     .into_iter()

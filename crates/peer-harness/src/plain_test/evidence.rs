@@ -1,5 +1,5 @@
-//! Collects the outcome of a plain test in the same two steps as for a `#[peer_test]`. A snapshot is taken when the
-//! test fails. The diagnosis follows when the failure is reported.
+//! Collects the outcome of a plain test in the same two steps as for a `#[peer_test]`. A snapshot
+//! is taken when the test fails. The diagnosis follows when the failure is reported.
 
 use peer_base::util::io_thread;
 use peer_report::problem::Problem;
@@ -10,14 +10,15 @@ use crate::outcome::{AttemptOutcome, Peers};
 use crate::run::nemesis;
 use crate::run::shared::uses;
 
-/// Takes a snapshot of the test's peers and notes its directory. If there is a `problem`, also captures the peers'
-/// stacks.
+/// Takes a snapshot of the test's peers and notes its directory. If there is a `problem`, also
+/// captures the peers' stacks.
 pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
     let (took, failed_at) = (scope.since().elapsed(), problem.as_ref().map(Problem::at));
     if problem.is_some() {
-        // Wait for peers that are in the middle of crashing, so that the report includes their crashes. A
-        // `#[peer_test]` needs no such wait, because it is diagnosed after its scope has ended and its peers are gone.
-        // A plain test is reported while its peers may still be running.
+        // Wait for peers that are in the middle of crashing, so that the report includes their
+        // crashes. A `#[peer_test]` needs no such wait, because it is diagnosed after its scope has
+        // ended and its peers are gone. A plain test is reported while its peers may still be
+        // running.
         scope::settle_fully(scope);
         io_thread::handle().block_on(scope.finish_crashes());
     }
@@ -52,8 +53,8 @@ pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOu
     outcome
 }
 
-/// Replaces the problem in `outcome` with one that became known after the test had ended, and diagnoses the new
-/// problem.
+/// Replaces the problem in `outcome` with one that became known after the test had ended, and
+/// diagnoses the new problem.
 pub(super) fn with_problem(
     scope: &Scope,
     outcome: AttemptOutcome,

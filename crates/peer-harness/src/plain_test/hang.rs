@@ -19,8 +19,8 @@ use crate::context::settings::Settings;
 use crate::report::PlainReport;
 use crate::{ending, run, termination};
 
-/// Inspects the peers of a test that is still running when a `#[peer_test]` would time out, and again each time that
-/// its age has doubled. Dropping it ends that.
+/// Inspects the peers of a test that is still running when a `#[peer_test]` would time out, and
+/// again each time that its age has doubled. Dropping it ends that.
 pub(super) struct Alarm(AbortHandle);
 
 impl Alarm {

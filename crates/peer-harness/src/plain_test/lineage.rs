@@ -1,13 +1,15 @@
 //! Records which test has started a thread.
 //!
-//! Libtest starts each test's thread from the main thread. Such a thread is a *founder*, and may never call this library
-//! itself: a time-out attribute runs the whole body on another thread. So the threads that descend from a founder share
-//! one record, in which any of them can begin the test.
+//! Libtest starts each test's thread from the main thread. Such a thread is a *founder*, and may
+//! never call this library itself: a time-out attribute runs the whole body on another thread. So
+//! the threads that descend from a founder share one record, in which any of them can begin the
+//! test.
 //!
-//! The owner reaches a new thread through the wrapper of `pthread_create`. A pool that one test starts may later work
-//! for another test, and nothing shows for which. So a thread that was started inside the initializer of a static, or
-//! that outlives its test, uses the root scope. What any other thread takes while other tests run is a *loan*
-//! (`scope/end/loans.rs` in `peer-runtime`). A process that runs only one test needs neither rule.
+//! The owner reaches a new thread through the wrapper of `pthread_create`. A pool that one test
+//! starts may later work for another test, and nothing shows for which. So a thread that was
+//! started inside the initializer of a static, or that outlives its test, uses the root scope. What
+//! any other thread takes while other tests run is a *loan* (`scope/end/loans.rs` in
+//! `peer-runtime`). A process that runs only one test needs neither rule.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -105,7 +107,8 @@ pub(crate) fn follow_threads() {
     os::on_spawn(prologue);
 }
 
-/// Whether threads can be followed in this executable. The answer is valid once a thread has been started.
+/// Whether threads can be followed in this executable. The answer is valid once a thread has been
+/// started.
 pub(super) fn is_following() -> bool {
     HAS_SEEN_SPAWN.load(Ordering::Relaxed)
 }
@@ -147,7 +150,8 @@ fn prologue() -> Option<Prologue> {
         Err(true) => Lineage::Founder(Founding::new()),
         Err(false) => return None,
     };
-    // This is the first thread-local with a destructor, so those of the test are destroyed before its scope ends.
+    // This is the first thread-local with a destructor, so those of the test are destroyed before
+    // its scope ends.
     Some(Box::new(move || LINEAGE.set(Some(lineage))))
 }
 
@@ -193,7 +197,8 @@ pub(super) fn relation() -> Relation {
     relation.unwrap_or(Relation::Unknown)
 }
 
-/// Makes the calling thread a founder, where threads cannot be followed. Returns `None` if the thread is exiting.
+/// Makes the calling thread a founder, where threads cannot be followed. Returns `None` if the
+/// thread is exiting.
 pub(super) fn found() -> Option<Arc<Founder>> {
     let founding = Founding::new();
     let founder = Arc::clone(&founding.0);

@@ -25,18 +25,19 @@ use crate::report::{self, Forwarded, Libtest, PlainReport};
 use crate::run::shared::uses;
 use crate::run::shared::wire::Checked;
 
-/// The maximum number of failures that are reported immediately, of the test's own thread and of its other threads. A
-/// test that catches its panics may panic any number of times.
+/// The maximum number of failures that are reported immediately, of the test's own thread and of
+/// its other threads. A test that catches its panics may panic any number of times.
 const REPORTS: usize = 3;
 
 pub(super) struct PlainTest {
     scope: Scope,
     link: Arc<Mutex<Link>>,
     state: Mutex<TestState>,
-    /// Whether the peers' output is muted because of a panic, so that its report stays the last output of the test.
+    /// Whether the peers' output is muted because of a panic, so that its report stays the last
+    /// output of the test.
     is_unwinding: AtomicBool,
-    /// The id of the process that began the test. A forked child has a copy of the test's thread, but lacks the threads
-    /// that serve the peers.
+    /// The id of the process that began the test. A forked child has a copy of the test's thread,
+    /// but lacks the threads that serve the peers.
     pid: u32,
 }
 
@@ -54,8 +55,8 @@ struct TestState {
     watchers: Option<(Watch, Alarm)>,
 }
 
-/// The state that is shared with the scope's crash listener. When a peer with `PeerDown::Crash` goes down, the listener
-/// uses this state to end the test's scope.
+/// The state that is shared with the scope's crash listener. When a peer with `PeerDown::Crash`
+/// goes down, the listener uses this state to end the test's scope.
 #[derive(Default)]
 struct Link {
     /// The test's scope. `None` once the test has ended.
@@ -153,15 +154,17 @@ impl PlainTest {
         })?
     }
 
-    /// Shows the peers' output again if the test has caught its panic. Must run on the test's own thread.
+    /// Shows the peers' output again if the test has caught its panic. Must run on the test's own
+    /// thread.
     pub(super) fn goes_on(&self) {
         if !std::thread::panicking() && self.is_unwinding.swap(false, Ordering::SeqCst) {
             self.scope.mute(false);
         }
     }
 
-    /// Records the error that the test is printing. Returns its report if this is the last chance to add that to the
-    /// output that libtest captures. Without symbols, the error may be one that the test only logs.
+    /// Records the error that the test is printing. Returns its report if this is the last chance
+    /// to add that to the output that libtest captures. Without symbols, the error may be one that
+    /// the test only logs.
     pub(super) fn may_have_failed(&self, problem: Problem) -> Option<String> {
         self.scope.end_teardown();
         let mut state = self.state.lock();
@@ -191,8 +194,8 @@ impl PlainTest {
     /// Ends the test, whose thread is exiting.
     pub(super) fn end(&self) {
         if self.is_forked() {
-            // Leak the state. Dropping the `Watch` would acquire a lock that the I/O thread uses, and that thread does
-            // not exist in the child.
+            // Leak the state. Dropping the `Watch` would acquire a lock that the I/O thread uses,
+            // and that thread does not exist in the child.
             return std::mem::forget(
                 self.state
                     .try_lock()
@@ -206,8 +209,9 @@ impl PlainTest {
             Arc::clone(&self.link),
             std::mem::take(&mut *self.state.lock()),
         );
-        // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may already have been
-        // destroyed. Dropping the watch needs them, too, and would otherwise start a second thread.
+        // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may
+        // already have been destroyed. Dropping the watch needs them, too, and would otherwise
+        // start a second thread.
         threads::run_apart("peer-test-end", move || {
             let TestState {
                 reports,
@@ -220,8 +224,8 @@ impl PlainTest {
     }
 }
 
-/// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be stopped. But once the
-/// scope has ended, the operations that the thread is waiting for fail.
+/// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be
+/// stopped. But once the scope has ended, the operations that the thread is waiting for fail.
 fn take_down(link: &Mutex<Link>, test: &str, report: String) {
     report::live_sink().note(
         test,

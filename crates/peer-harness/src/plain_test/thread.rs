@@ -1,4 +1,5 @@
-//! Recognises the thread of a plain test. Libtest starts it from the main thread, and names it after the test.
+//! Recognises the thread of a plain test. Libtest starts it from the main thread, and names it
+//! after the test.
 
 use peer_base::diag::libraries::libtest;
 use peer_runtime::os::functions::{callers, has_symbols, name_contains};

@@ -1,5 +1,5 @@
-//! Validates the declarations. Rejects misplaced hooks, a group `weight` without an init hook, and fixture parameters
-//! that no init hook provides.
+//! Validates the declarations. Rejects misplaced hooks, a group `weight` without an init hook, and
+//! fixture parameters that no init hook provides.
 
 use peer_base::util::sort;
 use peer_node::protocol::registry::SourceLocation;
@@ -8,8 +8,8 @@ use peer_runtime::scope::Nodes;
 use super::tree::{Branch, Item};
 use crate::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
 
-/// Returns an error message for each mistake in the declarations. `suite` must contain all tests, without any filter
-/// applied.
+/// Returns an error message for each mistake in the declarations. `suite` must contain all tests,
+/// without any filter applied.
 pub(crate) fn problems(suite: &Branch) -> Vec<String> {
     let mut problems = Vec::new();
     check_places(&mut problems);
@@ -19,8 +19,8 @@ pub(crate) fn problems(suite: &Branch) -> Vec<String> {
     problems
 }
 
-/// Rejects what the process of a `shared` init hook cannot have: a network, and the fixtures of other processes. `local`
-/// lists those fixtures.
+/// Rejects what the process of a `shared` init hook cannot have: a network, and the fixtures of
+/// other processes. `local` lists those fixtures.
 fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &mut Vec<String>) {
     let (has_network, own) = (
         has_network || branch.group.network,
@@ -107,7 +107,8 @@ fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
     }
 }
 
-/// Rejects hooks that are outside any group, and duplicate hooks of the same kind in one group or target.
+/// Rejects hooks that are outside any group, and duplicate hooks of the same kind in one group or
+/// target.
 fn check_places(problems: &mut Vec<String>) {
     let mut hooks: Vec<&Hook> = HOOKS.iter().collect();
     sort::by_key(&mut hooks, |hook| hook.place);
@@ -129,8 +130,9 @@ fn check_places(problems: &mut Vec<String>) {
     }
 }
 
-/// Checks the weight and the fixture parameters of a group, recursively. `provided` lists the fixtures of the enclosing
-/// groups. `per_test` lists the fixtures of their `init_per_testcase` hooks.
+/// Checks the weight and the fixture parameters of a group, recursively. `provided` lists the
+/// fixtures of the enclosing groups. `per_test` lists the fixtures of their `init_per_testcase`
+/// hooks.
 fn check_branch(branch: &Branch, provided: &[Kind], per_test: &[Kind], problems: &mut Vec<String>) {
     let (group, [init, _]) = (branch.group, branch.group.moments());
     if let (Some(weight), None) = (group.weight, branch.init) {

@@ -1,10 +1,11 @@
 //! Shuffles tests and groups. A seed gives the same order in every release of this crate.
 
-/// Shuffles the items of the group `name` for one round. The order depends only on `seed`, `name` and `round`.
+/// Shuffles the items of the group `name` for one round. The order depends only on `seed`, `name`
+/// and `round`.
 pub(crate) fn shuffled<T>(items: &mut [T], seed: u64, name: &str, round: u32) {
     let mut state = fnv1a(seed, name, round);
-    // A Fisher-Yates shuffle. It is implemented here because a dependency could change its algorithm, which would
-    // change the order for a given seed.
+    // A Fisher-Yates shuffle. It is implemented here because a dependency could change its
+    // algorithm, which would change the order for a given seed.
     for last in (1..items.len()).rev() {
         let at = split_mix(&mut state) % (last as u64 + 1);
         items.swap(last, at as usize);
@@ -19,7 +20,8 @@ fn split_mix(state: &mut u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// Hashes the arguments with FNV-1a. Unlike the standard library's hash, the result is the same in every Rust release.
+/// Hashes the arguments with FNV-1a. Unlike the standard library's hash, the result is the same in
+/// every Rust release.
 fn fnv1a(seed: u64, name: &str, round: u32) -> u64 {
     let bytes = seed
         .to_le_bytes()
@@ -35,8 +37,8 @@ fn fnv1a(seed: u64, name: &str, round: u32) -> u64 {
 mod tests {
     use super::*;
 
-    /// `PEER_SEED` promises a stable order. If this test fails, the seeds that users have saved no longer reproduce
-    /// their orders.
+    /// `PEER_SEED` promises a stable order. If this test fails, the seeds that users have saved no
+    /// longer reproduce their orders.
     #[test]
     fn a_seed_repeats_its_order_in_every_release() {
         let mut items = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];

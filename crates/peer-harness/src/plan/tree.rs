@@ -5,7 +5,8 @@ use peer_node::protocol::registry::SourceLocation;
 
 use crate::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
 
-/// A group and everything in it. The root of the tree is the suite, which contains everything that will run.
+/// A group and everything in it. The root of the tree is the suite, which contains everything that
+/// will run.
 pub(crate) struct Branch {
     pub(crate) group: &'static Group,
     pub(crate) init: Option<&'static Hook>,
@@ -106,8 +107,8 @@ impl Branch {
             .map_or(self.group.module, |(_, module)| module)
     }
 
-    /// The init hook, or the end hook if there is no init hook. Reports list the group's peers and problems under the
-    /// name of this hook.
+    /// The init hook, or the end hook if there is no init hook. Reports list the group's peers and
+    /// problems under the name of this hook.
     pub(crate) fn owner(&self) -> Option<&'static Hook> {
         self.init.or(self.end)
     }
@@ -126,7 +127,8 @@ impl Branch {
         self.init.is_some_and(|init| init.shared.is_some())
     }
 
-    /// The groups from this one down to the group of the init hook `init`. Empty if no test needs that hook.
+    /// The groups from this one down to the group of the init hook `init`. Empty if no test needs
+    /// that hook.
     pub(crate) fn down_to(&self, init: &Hook) -> Vec<&Self> {
         if self.init.is_some_and(|own| std::ptr::eq(own, init)) {
             return vec![self];
@@ -156,7 +158,8 @@ impl Item {
     }
 }
 
-/// How many tests run before `test` in the outermost `sequence` group that contains it. Ignored tests do not count.
+/// How many tests run before `test` in the outermost `sequence` group that contains it. Ignored
+/// tests do not count.
 pub(crate) fn before_in_sequence(test: &Test) -> usize {
     let Some(sequence) = around(test).into_iter().find(|group| group.sequence) else {
         return 0;

@@ -1,4 +1,5 @@
-//! Computes how many slots a test or a group occupies. Slots limit the number of nodes that run at once.
+//! Computes how many slots a test or a group occupies. Slots limit the number of nodes that run at
+//! once.
 
 use peer_runtime::resources::slots;
 
@@ -14,8 +15,9 @@ pub(crate) fn weight(test: &Test) -> u32 {
     }
 }
 
-/// How many slots a group reserves for itself and its contents. `capacity` is the number of slots of the run. Nested
-/// groups run one after the other, so only the largest of their reservations counts.
+/// How many slots a group reserves for itself and its contents. `capacity` is the number of slots
+/// of the run. Nested groups run one after the other, so only the largest of their reservations
+/// counts.
 pub(crate) fn reservation(branch: &Branch, runs_ignored: bool, capacity: u32) -> u32 {
     let own = branch.group.weight.unwrap_or(0);
     let capacity = capacity.saturating_sub(own);

@@ -1,5 +1,5 @@
-//! Writes a bundle, which is a directory of evidence, for each failed attempt. Also lists all results in the index of
-//! the run.
+//! Writes a bundle, which is a directory of evidence, for each failed attempt. Also lists all
+//! results in the index of the run.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -49,7 +49,8 @@ impl Bundles {
         );
     }
 
-    /// Writes the bundle of the last attempt if that failed. Adds the pages of all attempts' bundles to the report.
+    /// Writes the bundle of the last attempt if that failed. Adds the pages of all attempts'
+    /// bundles to the report.
     pub(super) fn record(&mut self, finished: &mut Finished) {
         let pages = self
             .retried
@@ -92,7 +93,8 @@ pub(super) fn aside(mut finished: Finished) -> Note {
     Note::Progress(format!("the other failure: {headline}{rest}"))
 }
 
-/// Writes a bundle for each attempt that is still running when the process exits. `why` is reported as the failure.
+/// Writes a bundle for each attempt that is still running when the process exits. `why` is reported
+/// as the failure.
 pub(super) fn of_exit(why: &str) {
     for running in running::attempts() {
         let scope = &running.scope;
@@ -127,13 +129,13 @@ pub(super) fn of_exit(why: &str) {
     }
 }
 
-/// Writes a bundle if the attempt failed, and adds the attempt to the run's index. Returns a message for each write
-/// error.
+/// Writes a bundle if the attempt failed, and adds the attempt to the run's index. Returns a
+/// message for each write error.
 fn record(finished: &mut Finished, is_retried: bool) -> Vec<String> {
     let report = &finished.report;
     let fails = report.verdict.fails();
-    // Libtest and nextest do not tell this crate about ignored tests. For consistency, the index omits ignored tests
-    // under every runner.
+    // Libtest and nextest do not tell this crate about ignored tests. For consistency, the index
+    // omits ignored tests under every runner.
     let is_ignored =
         report.attempts.is_empty() && report.test().is_some_and(|test| test.is_ignored);
     if !bundle::is_wanted() || is_ignored || report.test().is_none() && !fails {
@@ -218,7 +220,8 @@ pub(super) fn revise(finished: &mut Finished) -> Result<(), WriteError> {
     written.map_err(|error| WriteError::Update(page, error))
 }
 
-/// Adds the command that replays a file in `directory` to the report, and returns the texts of the bundle.
+/// Adds the command that replays a file in `directory` to the report, and returns the texts of the
+/// bundle.
 fn texts(finished: &mut Finished, directory: &Path, is_retried: bool) -> Vec<(String, String)> {
     let replay = finished
         .report
@@ -249,7 +252,8 @@ fn texts(finished: &mut Finished, directory: &Path, is_retried: bool) -> Vec<(St
     bundle_texts::of(report, &run)
 }
 
-/// Adds the result to the run's index and to the GitHub job summary. Returns a message for each write error.
+/// Adds the result to the run's index and to the GitHub job summary. Returns a message for each
+/// write error.
 pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     let (report, mut problems) = (result.report, Vec::new());
     let fails = report.verdict.fails();
@@ -300,8 +304,9 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
         page: result.last.bundle.page.as_deref(),
         campaign: result.last.bundle.campaign.as_deref(),
     };
-    // Report a failure to update the index only if the attempt has a bundle, which the index should link to. For an
-    // attempt without a bundle, the missing row only makes the totals in the index incomplete.
+    // Report a failure to update the index only if the attempt has a bundle, which the index should
+    // link to. For an attempt without a bundle, the missing row only makes the totals in the index
+    // incomplete.
     if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
         problems.push(format!("cannot add the result to the run's index: {error}"));
     }
@@ -309,7 +314,8 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     problems
 }
 
-/// If nextest is configured to retry, returns the number of the current attempt and the maximum number of attempts.
+/// If nextest is configured to retry, returns the number of the current attempt and the maximum
+/// number of attempts.
 fn nextest_attempt() -> Option<(usize, usize)> {
     let number = |name| setting::text(name)?.parse().ok();
     number("NEXTEST_ATTEMPT")

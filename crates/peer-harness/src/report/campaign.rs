@@ -1,8 +1,8 @@
-//! Prints the progress of campaigns, and keeps their files up to date. The files are replaced after each round, so even a
-//! killed campaign leaves its summary.
+//! Prints the progress of campaigns, and keeps their files up to date. The files are replaced after
+//! each round, so even a killed campaign leaves its summary.
 //!
-//! A finding gets its bundle at once. Its report waits here until the schedule is shrunk, so that it can name a command
-//! that was measured.
+//! A finding gets its bundle at once. Its report waits here until the schedule is shrunk, so that
+//! it can name a command that was measured.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -101,8 +101,8 @@ impl Campaigns {
             .collect()
     }
 
-    /// Ends the running campaigns as they are, because the process may end before their rounds do. Returns their last
-    /// lines, each with the name of its test.
+    /// Ends the running campaigns as they are, because the process may end before their rounds do.
+    /// Returns their last lines, each with the name of its test.
     pub(super) fn stop(&mut self) -> Vec<(String, Note)> {
         self.is_stopped = true;
         let running = self
@@ -138,7 +138,8 @@ fn described(
     })
 }
 
-/// Adds the shrunk schedule to a result and its bundle. Returns the command that reruns it, or else a problem.
+/// Adds the shrunk schedule to a result and its bundle. Returns the command that reruns it, or else
+/// a problem.
 fn add_shrunk(result: &mut Finished, shrunk: &Shrunk) -> Option<String> {
     result.report.attempts.last_mut()?.add_shrunk(shrunk);
     #[cfg(feature = "harness")]

@@ -1,7 +1,7 @@
 //! Reports a call of `std::process::exit` during a test.
 //!
-//! The report names that test and prints the failures so far, but makes no further effort to recover. A test process
-//! that a signal kills outright prints no report.
+//! The report names that test and prints the failures so far, but makes no further effort to
+//! recover. A test process that a signal kills outright prints no report.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -11,11 +11,12 @@ use crate::context::runner;
 use crate::event::{Event, EventSink};
 use crate::report::notes::{caller, error_line};
 
-/// After a test has called `exit`, how long to wait for the reports to be written. The limit is needed because the
-/// program that reads them may have stopped reading.
+/// After a test has called `exit`, how long to wait for the reports to be written. The limit is
+/// needed because the program that reads them may have stopped reading.
 const EXIT_REPORTED: Duration = Duration::from_secs(5);
 
-/// `running` are the tests and hooks that the exit cuts short. `sink` is that of the run, under `peer::main!()`.
+/// `running` are the tests and hooks that the exit cuts short. `sink` is that of the run, under
+/// `peer::main!()`.
 pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
     let why = format!(
         "{} called std::process::exit and ended the run",
@@ -23,8 +24,8 @@ pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
     );
     #[cfg(feature = "harness")]
     if !running.is_empty() && crate::bundle::is_wanted() {
-        // The exiting thread has already lost its thread-locals, so write the bundles on a new thread. If that thread
-        // cannot be started or times out, there is no bundle.
+        // The exiting thread has already lost its thread-locals, so write the bundles on a new
+        // thread. If that thread cannot be started or times out, there is no bundle.
         let (why, (written, done)) = (why.clone(), mpsc::channel::<()>());
         let write = move || {
             super::bundle::of_exit(&why);

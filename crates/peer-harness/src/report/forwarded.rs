@@ -1,5 +1,6 @@
-//! Prints the output of a plain test's peers into the test's captured output, as it arrives. Libtest shows that
-//! output only if the test fails, and ignores the lines that arrive after the test has returned.
+//! Prints the output of a plain test's peers into the test's captured output, as it arrives.
+//! Libtest shows that output only if the test fails, and ignores the lines that arrive after the
+//! test has returned.
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;

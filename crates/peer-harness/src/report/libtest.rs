@@ -1,8 +1,9 @@
 //! The reports of one test under stock libtest and nextest.
 //!
-//! `stock.rs` creates a [`Libtest`] on the test's thread, because libtest captures the output of that thread. It passes
-//! every event of the run to the `Libtest` on the same thread. After the last event, `RunFinished`, everything has been
-//! printed. If the test failed, `stock.rs` then panics, so that libtest records the failure.
+//! `stock.rs` creates a [`Libtest`] on the test's thread, because libtest captures the output of
+//! that thread. It passes every event of the run to the `Libtest` on the same thread. After the
+//! last event, `RunFinished`, everything has been printed. If the test failed, `stock.rs` then
+//! panics, so that libtest records the failure.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -35,8 +36,8 @@ fn refuses_colors(arguments: &[OsString]) -> bool {
             .any(|pair| pair == ["--color", "never"])
 }
 
-/// Chooses whether reports are colored. Libtest prints the captured reports on standard output, so this applies the
-/// same conditions as libtest does for its own colors.
+/// Chooses whether reports are colored. Libtest prints the captured reports on standard output, so
+/// this applies the same conditions as libtest does for its own colors.
 fn palette_of_reports() -> Palette {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     let is_refused = setting::text("NO_COLOR").is_some() || refuses_colors(&arguments);
@@ -52,7 +53,8 @@ pub(crate) enum Destination {
     /// Into libtest's section about the calling thread's test.
     #[default]
     Captured,
-    /// To standard error. After an interrupt, the signal ends the process before libtest would print that section.
+    /// To standard error. After an interrupt, the signal ends the process before libtest would
+    /// print that section.
     Uncaptured,
     /// Into this text, for a runner that prints it.
     Text(String),
@@ -79,8 +81,8 @@ impl Libtest {
         }
     }
 
-    /// Whether output is shown live. This follows libtest, which shows output live with `--nocapture` or
-    /// `RUST_TEST_NOCAPTURE`.
+    /// Whether output is shown live. This follows libtest, which shows output live with
+    /// `--nocapture` or `RUST_TEST_NOCAPTURE`.
     pub(crate) fn is_live(&self) -> bool {
         settings::shows_output_at_once() || has_argument(&["--nocapture", "--no-capture"])
     }
@@ -92,8 +94,8 @@ impl Libtest {
 
     pub(crate) fn event(&mut self, event: Event) {
         match event {
-            // While a node is being debugged, write directly to standard error, because libtest may capture
-            // `eprintln!`.
+            // While a node is being debugged, write directly to standard error, because libtest may
+            // capture `eprintln!`.
             Event::Output { label, line, .. }
                 if debugged().is_some() || matches!(self.destination, Destination::Text(_)) =>
             {
@@ -152,8 +154,8 @@ impl Libtest {
                     .for_each(|finished| self.finished(finished));
             }
             Event::RunFinished(_) if self.under_nextest => {
-                // Print the `Error:` line last, because nextest treats everything after it as part of the failure
-                // reason.
+                // Print the `Error:` line last, because nextest treats everything after it as part
+                // of the failure reason.
                 if let Some(headline) = self.headline.take() {
                     self.print(Palette::Plain, &notes::error_line(&headline));
                 }

@@ -1,5 +1,5 @@
-//! Prints the live output of plain tests on a dedicated thread, because the I/O thread must not block on standard
-//! error.
+//! Prints the live output of plain tests on a dedicated thread, because the I/O thread must not
+//! block on standard error.
 
 use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
@@ -10,8 +10,8 @@ use super::{plain, uncaptured};
 use crate::event::{Event, EventSink, events};
 use crate::report::notes;
 
-/// How long a report waits for earlier lines to be printed. The limit is needed because the test may hold the lock on
-/// standard error.
+/// How long a report waits for earlier lines to be printed. The limit is needed because the test
+/// may hold the lock on standard error.
 const FLUSHED: Duration = Duration::from_secs(2);
 
 static SINK: OnceLock<EventSink> = OnceLock::new();
@@ -20,7 +20,8 @@ static SINK: OnceLock<EventSink> = OnceLock::new();
 pub(crate) fn sink() -> &'static EventSink {
     SINK.get_or_init(|| {
         let (sink, events) = events();
-        // If the thread cannot be started, the lines are dropped. Failure reports still show their causes.
+        // If the thread cannot be started, the lines are dropped. Failure reports still show their
+        // causes.
         let _ = threads::spawn("peer-output", move || {
             while let Ok(event) = events.next(Duration::MAX) {
                 event.into_iter().for_each(print);

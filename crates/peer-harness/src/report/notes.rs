@@ -14,7 +14,8 @@ pub(crate) use activity::{Activity, NodeActivity};
 /// Sets a report apart from the live output before it.
 pub(super) const SEPARATOR: &str = "\n======== report ========\n";
 
-/// Renders a note in one line. It is about the test, hook or group `name`, or about the run if `name` is empty.
+/// Renders a note in one line. It is about the test, hook or group `name`, or about the run if
+/// `name` is empty.
 pub(crate) fn note(name: &str, note: &Note) -> String {
     let text = match note {
         Note::DirectoryKept(path) => format!("kept directory: {}", path.display()),
@@ -34,8 +35,8 @@ pub(crate) fn note(name: &str, note: &Note) -> String {
     }
 }
 
-/// Prefixes a line of live output with its node's label. The line keeps the node name, because concurrent tests use the
-/// same labels.
+/// Prefixes a line of live output with its node's label. The line keeps the node name, because
+/// concurrent tests use the same labels.
 pub(crate) fn live(label: Option<&str>, line: &str) -> String {
     label.map_or_else(|| line.to_owned(), |label| format!("{label} {line}"))
 }

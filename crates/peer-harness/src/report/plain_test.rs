@@ -1,5 +1,5 @@
-//! The report of a plain test. The report is written as soon as the test seems to fail. It is added to the run's index
-//! later, once the run is known to have failed.
+//! The report of a plain test. The report is written as soon as the test seems to fail. It is added
+//! to the run's index later, once the run is known to have failed.
 
 use std::path::PathBuf;
 use std::thread::{self, ThreadId};
@@ -56,7 +56,8 @@ impl PlainReport {
         let mut report = finished.report;
         let result = length::for_terminal(&report);
         let text = result.cause_text() + &result.details.text(Palette::Plain);
-        // The report may be kept until the process exits. To save memory, keep only the data that its headline needs.
+        // The report may be kept until the process exits. To save memory, keep only the data that
+        // its headline needs.
         for attempt in &mut report.attempts {
             let Attempt {
                 problem,
@@ -130,7 +131,8 @@ impl PlainReport {
         }
     }
 
-    /// Prints the report directly to standard error, for use after libtest has printed its own output.
+    /// Prints the report directly to standard error, for use after libtest has printed its own
+    /// output.
     pub(crate) fn print(&self) {
         if runner::is_nextest() {
             return plain::print(&self.set_apart());
@@ -142,7 +144,8 @@ impl PlainReport {
         ));
     }
 
-    /// Confirms the failure: adds the report to the run's index, and prints the failure reason for nextest.
+    /// Confirms the failure: adds the report to the run's index, and prints the failure reason for
+    /// nextest.
     pub(crate) fn confirm(&self) {
         let result = Rendered::of(&self.report);
         #[cfg(feature = "harness")]
@@ -181,7 +184,8 @@ pub(crate) fn print_all_postponed() {
     all.iter().for_each(|(_, text)| plain::print(text));
 }
 
-/// Prints the lines of peers that were held back from the live output, because their test has passed after all.
+/// Prints the lines of peers that were held back from the live output, because their test has
+/// passed after all.
 pub(crate) fn print_muted(output: &[Line]) {
     output
         .iter()
@@ -198,7 +202,8 @@ pub(crate) fn print_captured(text: &str) {
     eprintln!("{}", sanitize::for_job(&sanitize::text(text)));
 }
 
-/// Saves the output of plain tests beside the bundles of this run, if there may be any. Returns the file.
+/// Saves the output of plain tests beside the bundles of this run, if there may be any. Returns the
+/// file.
 #[cfg(feature = "harness")]
 pub(crate) fn save_output(text: &str) -> Option<PathBuf> {
     crate::bundle::is_wanted()

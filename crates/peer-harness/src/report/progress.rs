@@ -1,4 +1,5 @@
-//! Tracks the running tests and hooks, in order to draw the progress line and to report long-running ones.
+//! Tracks the running tests and hooks, in order to draw the progress line and to report
+//! long-running ones.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,14 +90,15 @@ impl Progress {
         }
     }
 
-    /// Returns the tests and hooks for which a "still running" report is due, each with its running time, and marks
-    /// them as reported.
+    /// Returns the tests and hooks for which a "still running" report is due, each with its running
+    /// time, and marks them as reported.
     pub(super) fn take_due(&mut self) -> Vec<(Arc<Running>, Duration)> {
         let now = Instant::now();
         let mut due = Vec::new();
         for entry in &mut self.entries {
             let before = entry.reported;
-            // Several reports may be overdue if this process was paused. Send only the latest of them.
+            // Several reports may be overdue if this process was paused. Send only the latest of
+            // them.
             while entry.due().is_some_and(|at| at <= now) {
                 entry.reported += 1;
             }

@@ -1,4 +1,5 @@
-//! The thread that owns all reporters of a run. If the reader of standard output is slow, only this thread blocks.
+//! The thread that owns all reporters of a run. If the reader of standard output is slow, only this
+//! thread blocks.
 
 use std::thread::{self, JoinHandle};
 
@@ -30,8 +31,8 @@ pub(crate) struct Reporting {
 }
 
 impl Reporting {
-    /// Waits until all events, including `RunFinished`, have been reported. Returns false if a report could not be
-    /// written.
+    /// Waits until all events, including `RunFinished`, have been reported. Returns false if a
+    /// report could not be written.
     pub(crate) fn finish(self) -> bool {
         self.thread.join().unwrap_or(false)
     }
@@ -56,7 +57,8 @@ pub(crate) fn list(tests: &[&Test], format: Format) -> bool {
     print(&json::list(tests, format))
 }
 
-/// Prints `text` on standard output, without starting a run. Returns false if the text cannot be written.
+/// Prints `text` on standard output, without starting a run. Returns false if the text cannot be
+/// written.
 pub(crate) fn print(text: &str) -> bool {
     match Terminal::open(&ReportSettings::default()) {
         Ok(mut terminal) => {
@@ -114,7 +116,8 @@ impl Reporter {
             );
             let idle = event.is_none();
             if is_last || matches!(event, Some(Event::Interrupted)) {
-                // Hide the progress line, because after an interrupt the shell may take the terminal back at any time.
+                // Hide the progress line, because after an interrupt the shell may take the
+                // terminal back at any time.
                 self.terminal.hide_bar();
             }
             if let Some(event) = event {
@@ -124,8 +127,8 @@ impl Reporter {
             if is_last {
                 return;
             }
-            // Report long-running tests only when the queue is empty, because a queued event may say that the test has
-            // already ended.
+            // Report long-running tests only when the queue is empty, because a queued event may
+            // say that the test has already ended.
             let due = if idle {
                 self.progress.take_due()
             } else {
@@ -239,8 +242,8 @@ impl Reporter {
         if let Some(junit) = &mut self.junit {
             junit.receive(message, terminal);
         }
-        // Run the nextest reporter last, because nextest treats everything after the first `Error:` line as the failure
-        // reason.
+        // Run the nextest reporter last, because nextest treats everything after the first `Error:`
+        // line as the failure reason.
         if let Some(nextest) = &mut self.nextest {
             nextest.receive(message, terminal);
         }

@@ -17,8 +17,8 @@ pub(crate) enum Format {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReportSettings {
     pub(crate) format: Format,
-    /// `Some(true)` for `--color always`, and `Some(false)` for `--color never`. With `None`, colors are used if the
-    /// terminal supports them.
+    /// `Some(true)` for `--color always`, and `Some(false)` for `--color never`. With `None`,
+    /// colors are used if the terminal supports them.
     pub(crate) color: Option<bool>,
     /// The file to write instead of standard output.
     pub(crate) logfile: Option<PathBuf>,

@@ -44,7 +44,8 @@ impl Terminal {
         let (out, out_name) = match &settings.logfile {
             Some(path) => {
                 let name = format!("--logfile {}", path.display());
-                // The file is created before the run, so that an error stops the run before any test starts.
+                // The file is created before the run, so that an error stops the run before any
+                // test starts.
                 let file = path
                     .parent()
                     .map_or(Ok(()), std::fs::create_dir_all)
@@ -132,7 +133,8 @@ impl Terminal {
         self.print_error(&format!("[peer] {text}"));
     }
 
-    /// Fails the run because `what` cannot be written. Prints only the first such error. A broken pipe is ignored.
+    /// Fails the run because `what` cannot be written. Prints only the first such error. A broken
+    /// pipe is ignored.
     pub(super) fn write_failed(&mut self, what: &str, error: &io::Error) {
         if error.kind() != ErrorKind::BrokenPipe && !std::mem::replace(&mut self.has_failed, true) {
             self.note(&format!("cannot write {what}: {error}; the run fails"));
@@ -145,7 +147,8 @@ impl Terminal {
     }
 }
 
-/// Duplicates the stream's descriptor, to bypass the standard library's lock. A test may hold that lock indefinitely.
+/// Duplicates the stream's descriptor, to bypass the standard library's lock. A test may hold that
+/// lock indefinitely.
 fn unlocked(stream: impl AsFd + IsTerminal) -> Result<File, OpenError> {
     stream
         .as_fd()

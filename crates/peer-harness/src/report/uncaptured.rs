@@ -1,8 +1,8 @@
-//! Makes skipped tests, flaky tests and caveats visible under libtest and nextest. Both runners count the affected
-//! tests as passed, and hide their output.
+//! Makes skipped tests, flaky tests and caveats visible under libtest and nextest. Both runners
+//! count the affected tests as passed, and hide their output.
 //!
-//! The lines go directly to the standard error of the runner. If that of nextest is a file or a socket, this needs the
-//! permission to trace nextest.
+//! The lines go directly to the standard error of the runner. If that of nextest is a file or a
+//! socket, this needs the permission to trace nextest.
 
 use std::fs::File;
 use std::io::{IsTerminal, Write};
@@ -19,8 +19,8 @@ use super::plain;
 use crate::event::{Event, Events, Note};
 use crate::report::notes;
 
-/// The height in lines of nextest's progress bar, including its list of running tests. Nextest erases this many lines
-/// when it redraws.
+/// The height in lines of nextest's progress bar, including its list of running tests. Nextest
+/// erases this many lines when it redraws.
 const PROGRESS_LINES: usize = 10;
 
 /// Prints the reason if the test was skipped, or passed only on a retry.
@@ -87,8 +87,8 @@ pub(crate) fn print_cleared(name: &str, cleared: std::io::Result<Option<std::pat
     }
 }
 
-/// If `note` is a caveat or news of a campaign, repeats it on nextest's own standard error, where the user sees it even
-/// if the test passes.
+/// If `note` is a caveat or news of a campaign, repeats it on nextest's own standard error, where
+/// the user sees it even if the test passes.
 pub(super) fn repeat_caveat(name: &str, note: &Note) {
     if matches!(note, Note::Caveat(_) | Note::Campaign(_)) {
         show_in_nextest(&format!("[peer] {}", notes::note(name, note)));

@@ -1,4 +1,5 @@
-//! Runs one attempt of a test: calls its hooks, boots its nodes, runs its body within the time limit, and cleans up.
+//! Runs one attempt of a test: calls its hooks, boots its nodes, runs its body within the time
+//! limit, and cleans up.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,7 +31,8 @@ use crate::outcome::{AttemptOutcome, Consequences, Ended, Raised, Remote, claim_
 pub(crate) struct Surroundings {
     /// The fixtures of the suite and the groups.
     pub(super) fixtures: Fixtures,
-    /// The enclosing groups that have an `init_per_testcase` or `end_per_testcase` hook, outermost first.
+    /// The enclosing groups that have an `init_per_testcase` or `end_per_testcase` hook, outermost
+    /// first.
     pub(super) levels: Vec<Level>,
     /// The time limit of the test. It also covers the test's init hooks.
     pub(super) limit: Duration,
@@ -38,8 +40,9 @@ pub(crate) struct Surroundings {
     pub(super) outer: Vec<Scope>,
     /// The hosts of the shared fixtures.
     pub(super) hosts: Vec<Arc<Client>>,
-    /// Whether the test must create its own network. This is the case if an enclosing group has the argument `network`,
-    /// but no group scope has created that network. Only a group with an init hook or an end hook has a scope.
+    /// Whether the test must create its own network. This is the case if an enclosing group has the
+    /// argument `network`, but no group scope has created that network. Only a group with an init
+    /// hook or an end hook has a scope.
     pub(super) needs_network: bool,
     /// What the groups have decided about warnings.
     pub(super) policy: Policy,
@@ -87,8 +90,9 @@ pub(super) struct Level {
     pub(super) limit: Duration,
 }
 
-/// The fixtures that the `init_per_testcase` hooks returned. There is one entry for each `Level` that has been
-/// initialized successfully. The whole list becomes `None` when the harness stops waiting for the test.
+/// The fixtures that the `init_per_testcase` hooks returned. There is one entry for each `Level`
+/// that has been initialized successfully. The whole list becomes `None` when the harness stops
+/// waiting for the test.
 type Passed = Arc<Mutex<Option<Vec<Option<Value>>>>>;
 
 /// Returns `fixtures` together with the fixtures that the `init_per_testcase` hooks returned.
@@ -218,8 +222,8 @@ pub(super) fn run(
         outcome.add_facts(&scope);
     }
     outcome.attempt.comments.splice(0..0, scope.comments());
-    // Do not report an ineffective `skip` call if the test was abandoned. The call might still have taken effect if the
-    // test had continued.
+    // Do not report an ineffective `skip` call if the test was abandoned. The call might still have
+    // taken effect if the test had continued.
     let may_have_skipped = outcome
         .attempt
         .problem
@@ -250,7 +254,8 @@ pub(super) fn run(
 fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: &Scope) -> Job {
     let (passed, scope) = (Arc::clone(passed), scope.clone());
     let (levels, fixtures) = (around.levels.clone(), around.fixtures.clone());
-    // If there are no init hooks, start booting the nodes now, while the test's thread is still starting.
+    // If there are no init hooks, start booting the nodes now, while the test's thread is still
+    // starting.
     let early = levels
         .iter()
         .all(|level| level.init.is_none())
@@ -268,8 +273,8 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
                     .map_err(Raised::Error)?,
                     None => None,
                 };
-                // If the harness has abandoned the attempt, `passed` holds `None`. The early return then drops the
-                // fixture here, on the thread that created it.
+                // If the harness has abandoned the attempt, `passed` holds `None`. The early return
+                // then drops the fixture here, on the thread that created it.
                 let mut passed = passed.lock();
                 let Some(passed) = passed.as_mut() else {
                     return Ok(None);
@@ -295,8 +300,8 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
     })
 }
 
-/// The cleanup after the test body: runs the `end_per_testcase` hooks, then drops the test's fixtures. The peers are
-/// still running during this cleanup.
+/// The cleanup after the test body: runs the `end_per_testcase` hooks, then drops the test's
+/// fixtures. The peers are still running during this cleanup.
 struct Teardown<'a> {
     test: &'a Test,
     around: &'a Surroundings,
@@ -309,8 +314,8 @@ struct Teardown<'a> {
 }
 
 impl Teardown<'_> {
-    /// Runs the `end_per_testcase` hooks, innermost first, for each group whose `init_per_testcase` has passed. A
-    /// failing end hook fails a test that had passed.
+    /// Runs the `end_per_testcase` hooks, innermost first, for each group whose `init_per_testcase`
+    /// has passed. A failing end hook fails a test that had passed.
     fn run_ends(&mut self, passed: &[Option<Value>]) {
         let around = self.around;
         for last in (0..passed.len()).rev() {
@@ -339,8 +344,8 @@ impl Teardown<'_> {
         }
     }
 
-    /// Drops the fixtures that the `init_per_testcase` hooks returned. If a drop fails, the test fails even if it had
-    /// passed.
+    /// Drops the fixtures that the `init_per_testcase` hooks returned. If a drop fails, the test
+    /// fails even if it had passed.
     fn drop_fixtures(&mut self, passed: Vec<Option<Value>>) {
         let around = self.around;
         let last = passed
@@ -366,13 +371,15 @@ impl Teardown<'_> {
         }
     }
 
-    /// Runs a cleanup job on a separate thread, because the test may still be blocking its own thread.
+    /// Runs a cleanup job on a separate thread, because the test may still be blocking its own
+    /// thread.
     fn run_beside(&mut self, hook: String, limit: Duration, job: Job) -> Result<(), Problem> {
         let mut beside = self.worker.beside(&hook);
         let result = beside.run(limit, Purpose::Cleanup, job);
         if result.is_err() && self.passes() {
-            // The test had passed, so its report will be about this hook's failure. Replace the snapshot of the peers
-            // from the end of the test body with the snapshot from the end of the hook.
+            // The test had passed, so its report will be about this hook's failure. Replace the
+            // snapshot of the peers from the end of the test body with the snapshot from the end of
+            // the hook.
             self.outcome.peers = beside.take_peers();
         }
         if result.as_ref().is_err_and(Problem::is_abandoned) {
@@ -395,8 +402,8 @@ impl Teardown<'_> {
             .accepts(self.outcome.attempt.problem.as_ref())
     }
 
-    /// Records that `hook` failed. A test that passed or was skipped now fails. A test that had already failed keeps
-    /// its first problem, and its report also lists the hook's problem.
+    /// Records that `hook` failed. A test that passed or was skipped now fails. A test that had
+    /// already failed keeps its first problem, and its report also lists the hook's problem.
     fn fail(&mut self, hook: String, mut problem: Problem) {
         let after_skip = self.outcome.attempt.is_skip();
         if after_skip || self.passes() {
@@ -412,8 +419,8 @@ impl Teardown<'_> {
         }
     }
 
-    /// Waits for the threads of the test and of any abandoned hooks to exit. `since` is the time at which the scope
-    /// ended.
+    /// Waits for the threads of the test and of any abandoned hooks to exit. `since` is the time at
+    /// which the scope ended.
     fn join(self, since: Instant) -> AttemptOutcome {
         let Self {
             test,
@@ -461,7 +468,8 @@ fn ended(test: &Test, outcome: &AttemptOutcome) -> Ended {
     }
 }
 
-/// Lets the incidents of the test's scope replace a pass or a skip, and reports its warnings and those `of_hosts`.
+/// Lets the incidents of the test's scope replace a pass or a skip, and reports its warnings and
+/// those `of_hosts`.
 fn apply(
     test: &Test,
     outcome: &mut AttemptOutcome,
@@ -488,7 +496,8 @@ fn apply(
             .for_each(|line| note(Note::Caveat(line.clone())));
     }
     outcome.attempt.problem = problem.or(outcome.attempt.problem.take());
-    // Also add the lines as comments, because JSON and JUnit reports contain comments but not notes.
+    // Also add the lines as comments, because JSON and JUnit reports contain comments but not
+    // notes.
     outcome.attempt.comments.extend(warnings);
     outcome
         .attempt

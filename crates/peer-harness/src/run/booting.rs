@@ -16,13 +16,14 @@ use crate::outcome::{Raised, not_booted, returned};
 pub(super) struct Booting {
     test: &'static Test,
     scope: Scope,
-    /// The boots in progress. `None` if some start options are closures. A closure may block or panic, so the boots
-    /// then start later, on the test's thread.
+    /// The boots in progress. `None` if some start options are closures. A closure may block or
+    /// panic, so the boots then start later, on the test's thread.
     boots: Option<Result<Vec<Boot>, Problem>>,
 }
 
 impl Booting {
-    /// Starts booting the test's nodes in `scope`. This works before the test has a thread or a runtime.
+    /// Starts booting the test's nodes in `scope`. This works before the test has a thread or a
+    /// runtime.
     pub(super) fn begin(test: &'static Test, scope: &Scope) -> Self {
         Self {
             test,
@@ -82,8 +83,8 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
         .collect()
 }
 
-/// Returns the callback that runs `each` after the node restarts. The node owns the callback, so the callback holds
-/// only a weak reference to the node.
+/// Returns the callback that runs `each` after the node restarts. The node owns the callback, so
+/// the callback holds only a weak reference to the node.
 fn again(each: Each, node: Weak<Handle>, rank: usize) -> AfterRestart {
     Box::new(move || {
         let prepared = node

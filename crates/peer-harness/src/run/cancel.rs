@@ -1,8 +1,8 @@
-//! Ends a run early. The first interrupt cancels the run and gives cleanup a grace period. The second interrupt kills
-//! the process.
+//! Ends a run early. The first interrupt cancels the run and gives cleanup a grace period. The
+//! second interrupt kills the process.
 //!
-//! Test bodies are abandoned at once, so the whole grace period is left for cleanup. After a second interrupt, the
-//! keeper ends all descendants of the process.
+//! Test bodies are abandoned at once, so the whole grace period is left for cleanup. After a second
+//! interrupt, the keeper ends all descendants of the process.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,8 @@ use tokio::sync::watch;
 
 type Callback = Box<dyn Fn() + Send + Sync>;
 
-/// Records whether the run has been interrupted, and holds the callbacks that are called on an interrupt.
+/// Records whether the run has been interrupted, and holds the callbacks that are called on an
+/// interrupt.
 #[derive(Clone, Default)]
 pub(crate) struct Cancel(Arc<CancelState>);
 
@@ -62,8 +63,9 @@ impl Cancel {
         self.0.at.borrow().is_some()
     }
 
-    /// The time limit for a cleanup step that starts now, or `None` if the run is not interrupted. The limit is half of
-    /// the remaining grace period. This leaves time for the cleanup of the enclosing groups.
+    /// The time limit for a cleanup step that starts now, or `None` if the run is not interrupted.
+    /// The limit is half of the remaining grace period. This leaves time for the cleanup of the
+    /// enclosing groups.
     pub(super) fn cleanup_limit(&self) -> Option<Duration> {
         let at = (*self.0.at.borrow())?;
         Some(timeouts::interrupt_grace(at))

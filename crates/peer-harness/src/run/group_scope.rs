@@ -25,8 +25,8 @@ use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, Raised, claim_p
 /// Why the scope of a group ends.
 const FINISHED: &str = "its group has finished";
 
-/// The scope of a group. It owns the peers that the group's init hook started, and keeps them running until the group
-/// ends.
+/// The scope of a group. It owns the peers that the group's init hook started, and keeps them
+/// running until the group ends.
 pub(crate) struct GroupScope {
     worker: Worker,
     /// Whether the report of a failed hook has already mentioned the group's directory.
@@ -53,7 +53,8 @@ impl GroupScope {
             outer,
             needs_network.then_some(OwnNetwork { seed: None }),
         );
-        // Several tests may share the group's nodes, so only nodes take part in the group's barriers.
+        // Several tests may share the group's nodes, so only nodes take part in the group's
+        // barriers.
         worker.scope().barriers().restrict_to_nodes();
         Self {
             worker,
@@ -70,8 +71,8 @@ impl GroupScope {
         self.worker.has_crashed()
     }
 
-    /// Runs a hook for at most `limit`. On success, returns `fixtures` plus the hook's own fixture. On failure, returns
-    /// the hook's outcome.
+    /// Runs a hook for at most `limit`. On success, returns `fixtures` plus the hook's own fixture.
+    /// On failure, returns the hook's outcome.
     pub(super) fn run_hook(
         &mut self,
         hook: &'static Hook,
@@ -95,7 +96,8 @@ impl GroupScope {
             .map_err(|problem| self.failed(problem, since.elapsed()))
     }
 
-    /// Runs a shared function in place of an init hook. Returns its encoded result, or a skip, or an error as text.
+    /// Runs a shared function in place of an init hook. Returns its encoded result, or a skip, or
+    /// an error as text.
     pub(crate) fn run_function(
         &mut self,
         function: &'static SharedFunction,
@@ -128,7 +130,8 @@ impl GroupScope {
         }))
     }
 
-    /// Drops the fixtures on the thread that ran the hooks. Leaks the fixtures if a hook is still blocking that thread.
+    /// Drops the fixtures on the thread that ran the hooks. Leaks the fixtures if a hook is still
+    /// blocking that thread.
     pub(super) fn drop_fixtures(
         &mut self,
         fixtures: Fixtures,
@@ -151,8 +154,8 @@ impl GroupScope {
         Some(self.failed(Problem::Crashed(report), Duration::ZERO))
     }
 
-    /// Returns a failure for the incidents so far, while the group goes on. Sends the warnings to `sink`. Each incident is
-    /// reported once.
+    /// Returns a failure for the incidents so far, while the group goes on. Sends the warnings to
+    /// `sink`. Each incident is reported once.
     pub(super) fn incidents(
         &mut self,
         (sink, owner): (&EventSink, &str),
@@ -203,8 +206,8 @@ impl GroupScope {
         Box::new(outcome)
     }
 
-    /// Stops the group's peers, and sends the warnings to `sink` under the name `owner`. Returns a failure if an incident
-    /// fails the group. `ended` says how its init hook has ended.
+    /// Stops the group's peers, and sends the warnings to `sink` under the name `owner`. Returns a
+    /// failure if an incident fails the group. `ended` says how its init hook has ended.
     pub(super) fn conclude(
         &mut self,
         ended: Ended,
@@ -228,10 +231,12 @@ impl GroupScope {
         problem.map(|problem| self.complete(early.unwrap_or_else(outcome), problem))
     }
 
-    /// Releases what the group owns, after [`conclude`](Self::conclude). Keeps the group's directory unless `passed` is true.
+    /// Releases what the group owns, after [`conclude`](Self::conclude). Keeps the group's
+    /// directory unless `passed` is true.
     ///
-    /// `failed` is the outcome of a failed hook, if there is one. If the hooks' thread is still blocked, this is
-    /// recorded in `failed`, or in a note if `failed` is `None`. Notes are sent to `sink` under the name `owner`.
+    /// `failed` is the outcome of a failed hook, if there is one. If the hooks' thread is still
+    /// blocked, this is recorded in `failed`, or in a note if `failed` is `None`. Notes are sent to
+    /// `sink` under the name `owner`.
     pub(super) fn end(
         mut self,
         passed: bool,
@@ -248,7 +253,8 @@ impl GroupScope {
             (None, Some(blocked)) => sink.note(owner, Note::Blocked(blocked)),
             (None, None) => {}
         }
-        // If the group did not pass, report the panics in its background tasks here, because no test reports them.
+        // If the group did not pass, report the panics in its background tasks here, because no
+        // test reports them.
         let panics = scope
             .output(&[], true)
             .into_iter()
@@ -270,9 +276,9 @@ pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
     Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Raised::Error) }))
 }
 
-/// Creates a job that drops fixtures. A drop may panic. The job enters the runtime's handle, because a `Drop`
-/// implementation may need the runtime. The job runs outside `block_on`, because a `Drop` implementation may block on a
-/// runtime of its own.
+/// Creates a job that drops fixtures. A drop may panic. The job enters the runtime's handle,
+/// because a `Drop` implementation may need the runtime. The job runs outside `block_on`, because a
+/// `Drop` implementation may block on a runtime of its own.
 pub(super) fn drop_job(fixtures: Fixtures) -> Job {
     Box::new(move || {
         let runtime = tokio::runtime::Handle::current();

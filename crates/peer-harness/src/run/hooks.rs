@@ -1,6 +1,7 @@
 //! Opens a group by running its init hook, and closes it by running its end hook.
 //!
-//! This is the only place that does so. It serves the scheduler, stock libtest and the host of a shared fixture.
+//! This is the only place that does so. It serves the scheduler, stock libtest and the host of a
+//! shared fixture.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,7 +28,8 @@ use crate::event::{EventSink, Note, UnitKind, running};
 use crate::outcome::{AttemptOutcome, Ended};
 use crate::plan::Branch;
 
-/// The copies of shared fixtures. They are never dropped, because a `Drop` may remove what other tests still need.
+/// The copies of shared fixtures. They are never dropped, because a `Drop` may remove what other
+/// tests still need.
 static COPIES: Mutex<Vec<Value>> = Mutex::new(Vec::new());
 
 /// Runs hooks, and reports those that do not pass.
@@ -85,7 +87,8 @@ impl Open {
         }
     }
 
-    /// Returns a flag that becomes true when a peer with `PeerDown::Crash` goes down in this process.
+    /// Returns a flag that becomes true when a peer with `PeerDown::Crash` goes down in this
+    /// process.
     pub(super) fn has_crashed(&self) -> Arc<AtomicBool> {
         if let Home::Here(scope) = &self.home {
             scope.has_crashed()
@@ -96,8 +99,8 @@ impl Open {
 }
 
 impl Hooks<'_> {
-    /// Opens a group that has an init hook or an end hook. `test` is the first test that needs it, or `None` in the host
-    /// of a nested group.
+    /// Opens a group that has an init hook or an end hook. `test` is the first test that needs it,
+    /// or `None` in the host of a nested group.
     pub(crate) fn open(
         &self,
         branch: &Branch,
@@ -167,7 +170,8 @@ impl Hooks<'_> {
         }
     }
 
-    /// Repeats the failures of a shared fixture that have failed an earlier attempt of `test` under nextest.
+    /// Repeats the failures of a shared fixture that have failed an earlier attempt of `test` under
+    /// nextest.
     fn earlier_attempt(&self, init: &Hook, test: Option<&str>) -> Option<Refusal> {
         let failures = files::kept_failures(&init.path(), test?)?;
         let text =
@@ -223,7 +227,8 @@ impl Hooks<'_> {
             None
         };
         let mut failed = crash.or(incident).unwrap_or(failed);
-        // End the scope first, so that the hook's report can mention a thread that is still blocked.
+        // End the scope first, so that the hook's report can mention a thread that is still
+        // blocked.
         scope.end(
             failed.attempt.is_skip(),
             Some(&mut failed),
@@ -258,7 +263,8 @@ impl Hooks<'_> {
         }
     }
 
-    /// Reports that a peer with `PeerDown::Crash` went down. Returns the verdict on the remaining tests.
+    /// Reports that a peer with `PeerDown::Crash` went down. Returns the verdict on the remaining
+    /// tests.
     pub(super) fn crash(&self, open: &mut Open) -> Option<TestVerdict> {
         let Home::Here(scope) = &mut open.home else {
             return None;
@@ -275,7 +281,8 @@ impl Hooks<'_> {
         }
     }
 
-    /// Closes a group after `tests` have run in it. `slot` waits until the end hook with the given path may run.
+    /// Closes a group after `tests` have run in it. `slot` waits until the end hook with the given
+    /// path may run.
     pub(crate) fn close(
         &self,
         mut open: Open,
@@ -318,8 +325,9 @@ impl Hooks<'_> {
                 .conclude(Ended::Passed, (self.sink, &owner))
                 .map(|failed| (owner.clone(), failed)),
         );
-        // Put the crash at the front of the list. If the hooks' thread is still blocked, `scope.end` records that in
-        // the last failure of the list, and the blocked thread should not be attributed to the crash.
+        // Put the crash at the front of the list. If the hooks' thread is still blocked,
+        // `scope.end` records that in the last failure of the list, and the blocked thread should
+        // not be attributed to the crash.
         failures.splice(0..0, scope.crash().map(|crash| (owner.clone(), crash)));
         let failed = crashes
             + failures
@@ -339,7 +347,8 @@ impl Hooks<'_> {
         }
     }
 
-    /// Leaves a shared fixture, and reports what its host has found. Returns the number of failures.
+    /// Leaves a shared fixture, and reports what its host has found. Returns the number of
+    /// failures.
     fn leave_host(
         &self,
         client: &Client,
@@ -385,7 +394,8 @@ impl Hooks<'_> {
         count
     }
 
-    /// Reports the failures of a host. Returns the verdict on the tests that they keep from running.
+    /// Reports the failures of a host. Returns the verdict on the tests that they keep from
+    /// running.
     fn report_all(&self, failures: Failures) -> Option<TestVerdict> {
         failures.into_iter().fold(None, |_, (name, failed)| {
             Some(self.results.hook_failed(&name, failed.into_outcome()))

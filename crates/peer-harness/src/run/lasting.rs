@@ -1,7 +1,7 @@
 //! The groups that stay open between tests under stock libtest, which runs each test by itself.
 //!
-//! The first test that needs a group opens it. The group closes after all its selected tests have run, and at the
-//! latest when the executable exits.
+//! The first test that needs a group opens it. The group closes after all its selected tests have
+//! run, and at the latest when the executable exits.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -103,7 +103,8 @@ pub(crate) enum Due {
     All,
 }
 
-/// Removes the groups that are due. Each comes before the groups around it, with whether one of its tests has failed.
+/// Removes the groups that are due. Each comes before the groups around it, with whether one of its
+/// tests has failed.
 pub(crate) fn take_due(due: Due) -> Vec<(Open, bool)> {
     let mut taken: Vec<(&Group, Open, bool)> = Vec::new();
     for lasting in ALL.lock().iter() {

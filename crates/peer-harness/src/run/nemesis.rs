@@ -1,5 +1,5 @@
-//! The link-time table through which `peer-faults` adds the fault schedule and the histories of a failed attempt to its
-//! outcome, shrinks the schedule on request, and runs campaigns.
+//! The link-time table through which `peer-faults` adds the fault schedule and the histories of a
+//! failed attempt to its outcome, shrinks the schedule on request, and runs campaigns.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -18,9 +18,11 @@ use crate::outcome::{AttemptOutcome, Finished, Subject};
 pub static PEER_TRIALS: [Trials];
 
 pub struct Trials {
-    /// Adds the histories and the fault schedule of a scope to the outcome of a failed hook or plain test.
+    /// Adds the histories and the fault schedule of a scope to the outcome of a failed hook or
+    /// plain test.
     pub add_evidence: fn(&mut AttemptOutcome, &Scope),
-    /// Runs one attempt of a test in the round with this number, and perhaps more to shrink its schedule.
+    /// Runs one attempt of a test in the round with this number, and perhaps more to shrink its
+    /// schedule.
     pub attempt: fn(&Attempting<'_>, u32) -> AttemptOutcome,
     /// Runs the first attempt of a test, and a campaign if that has a nemesis.
     pub campaign: fn(&Campaigning<'_>) -> CampaignOutcome,
@@ -59,9 +61,11 @@ pub struct Campaigning<'a> {
     pub parallel: u32,
     /// Gives back the slots of the first round.
     pub release: &'a (dyn Fn() + Sync),
-    /// Waits for the slots of a round, which last until the result is dropped. Returns `None` after an interrupt.
+    /// Waits for the slots of a round, which last until the result is dropped. Returns `None` after
+    /// an interrupt.
     pub acquire: &'a (dyn Fn() -> Option<Box<dyn Any>> + Sync),
-    /// Reports the result of the round with this number, or else of the whole campaign. Returns its headline.
+    /// Reports the result of the round with this number, or else of the whole campaign. Returns its
+    /// headline.
     pub report: &'a (dyn Fn(AttemptOutcome, TestVerdict, Option<u32>) -> String + Sync),
 }
 

@@ -28,6 +28,7 @@ pub(crate) struct Options {
     /// For how long each test with a nemesis runs in rounds.
     pub(crate) campaign: Option<Duration>,
     pub(crate) filtered: usize,
-    /// Set if the groups stay open for later plans, as under stock libtest. It receives their live output.
+    /// Set if the groups stay open for later plans, as under stock libtest. It receives their live
+    /// output.
     pub(crate) lasting: Option<EventSink>,
 }

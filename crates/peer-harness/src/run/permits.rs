@@ -1,10 +1,11 @@
-//! Limits how many nodes run at once. Each node needs a slot from each of two pools. One pool belongs to this run. The
-//! other pool is shared by all runs of the same user.
+//! Limits how many nodes run at once. Each node needs a slot from each of two pools. One pool
+//! belongs to this run. The other pool is shared by all runs of the same user.
 //!
-//! Runs cannot deadlock, because no test or group waits for shared slots while it already holds some. To ensure this, a
-//! group with a `weight` reserves the slots for itself and for all its contents in one step. Nested tests and groups
-//! acquire their slots only from that reservation, even if other slots are free. Few suites would gain from using the
-//! free slots, and the scheduler would be more complex.
+//! Runs cannot deadlock, because no test or group waits for shared slots while it already holds
+//! some. To ensure this, a group with a `weight` reserves the slots for itself and for all its
+//! contents in one step. Nested tests and groups acquire their slots only from that reservation,
+//! even if other slots are free. Few suites would gain from using the free slots, and the scheduler
+//! would be more complex.
 
 use std::sync::Arc;
 
@@ -13,8 +14,8 @@ use peer_runtime::resources::slots::{self, SlotWait};
 
 use super::cancel::{Cancel, Subscription};
 
-/// Grants the slots of a run, or of a group's reservation. They are granted in the order of the requests, which come
-/// from the scheduler's thread and from campaigns.
+/// Grants the slots of a run, or of a group's reservation. They are granted in the order of the
+/// requests, which come from the scheduler's thread and from campaigns.
 #[derive(Clone)]
 pub(super) struct Limiter(Arc<LimiterState>);
 
@@ -23,8 +24,8 @@ struct LimiterState {
     queue: Mutex<Queue>,
     changed: Condvar,
     cancel: Cancel,
-    /// For a group's limiter, the permit for the reserved slots, including the shared slots. `None` for the limiter of
-    /// a run.
+    /// For a group's limiter, the permit for the reserved slots, including the shared slots. `None`
+    /// for the limiter of a run.
     reservation: Option<Permit>,
 }
 
@@ -44,15 +45,15 @@ pub(crate) struct Permit {
 }
 
 impl Limiter {
-    /// Creates the limiter of a run with `capacity` slots. After an interrupt, the limiter grants no more slots, and
-    /// the returned subscription wakes all waiting threads.
+    /// Creates the limiter of a run with `capacity` slots. After an interrupt, the limiter grants
+    /// no more slots, and the returned subscription wakes all waiting threads.
     pub(super) fn of_run(capacity: u32, cancel: &Cancel) -> (Self, Subscription) {
         let limiter = Self::new(capacity, cancel, None);
         let shared = Arc::clone(&limiter.0);
         let subscription = cancel.subscribe(move || {
-            // Acquire the lock before notifying. Another thread may have checked for an interrupt just before the
-            // interrupt came. Once the lock is free, that thread is waiting on the condition variable, and cannot miss
-            // the notification.
+            // Acquire the lock before notifying. Another thread may have checked for an interrupt
+            // just before the interrupt came. Once the lock is free, that thread is waiting on the
+            // condition variable, and cannot miss the notification.
             drop(shared.queue.lock());
             shared.changed.notify_all();
             slots::cancel_all();
@@ -71,8 +72,8 @@ impl Limiter {
         }))
     }
 
-    /// Waits for the slots that a test or a hook needs. Returns `None` once the run is interrupted. Calls `on_wait` if
-    /// other runs hold the shared slots for a long time.
+    /// Waits for the slots that a test or a hook needs. Returns `None` once the run is interrupted.
+    /// Calls `on_wait` if other runs hold the shared slots for a long time.
     pub(super) fn acquire(
         &self,
         weight: u32,
@@ -116,8 +117,9 @@ impl Limiter {
         (self.0.capacity.min(slots::keep_to(None, 1)) / weight.max(1)).max(1)
     }
 
-    /// Reserves slots for a group and its contents. `all` is the total number, and the group itself uses `weight` of
-    /// them. Returns a limiter that grants the remaining slots to the nested tests and groups.
+    /// Reserves slots for a group and its contents. `all` is the total number, and the group itself
+    /// uses `weight` of them. Returns a limiter that grants the remaining slots to the nested tests
+    /// and groups.
     pub(super) fn reserve(
         &self,
         weight: u32,
@@ -125,7 +127,8 @@ impl Limiter {
         on_wait: &mut dyn FnMut(&SlotWait),
     ) -> Option<Self> {
         let permit = self.acquire(all, on_wait)?;
-        // Leave at least one slot. Even if slots are scarce, the nested tests can then run one after the other.
+        // Leave at least one slot. Even if slots are scarce, the nested tests can then run one
+        // after the other.
         let capacity = permit.slots.saturating_sub(weight).max(1);
         Some(Self::new(capacity, &self.0.cancel, Some(permit)))
     }

@@ -70,8 +70,8 @@ impl<'a> Results<'a> {
         });
     }
 
-    /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook and therefore cannot
-    /// run.
+    /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook
+    /// and therefore cannot run.
     pub(super) fn hook_failed(&self, path: &str, failed: AttemptOutcome) -> TestVerdict {
         let verdict = failed.attempt.verdict();
         let because = match &verdict {
@@ -82,11 +82,11 @@ impl<'a> Results<'a> {
         because
     }
 
-    /// If an `init_per_testcase` hook failed, reports the hook's failure as a separate result, and moves all of the
-    /// attempt's evidence to that result.
+    /// If an `init_per_testcase` hook failed, reports the hook's failure as a separate result, and
+    /// moves all of the attempt's evidence to that result.
     ///
-    /// `failed` says whether the test failed on an earlier attempt. If so, the earlier failure determines the verdict,
-    /// and this attempt counts as skipped.
+    /// `failed` says whether the test failed on an earlier attempt. If so, the earlier failure
+    /// determines the verdict, and this attempt counts as skipped.
     pub(super) fn report_init(&self, mut outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
         let is_of_init =
             |problem: &mut Problem| matches!(problem, Problem::Init { .. }) && !problem.is_skip();

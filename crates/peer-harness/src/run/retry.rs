@@ -1,4 +1,5 @@
-//! Retries: decides whether a failed test runs again, and computes the verdict from all its attempts.
+//! Retries: decides whether a failed test runs again, and computes the verdict from all its
+//! attempts.
 
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
@@ -18,8 +19,8 @@ pub(super) struct Tried {
     pub(super) last: AttemptOutcome,
 }
 
-/// Calls `attempt` with the attempt number until the test passes, no retries are left, or `is_pointless` returns true.
-/// `retried` receives each failed attempt that will be retried.
+/// Calls `attempt` with the attempt number until the test passes, no retries are left, or
+/// `is_pointless` returns true. `retried` receives each failed attempt that will be retried.
 pub(super) fn run(
     test: &Test,
     is_pointless: impl Fn() -> bool,
@@ -59,8 +60,8 @@ pub(super) fn run(
             failed_before,
         ) {
             (TestVerdict::Passed, Some(_)) => TestVerdict::Flaky { attempt: number },
-            // If an earlier attempt failed, keep that failure even if the last attempt was skipped or its init hook
-            // failed.
+            // If an earlier attempt failed, keep that failure even if the last attempt was skipped
+            // or its init hook failed.
             (verdict, Some(failed)) if verdict.is_skip() => failed,
             (verdict, _) => verdict,
         };
@@ -73,7 +74,8 @@ pub(super) fn run(
     unreachable!("the loop returns after the last retry")
 }
 
-/// Whether a failed attempt is worth retrying. A failed init hook is retried only if the machine caused the failure.
+/// Whether a failed attempt is worth retrying. A failed init hook is retried only if the machine
+/// caused the failure.
 fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
     match problem {
         problem if test.should_panic.accepts(problem) => false,

@@ -1,9 +1,9 @@
-//! Walks through the tree of groups and tests. Starts each test when enough slots are free, and runs the hooks around
-//! the tests.
+//! Walks through the tree of groups and tests. Starts each test when enough slots are free, and
+//! runs the hooks around the tests.
 //!
-//! One thread walks the tree, in source order unless it is shuffled. Tests start in that order, so small tests cannot
-//! starve a test with many nodes. Tests that follow a group wait for that group. In a sequence, the walk waits for each
-//! test before it starts the next.
+//! One thread walks the tree, in source order unless it is shuffled. Tests start in that order, so
+//! small tests cannot starve a test with many nodes. Tests that follow a group wait for that group.
+//! In a sequence, the walk waits for each test before it starts the next.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,7 +50,8 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
         seed,
         slots: options.slots,
     });
-    // Subscribe before the limiter does, so that the interrupt is reported before any of its consequences.
+    // Subscribe before the limiter does, so that the interrupt is reported before any of its
+    // consequences.
     let reported = {
         let sink = sink.clone();
         cancel.subscribe(move || sink.send(Event::Interrupted))
@@ -110,8 +111,9 @@ struct Context {
     limiter: Limiter,
     /// The current round and the number of rounds of the innermost repeated group.
     round: Option<(u32, u32)>,
-    /// One entry for each enclosing group that has a scope. The string is the path of the hook under which the group is
-    /// reported. The flag is set when one of the group's linked peers goes down.
+    /// One entry for each enclosing group that has a scope. The string is the path of the hook
+    /// under which the group is reported. The flag is set when one of the group's linked peers goes
+    /// down.
     owners: Vec<(String, Arc<AtomicBool>)>,
 }
 
@@ -121,8 +123,8 @@ impl Context {
         self.owners.push((open.owner.clone(), open.has_crashed()));
     }
 
-    /// If a linked peer of an enclosing group went down, returns the verdict with which the remaining tests are
-    /// skipped.
+    /// If a linked peer of an enclosing group went down, returns the verdict with which the
+    /// remaining tests are skipped.
     fn crashed(&self) -> Option<TestVerdict> {
         let crashed = self
             .owners
@@ -184,7 +186,8 @@ impl Scheduler<'_> {
             if group.repeat.rounds > 1 {
                 context.round = Some((round, group.repeat.rounds));
             }
-            // `None` means that the run was interrupted or `--fail-fast` has stopped it, so no further round starts.
+            // `None` means that the run was interrupted or `--fail-fast` has stopped it, so no
+            // further round starts.
             let Some(limiter) = self.reserve(branch, &context.limiter) else {
                 break;
             };
@@ -205,8 +208,8 @@ impl Scheduler<'_> {
         total
     }
 
-    /// If the group has a `weight`, reserves the slots for the group and everything nested in it. Returns the limiter
-    /// for the group's contents.
+    /// If the group has a `weight`, reserves the slots for the group and everything nested in it.
+    /// Returns the limiter for the group's contents.
     fn reserve(&self, branch: &Branch, limiter: &Limiter) -> Option<Limiter> {
         if self.cancel.is_interrupted() || self.has_failed_fast() {
             return None;
@@ -218,7 +221,8 @@ impl Scheduler<'_> {
         limiter.reserve(weight, all, &mut self.on_wait(&init.path(), UnitKind::Hook))
     }
 
-    /// Runs one round of a group, including its init hook and its end hook. Both hooks use the same scope.
+    /// Runs one round of a group, including its init hook and its end hook. Both hooks use the same
+    /// scope.
     fn between(&self, branch: &Branch, context: &Context, round: u32) -> Tally {
         let Some(owner) = branch.owner() else {
             return self.round(branch, context, None, round);
@@ -309,8 +313,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Runs one round of a group. Tests start in order when their slots are free. A nested group runs when its turn
-    /// comes.
+    /// Runs one round of a group. Tests start in order when their slots are free. A nested group
+    /// runs when its turn comes.
     fn round(
         &self,
         branch: &Branch,
@@ -337,8 +341,8 @@ impl Scheduler<'_> {
         let (context, is_sequence) = (&context, branch.group.sequence);
         let tally = &Mutex::new(Tally::default());
         thread::scope(|threads| {
-            // If set, the remaining items are skipped with this verdict. It is set when an item of a sequence fails, or
-            // when a peer that an init hook started has crashed.
+            // If set, the remaining items are skipped with this verdict. It is set when an item of
+            // a sequence fails, or when a peer that an init hook started has crashed.
             let mut broken: Option<TestVerdict> = None;
             for item in self.order(branch, round) {
                 let permit = match item {
@@ -362,17 +366,19 @@ impl Scheduler<'_> {
                         None
                     }
                     (Item::Test(test), None, Some(permit)) => {
-                        // Run the test on this thread if the following items would have to wait for it anyway.
+                        // Run the test on this thread if the following items would have to wait for
+                        // it anyway.
                         let is_inline = is_sequence
                             || permit.is_everything() && self.options.campaign.is_none();
-                        // The closure is cloned so that it can still run on this thread if spawning fails. The `Arc`
-                        // lets both copies own the permit.
+                        // The closure is cloned so that it can still run on this thread if spawning
+                        // fails. The `Arc` lets both copies own the permit.
                         let permit = Arc::new(permit);
                         let run = move || {
                             let verdict = self.test(test, context, (permit, is_sequence));
                             let mut tally = tally.lock();
                             tally.count(&verdict);
-                            // A test that was skipped because its init hook failed counts as a failure.
+                            // A test that was skipped because its init hook failed counts as a
+                            // failure.
                             tally.failed += usize::from(matches!(verdict, TestVerdict::Skipped(_)));
                             verdict
                         };
@@ -382,7 +388,8 @@ impl Scheduler<'_> {
                                 .is_ok();
                         (!spawned && run().fails()).then(|| test.path())
                     }
-                    // Start no test, because the run was interrupted or `--fail-fast` has stopped it.
+                    // Start no test, because the run was interrupted or `--fail-fast` has stopped
+                    // it.
                     (Item::Test(_), None, None) => None,
                     (Item::Group(inner), ..) => {
                         let nested = match &broken {
@@ -401,8 +408,8 @@ impl Scheduler<'_> {
         *tally.lock()
     }
 
-    /// If a linked peer of this group or of an enclosing group went down, returns the verdict with which the rest of
-    /// the round is skipped. Also reports the crash if it happened in this group.
+    /// If a linked peer of this group or of an enclosing group went down, returns the verdict with
+    /// which the rest of the round is skipped. Also reports the crash if it happened in this group.
     fn crash(
         &self,
         context: &Context,
@@ -444,8 +451,8 @@ impl Scheduler<'_> {
         items
     }
 
-    /// Runs all rounds of a test, with the slots of `permit`. Returns the verdict of the first round that failed, or of
-    /// the last round if none failed.
+    /// Runs all rounds of a test, with the slots of `permit`. Returns the verdict of the first
+    /// round that failed, or of the last round if none failed.
     fn test(
         &self,
         test: &'static Test,
@@ -462,7 +469,8 @@ impl Scheduler<'_> {
             context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast()
         };
         let run = |run: Run<'_>| {
-            // A run that is not announced, such as a round of a campaign, still shows its nodes on SIGQUIT.
+            // A run that is not announced, such as a round of a campaign, still shows its nodes on
+            // SIGQUIT.
             let on_start = |scope: &Scope| {
                 (
                     running::set_attempt(&name, UnitKind::Test, scope),
@@ -470,7 +478,8 @@ impl Scheduler<'_> {
                 )
                     .1
             };
-            // Nextest keeps all output until the test ends, and a campaign may have thousands of further runs.
+            // Nextest keeps all output until the test ends, and a campaign may have thousands of
+            // further runs.
             let is_hidden =
                 self.options.campaign.is_some() && run.seed.is_some() && runner::is_nextest();
             attempt::run(
@@ -516,7 +525,8 @@ impl Scheduler<'_> {
                     announce,
                     run: &run,
                 };
-                // A retry gets the campaign if the attempts before it have failed without reaching their nemesis.
+                // A retry gets the campaign if the attempts before it have failed without reaching
+                // their nemesis.
                 match (overall_round == 1)
                     .then(|| self.campaign(attempting, &context.limiter, (&permit, is_sequence)))
                     .flatten()

@@ -4,13 +4,14 @@ use peer_report::verdict::TestVerdict;
 
 use crate::declare::Until;
 
-/// How many of the tests and groups directly inside a group passed and failed in one round. A nested group counts as a
-/// single result.
+/// How many of the tests and groups directly inside a group passed and failed in one round. A
+/// nested group counts as a single result.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Tally {
     pub(super) passed: usize,
     pub(crate) failed: usize,
-    /// Whether no further round may run, because the init hook did not pass or one of its linked peers went down.
+    /// Whether no further round may run, because the init hook did not pass or one of its linked
+    /// peers went down.
     pub(super) stop: bool,
 }
 

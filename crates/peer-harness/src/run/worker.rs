@@ -1,5 +1,5 @@
-//! A worker is a thread with a tokio runtime and a scope. It runs tests and hooks as jobs with a time limit. The
-//! harness can abandon a job, which means that it stops waiting for the job.
+//! A worker is a thread with a tokio runtime and a scope. It runs tests and hooks as jobs with a
+//! time limit. The harness can abandon a job, which means that it stops waiting for the job.
 
 use std::any::Any;
 use std::future::Future;
@@ -27,10 +27,11 @@ use crate::awaits;
 use crate::declare::{Flavor, RuntimeSpec, Value, drive};
 use crate::outcome::{Ended, Peers, Raised};
 
-/// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if it exceeds its
-/// timetrap, for example. After this time, its end hooks run anyway.
+/// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if
+/// it exceeds its timetrap, for example. After this time, its end hooks run anyway.
 const STOPPED_TEST: Duration = Duration::from_secs(1);
-/// How long to wait for a test's thread to exit after its scope has ended. After this time, the thread is abandoned.
+/// How long to wait for a test's thread to exit after its scope has ended. After this time, the
+/// thread is abandoned.
 const BLOCKED_TEST: Duration = Duration::from_secs(10);
 /// Replaces `BLOCKED_TEST` for a thread that did not stop when its test timed out.
 const BLOCKED_TIMED_OUT: Duration = Duration::from_secs(1);
@@ -60,14 +61,16 @@ pub(super) enum Purpose {
     Work,
     /// Like [`Work`](Self::Work), but it is the worker's last job.
     OnlyWork,
-    /// A cleanup job. It keeps running when a peer crashes. After an interrupt, it gets a share of the grace period.
+    /// A cleanup job. It keeps running when a peer crashes. After an interrupt, it gets a share of
+    /// the grace period.
     Cleanup,
 }
 
 /// The events for the thread that owns the `Worker` and waits for its jobs.
 enum WorkerEvent {
     Crashed(String),
-    /// The job with this number has failed. The worker thread now inspects the nodes, and then sends `Done`.
+    /// The job with this number has failed. The worker thread now inspects the nodes, and then
+    /// sends `Done`.
     Ending(u64),
     /// The job with this number has ended.
     Done(u64, JobResult, Box<Peers>),
@@ -100,14 +103,15 @@ pub(super) struct Worker {
     look: Arc<Notify>,
     /// The worker thread. Set once the thread has started.
     thread: Arc<OnceLock<OwnThread>>,
-    /// The exit report of a linked peer whose crash did not abandon a job. This happens if the worker was idle, or was
-    /// running a job that continues after a crash.
+    /// The exit report of a linked peer whose crash did not abandon a job. This happens if the
+    /// worker was idle, or was running a job that continues after a crash.
     crash: Option<String>,
     has_crashed: Arc<AtomicBool>,
     released: bool,
     /// Whether the latest job was abandoned and has not ended yet.
     is_busy: bool,
-    /// The deadline for [`settle`](Self::settle). It is set by the first call of that method after a job was abandoned.
+    /// The deadline for [`settle`](Self::settle). It is set by the first call of that method after
+    /// a job was abandoned.
     settle_by: Option<Deadline>,
     number: u64,
     /// Whether the test expects a panic. If so, no stacks are captured after a panic.
@@ -120,8 +124,8 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    /// Creates a worker with a new scope that is nested in the `outer` scopes of its groups. `show` receives the output
-    /// live. Without `show`, the scope stores the output.
+    /// Creates a worker with a new scope that is nested in the `outer` scopes of its groups. `show`
+    /// receives the output live. Without `show`, the scope stores the output.
     pub(super) fn new(
         name: &str,
         spec: RuntimeSpec,
@@ -149,7 +153,8 @@ impl Worker {
         }
     }
 
-    /// Creates another worker in the same scope. Only the original worker is notified of crashes in that scope.
+    /// Creates another worker in the same scope. Only the original worker is notified of crashes in
+    /// that scope.
     pub(super) fn beside(&self, name: &str) -> Self {
         let spec = RuntimeSpec {
             flavor: Flavor::CurrentThread,
@@ -222,8 +227,9 @@ impl Worker {
         self.run_then(limit, purpose, job, || {})
     }
 
-    /// Like [`run`](Self::run), and calls `on_end` as soon as the job has ended or is abandoned. An abandoned job keeps
-    /// running while its peers are inspected, which can take seconds. `on_end` is not called for a refused job.
+    /// Like [`run`](Self::run), and calls `on_end` as soon as the job has ended or is abandoned. An
+    /// abandoned job keeps running while its peers are inspected, which can take seconds. `on_end`
+    /// is not called for a refused job.
     pub(super) fn run_then(
         &mut self,
         limit: Duration,
@@ -242,8 +248,8 @@ impl Worker {
         self.stop = Arc::new(Notify::new());
         self.number += 1;
         let _watch = Peers::watch(&self.scope);
-        // A peer's error that a cleanup job receives does not count as an observation by the test, so it cannot excuse
-        // a crash.
+        // A peer's error that a cleanup job receives does not count as an observation by the test,
+        // so it cannot excuse a crash.
         let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
         let (stop, look, is_last) = (
             Arc::clone(&self.stop),
@@ -269,15 +275,16 @@ impl Worker {
         let ended = match self.tasks.as_ref().map(|tasks| tasks.send(task)) {
             Some(Ok(())) => self.wait(limit, purpose),
             unsent => {
-                // A job may own fixtures: dropping a user's value here could block or panic, so it is leaked.
+                // A job may own fixtures: dropping a user's value here could block or panic, so it
+                // is leaked.
                 std::mem::forget(unsent);
                 Err(self.thread_ended())
             }
         };
         on_end();
         (self.is_busy, self.settle_by) = (ended.is_err() && !self.released, None);
-        // If the job was abandoned, take the snapshot of the peers now. Stopping the job drops its pending calls, which
-        // would then be missing from the snapshot.
+        // If the job was abandoned, take the snapshot of the peers now. Stopping the job drops its
+        // pending calls, which would then be missing from the snapshot.
         let (result, peers) = ended.unwrap_or_else(|problem| {
             let place = if peer_inspect::CAN_INSPECT && problem.is_timeout() {
                 self.place().as_ref().map(Place::of)
@@ -292,7 +299,8 @@ impl Worker {
             self.stop.notify_one();
         }
         match result {
-            // A skip in a cleanup job is allowed, because it does not prevent any test from running.
+            // A skip in a cleanup job is allowed, because it does not prevent any test from
+            // running.
             Err(Problem::Skipped(why))
                 if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) =>
             {
@@ -305,7 +313,8 @@ impl Worker {
         }
     }
 
-    /// Returns the current source location of the latest job, whether it is blocking its thread or waiting in a future.
+    /// Returns the current source location of the latest job, whether it is blocking its thread or
+    /// waiting in a future.
     fn place(&mut self) -> Option<Trace> {
         if let Some(place) = self.thread.get().and_then(|thread| thread.trace()) {
             return Some(place);
@@ -328,8 +337,9 @@ impl Worker {
         let (mut is_ending, mut granted) = (false, self.scope.time_off().total());
         loop {
             if is_ending {
-                // The job has already failed, and the worker thread is inspecting the nodes. Remove the deadline: the
-                // inspection has its own time limits, and its duration must not count against the job.
+                // The job has already failed, and the worker thread is inspecting the nodes. Remove
+                // the deadline: the inspection has its own time limits, and its duration must not
+                // count against the job.
                 deadline = Deadline::at(None);
             } else if let Some(grace) = self
                 .cancel
@@ -371,7 +381,8 @@ impl Worker {
     fn next_event(&self, deadline: Deadline) -> Result<WorkerEvent, RecvTimeoutError> {
         loop {
             match self.inbox.recv_timeout(deadline.left()) {
-                // This process was suspended during the wait, which has extended the deadline. Keep waiting.
+                // This process was suspended during the wait, which has extended the deadline. Keep
+                // waiting.
                 Err(RecvTimeoutError::Timeout) if !deadline.left().is_zero() => {}
                 received => return received,
             }
@@ -392,15 +403,16 @@ impl Worker {
             WorkerEvent::Released => (self.released, self.is_busy) = (true, false),
             WorkerEvent::Done(number, result, _) => {
                 self.is_busy &= number != self.number;
-                // The result may hold the fixture of an abandoned init hook. Leak it, because dropping a user's value
-                // here could block or panic.
+                // The result may hold the fixture of an abandoned init hook. Leak it, because
+                // dropping a user's value here could block or panic.
                 std::mem::forget(result);
             }
             WorkerEvent::Interrupted | WorkerEvent::Place(_) | WorkerEvent::Ending(_) => {}
         }
     }
 
-    /// Waits briefly for an abandoned job to drop the values that it owns. Returns whether the worker thread is free.
+    /// Waits briefly for an abandoned job to drop the values that it owns. Returns whether the
+    /// worker thread is free.
     pub(super) fn settle(&mut self) -> bool {
         let deadline = *self
             .settle_by
@@ -413,14 +425,14 @@ impl Worker {
         !self.is_busy
     }
 
-    /// Takes the snapshot of the peers that was made when the latest job ended, or when `take_crash` last returned a
-    /// crash.
+    /// Takes the snapshot of the peers that was made when the latest job ended, or when
+    /// `take_crash` last returned a crash.
     pub(super) fn take_peers(&mut self) -> Peers {
         std::mem::take(&mut self.peers)
     }
 
-    /// Takes the exit report of a linked peer whose crash did not abandon a job. This happens if the worker was idle,
-    /// or was running a job that continues after a crash.
+    /// Takes the exit report of a linked peer whose crash did not abandon a job. This happens if
+    /// the worker was idle, or was running a job that continues after a crash.
     pub(super) fn take_crash(&mut self) -> Option<String> {
         while let Ok(event) = self.inbox.try_recv() {
             self.note(event);
@@ -430,8 +442,8 @@ impl Worker {
         Some(report)
     }
 
-    /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers that are still
-    /// running at the end of the grace period are killed.
+    /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers
+    /// that are still running at the end of the grace period are killed.
     pub(super) fn conclude(&self, why: &str, ended: Ended) -> Conclusion {
         self.scope.conclude(
             Occasion::OwnerEnded {
@@ -442,8 +454,8 @@ impl Worker {
         )
     }
 
-    /// Waits a limited time for the worker thread to exit. The limit is counted from `since`, the time at which the
-    /// scope ended. Returns the limit if the thread is still blocked.
+    /// Waits a limited time for the worker thread to exit. The limit is counted from `since`, the
+    /// time at which the scope ended. Returns the limit if the thread is still blocked.
     pub(super) fn join(&mut self, since: Instant) -> Option<Duration> {
         self.stop.notify_one();
         self.tasks = None;
@@ -474,12 +486,12 @@ fn run_tasks(
 ) {
     scope.enter_for_good();
     let _release = Release(events);
-    // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's exit. This
-    // guarantees that sending a task fails after that report.
+    // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's
+    // exit. This guarantees that sending a task fails after that report.
     let queue = tasks;
     let own = scope.clone();
-    // Redirect this thread to the test's network before building the runtime, so that the runtime's threads inherit the
-    // redirection.
+    // Redirect this thread to the test's network before building the runtime, so that the runtime's
+    // threads inherit the redirection.
     let redirected = scope
         .network()
         .redirect_thread()
@@ -517,9 +529,9 @@ fn run_tasks(
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload).into()));
                 let outline = result.as_ref().err().map(Raised::outline);
                 if let Some(Problem::Returned(ErrorProblem { location: None, .. })) = &outline {
-                    // Read the peers' pending output, and wait briefly for peers that are exiting. For an error from
-                    // the test's own code, `failure::met` has already done this, but not for an error that the harness
-                    // itself created.
+                    // Read the peers' pending output, and wait briefly for peers that are exiting.
+                    // For an error from the test's own code, `failure::met` has already done this,
+                    // but not for an error that the harness itself created.
                     scope::settle(scope);
                 }
                 let problem = outline
@@ -535,9 +547,9 @@ fn run_tasks(
                     result.map_err(Raised::into_problem),
                     peers,
                 ));
-                // A current-thread runtime runs tasks only during a job. After the last job, it can therefore be
-                // dropped without waiting for the scope to end. If the job was stopped, keep the runtime until the
-                // scope has ended.
+                // A current-thread runtime runs tasks only during a job. After the last job, it can
+                // therefore be dropped without waiting for the scope to end. If the job was
+                // stopped, keep the runtime until the scope has ended.
                 if is_last && !stopped && spec.flavor == Flavor::CurrentThread {
                     break;
                 }
@@ -546,8 +558,9 @@ fn run_tasks(
         }
         Err(error) => {
             if let Ok(Task { number, job, .. }) = queue.recv() {
-                // Drop the job, because its fixtures may hold resources that the next attempt needs. For example,
-                // building the runtime may have failed for lack of file descriptors.
+                // Drop the job, because its fixtures may hold resources that the next attempt
+                // needs. For example, building the runtime may have failed for lack of file
+                // descriptors.
                 drop(job);
                 let _ = events.send(WorkerEvent::Done(
                     number,
@@ -559,7 +572,8 @@ fn run_tasks(
     }
 }
 
-/// A guard that reports the exit of the worker thread, even if tokio panics because it cannot start threads.
+/// A guard that reports the exit of the worker thread, even if tokio panics because it cannot start
+/// threads.
 struct Release<'a>(&'a mpsc::Sender<WorkerEvent>);
 
 impl Drop for Release<'_> {
@@ -576,7 +590,8 @@ pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
     };
     let message = panic::message(&*payload);
     if !payload.is::<&str>() && !payload.is::<String>() {
-        // The payload has a user's type. Dropping it could panic again where no test can be blamed, so it is leaked.
+        // The payload has a user's type. Dropping it could panic again where no test can be blamed,
+        // so it is leaked.
         std::mem::forget(payload);
     }
     let number = scope::existing().and_then(|scope| scope.panics().find(&message));

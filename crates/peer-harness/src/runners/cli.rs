@@ -1,4 +1,5 @@
-//! The implementation of `peer::main!()`: parses the command line, runs the tests and returns the exit status.
+//! The implementation of `peer::main!()`: parses the command line, runs the tests and returns the
+//! exit status.
 
 use std::process::ExitCode;
 
@@ -42,8 +43,8 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Does what the command line asks for. If no test could be started, the error holds the messages to print and the exit
-/// status.
+/// Does what the command line asks for. If no test could be started, the error holds the messages
+/// to print and the exit status.
 fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     let read = CommandLine::read(std::env::args_os().skip(1))
         .map_err(|problem| (vec![problem], INVALID_USAGE))?;
@@ -78,8 +79,8 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     let (sink, events) = events();
     let reporting =
         report::start(reports, events).map_err(|problem| (vec![problem.to_string()], FAILED))?;
-    // Under nextest, do not print panics as they happen. Nextest passes `--nocapture`, so each panic would appear
-    // twice: once immediately, and once in the report of the failed test.
+    // Under nextest, do not print panics as they happen. Nextest passes `--nocapture`, so each
+    // panic would appear twice: once immediately, and once in the report of the failed test.
     let take = if under_nextest {
         scope::take_panic::<false>
     } else {
@@ -124,8 +125,8 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     Ok(conclusion)
 }
 
-/// Converts the summary into a `Conclusion`. An interrupt counts as a failure, and so does a report that could not be
-/// written.
+/// Converts the summary into a `Conclusion`. An interrupt counts as a failure, and so does a report
+/// that could not be written.
 fn conclude(summary: &Summary, is_written: bool) -> Conclusion {
     Conclusion {
         num_passed: summary.passed as u64,

@@ -17,8 +17,8 @@ pub(crate) fn watch() {
         };
         io_thread::spawn(async move {
             while quit.recv().await.is_some() {
-                // Capturing stacks is slow, so do it off the I/O thread. If no thread can be started, nothing is
-                // printed.
+                // Capturing stacks is slow, so do it off the I/O thread. If no thread can be
+                // started, nothing is printed.
                 let _ = threads::spawn("peer-stacks", report::print_running);
             }
         });

@@ -39,16 +39,18 @@ impl ScenarioResult {
     }
 }
 
-/// Runs `body` as a synchronous `#[peer_test]` would run, for a test runner that has its own `main`.
+/// Runs `body` as a synchronous `#[peer_test]` would run, for a test runner that has its own
+/// `main`.
 ///
 /// Needs the feature `test`.
 ///
-/// The body gets a scope and a thread of its own, and may take as long as `timetrap`. It fails if it panics or returns
-/// an error, or if one of its peers crashes unnoticed. An asynchronous body can build any runtime. This function blocks
-/// until the peers have ended, and a failure leaves a bundle.
+/// The body gets a scope and a thread of its own, and may take as long as `timetrap`. It fails if
+/// it panics or returns an error, or if one of its peers crashes unnoticed. An asynchronous body
+/// can build any runtime. This function blocks until the peers have ended, and a failure leaves a
+/// bundle.
 ///
-/// Without this function, all peers under such a runner belong to the whole executable, and their crash fails the run
-/// at the exit. With libtest-mimic, write
+/// Without this function, all peers under such a runner belong to the whole executable, and their
+/// crash fails the run at the exit. With libtest-mimic, write
 /// `Trial::test("starts", move || Ok(peer::scenario("starts", timetrap, starts).into_result()?))`.
 ///
 /// ```

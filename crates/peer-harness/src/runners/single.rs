@@ -36,14 +36,15 @@ pub(crate) enum NotRun {
     NodeDown { hook: String },
 }
 
-/// Runs the only test of `plan` with its hooks. If `lasting` is set, its groups stay open for later tests.
+/// Runs the only test of `plan` with its hooks. If `lasting` is set, its groups stay open for later
+/// tests.
 pub(crate) fn run(
     plan: &Branch,
     lasting: Option<EventSink>,
     reporter: &mut Libtest,
 ) -> Result<Option<Deciding>, NotRun> {
-    // The runner controls the number of threads and the order, so preset these settings instead of reading them from the
-    // environment.
+    // The runner controls the number of threads and the order, so preset these settings instead of
+    // reading them from the environment.
     let settings = Settings {
         threads: Some(1),
         seed: Some(0),
@@ -74,8 +75,8 @@ pub(crate) fn watch() {
     plain_test::watch();
 }
 
-/// Calls `run`, whose last event must be `RunFinished`, and prints its events. Returns the result that decides the
-/// verdict.
+/// Calls `run`, whose last event must be `RunFinished`, and prints its events. Returns the result
+/// that decides the verdict.
 pub(crate) fn reported(
     run: impl FnOnce(&EventSink) + Send,
     reporter: &mut Libtest,
@@ -91,8 +92,8 @@ pub(crate) fn reported(
         // Print the reports on this thread, because libtest captures this thread's output.
         while let Ok(event) = events.next(Duration::MAX) {
             let Some(event) = event else { continue };
-            // Stop at `RunFinished` instead of waiting for the channel to close. A thread that the run has abandoned
-            // still holds a sender, which keeps the channel open.
+            // Stop at `RunFinished` instead of waiting for the channel to close. A thread that the
+            // run has abandoned still holds a sender, which keeps the channel open.
             let is_last = matches!(event, Event::RunFinished(_));
             if let Event::UnitFinished { finished, .. } = &event {
                 deciding = Deciding::choose(deciding, Deciding::of(&finished.report));
@@ -125,8 +126,8 @@ impl Deciding {
         Self {
             verdict: report.verdict.clone(),
             is_test,
-            // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check, not a panic of a
-            // hook.
+            // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check,
+            // not a panic of a hook.
             panic: problem
                 .filter(|_| is_test)
                 .and_then(|problem| problem.panic_message())
@@ -134,8 +135,8 @@ impl Deciding {
         }
     }
 
-    /// Chooses which of two results decides the verdict. The latest failure wins. If nothing failed, the latest run of
-    /// the test that was not skipped wins.
+    /// Chooses which of two results decides the verdict. The latest failure wins. If nothing
+    /// failed, the latest run of the test that was not skipped wins.
     fn choose(before: Option<Self>, new: Self) -> Option<Self> {
         match before {
             Some(before) if before.verdict.fails() && !new.verdict.fails() => Some(before),

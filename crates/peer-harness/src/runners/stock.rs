@@ -1,5 +1,5 @@
-//! Runs and reports one test under stock libtest or nextest. The test gets its own *plan*: a tree of groups to run,
-//! which here contains only that test.
+//! Runs and reports one test under stock libtest or nextest. The test gets its own *plan*: a tree
+//! of groups to run, which here contains only that test.
 
 use std::panic::resume_unwind;
 use std::sync::{LazyLock, Once};
@@ -24,8 +24,8 @@ static PROBLEMS: LazyLock<Vec<String>> =
 /// Runs a `#[peer_test]` under libtest. The `#[test]` function that the macro generates calls it.
 ///
 /// # Panics
-/// Panics if the test fails. For a `#[should_panic]` test, the test's own panic message is passed on, so that libtest
-/// can compare it with the expected message.
+/// Panics if the test fails. For a `#[should_panic]` test, the test's own panic message is passed
+/// on, so that libtest can compare it with the expected message.
 #[track_caller]
 pub fn run_test(module: &str, name: &str) {
     let found = TESTS
@@ -95,7 +95,8 @@ fn check(plan: &Branch) -> Result<(), NotRun> {
         target: name::of_program(&name::own_path()),
     };
     if plan.any(&|branch| branch.group.repeat != Repeat::ONCE) {
-        // A repeated group runs all its tests together in each round, but libtest runs the tests one by one.
+        // A repeated group runs all its tests together in each round, but libtest runs the tests
+        // one by one.
         return Err(needs_main("is repeated"));
     }
     if plan.any(&|branch| branch.group.sequence) && !runner::is_process_per_test() {
@@ -104,7 +105,8 @@ fn check(plan: &Branch) -> Result<(), NotRun> {
     Ok(())
 }
 
-/// Passes the verdict to libtest, by either returning or panicking. The reports have already been printed.
+/// Passes the verdict to libtest, by either returning or panicking. The reports have already been
+/// printed.
 #[track_caller]
 fn end(test: &Test, deciding: Result<Option<Deciding>, NotRun>) {
     let expected = match test.should_panic {
@@ -122,8 +124,8 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, NotRun>) {
         (Err(why), None) => panic!("peer: {why}"),
         // A panic could make libtest pass this `#[should_panic]` test, so fail it by returning.
         (Err(why), Some(_)) => report::problems(&[why.to_string()]),
-        // The test was skipped, or was repeated zero times. Libtest cannot report a skip, so make this
-        // `#[should_panic]` test pass by raising the expected panic.
+        // The test was skipped, or was repeated zero times. Libtest cannot report a skip, so make
+        // this `#[should_panic]` test pass by raising the expected panic.
         (Ok(deciding), Some(expected))
             if deciding
                 .as_ref()

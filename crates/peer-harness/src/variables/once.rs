@@ -10,7 +10,8 @@ use peer_runtime::resources::user_dir;
 /// The beginning of the names of the files that record a turn. The pid of the run follows it.
 const PREFIX: &str = "noted-";
 
-/// Whether no process of this run has asked with this `key` before. In case of doubt, a line is repeated.
+/// Whether no process of this run has asked with this `key` before. In case of doubt, a line is
+/// repeated.
 pub(super) fn is_first(key: &str) -> bool {
     let run = Run::whole();
     let directory = user_dir::path();

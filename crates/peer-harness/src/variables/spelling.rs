@@ -1,5 +1,5 @@
-//! Recognizes a misspelled variable. Servers have their own variables that begin with `PEER_`, so an unknown name counts
-//! only if it resembles one of ours.
+//! Recognizes a misspelled variable. Servers have their own variables that begin with `PEER_`, so
+//! an unknown name counts only if it resembles one of ours.
 
 use peer_base::util::variables::KNOWN;
 

@@ -11,7 +11,8 @@ use super::versions::Versions;
 use crate::checker::Anomaly;
 use crate::explain::label;
 
-/// The kinds of anomalies. If a history has several, the report explains the first one in this order.
+/// The kinds of anomalies. If a history has several, the report explains the first one in this
+/// order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     GarbageRead,
@@ -110,7 +111,8 @@ impl Anomalies {
         self.0.is_empty()
     }
 
-    /// Adds an anomaly. `sentence` calls the first of the `transactions` `T1`, and that one has the wrong reply.
+    /// Adds an anomaly. `sentence` calls the first of the `transactions` `T1`, and that one has the
+    /// wrong reply.
     pub(super) fn add(
         &mut self,
         kind: Kind,

@@ -1,8 +1,8 @@
-//! Compares the checker with a search through all executions, on small random histories. `HISTORIES=1000000` compares
-//! more of them.
+//! Compares the checker with a search through all executions, on small random histories.
+//! `HISTORIES=1000000` compares more of them.
 //!
-//! The search knows nothing of dependencies. It commits the transactions in every order, and lets each read from the
-//! states that the level allows.
+//! The search knows nothing of dependencies. It commits the transactions in every order, and lets
+//! each read from the states that the level allows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,7 +32,8 @@ fn execute(steps: &[Step], state: &State) -> (State, Vec<Vec<u64>>) {
     (state, lists)
 }
 
-/// Whether `transaction` can commit next. `states` has the states that it may read, up to the latest one.
+/// Whether `transaction` can commit next. `states` has the states that it may read, up to the
+/// latest one.
 fn can_commit(transaction: &Transaction, states: &[State], isolation: Isolation) -> bool {
     let (steps, latest) = (&transaction.input, &states[states.len() - 1]);
     let Some(lists) = transaction.output() else {
@@ -61,8 +62,8 @@ fn can_commit(transaction: &Transaction, states: &[State], isolation: Isolation)
     }
 }
 
-/// Whether some order commits all acknowledged transactions of `rest`, and any of its unknown ones. `states` has the
-/// initial state, and the state after each transaction of `done`.
+/// Whether some order commits all acknowledged transactions of `rest`, and any of its unknown ones.
+/// `states` has the initial state, and the state after each transaction of `done`.
 fn is_possible(
     done: &[&Transaction],
     rest: &[&Transaction],
@@ -88,8 +89,8 @@ fn is_possible(
     rest.iter().all(|transaction| !transaction.is_ok()) || (0..rest.len()).any(succeeds_with)
 }
 
-/// Returns the history of a store that serves old snapshots, mixes them, and garbles some replies. With `ends_with_read`,
-/// the last transaction reads the final state.
+/// Returns the history of a store that serves old snapshots, mixes them, and garbles some replies.
+/// With `ends_with_read`, the last transaction reads the final state.
 fn random_history(random: &mut Xoshiro256PlusPlus, ends_with_read: bool) -> Vec<Transaction> {
     let (mut all, mut states, mut value) = (Vec::new(), vec![State::new()], 0);
     let mut record = |steps, outcome, begin: u64, took: u64| {
@@ -157,7 +158,8 @@ fn the_checker_agrees_with_a_search_through_all_executions() {
                 history.iter().collect::<Vec<_>>(),
             );
             let is_invalid = matches!(verdict, Verdict::Invalid(_));
-            // The order of two appends that no read returned is unknown. Only snapshot isolation can depend on it.
+            // The order of two appends that no read returned is unknown. Only snapshot isolation
+            // can depend on it.
             if is_invalid
                 || ends_with_read
                 || !matches!(level, Isolation::Snapshot | Isolation::StrongSnapshot)
@@ -172,7 +174,8 @@ fn the_checker_agrees_with_a_search_through_all_executions() {
         });
         combinations.insert(violated);
     }
-    // Each level is the weakest violated one, or none is, or both `StrongSnapshot` and `Serializable` are.
+    // Each level is the weakest violated one, or none is, or both `StrongSnapshot` and
+    // `Serializable` are.
     assert_eq!(
         combinations.len(),
         LEVELS.len() + 2,

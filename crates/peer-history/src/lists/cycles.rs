@@ -1,8 +1,9 @@
 //! Finds a short cycle of dependencies that an isolation level forbids.
 //!
-//! The graph has two nodes for each transaction, its start and its commit. A dependency leads from a commit to a start.
-//! Under snapshot isolation, a read-write dependency says only that the reader started before the writer committed. So it
-//! leads from a start to a commit, and no cycle of that graph has two adjacent read-write dependencies.
+//! The graph has two nodes for each transaction, its start and its commit. A dependency leads from
+//! a commit to a start. Under snapshot isolation, a read-write dependency says only that the reader
+//! started before the writer committed. So it leads from a start to a commit, and no cycle of that
+//! graph has two adjacent read-write dependencies.
 
 use petgraph::algo::{astar, kosaraju_scc, toposort};
 use petgraph::graph::{DiGraph, EdgeReference, NodeIndex};
@@ -11,13 +12,16 @@ use petgraph::visit::EdgeRef;
 use super::dependencies::{Class, Dependencies, Edge, Reason, Vertex};
 use super::transaction::Isolation;
 
-/// How many shortest paths are searched at most, and how many edges those searches may have in total.
+/// How many shortest paths are searched at most, and how many edges those searches may have in
+/// total.
 const SEARCHES: usize = 64;
 const SEARCHED_EDGES: usize = 500_000;
-/// The cost of a read-write dependency; others cost 1. A cycle with fewer of them is the more severe anomaly.
+/// The cost of a read-write dependency; others cost 1. A cycle with fewer of them is the more
+/// severe anomaly.
 const READ_WRITE_COST: usize = 4;
 
-/// A dependency of a cycle: its first transaction, and the reason why that one comes before the next one.
+/// A dependency of a cycle: its first transaction, and the reason why that one comes before the
+/// next one.
 pub(super) type Link = (usize, Reason);
 
 /// The kinds of cycles, from the most severe one. Each includes the kinds before it.
@@ -103,7 +107,8 @@ fn graph<'a>(
 /// Returns the nodes and edges that are part of a cycle.
 fn cyclic_part<'a>(graph: &Graph<'a>) -> Graph<'a> {
     let mut components = vec![None; graph.node_count()];
-    // Unlike `tarjan_scc`, this function does not recurse, so a long history cannot overflow the stack.
+    // Unlike `tarjan_scc`, this function does not recurse, so a long history cannot overflow the
+    // stack.
     for (number, nodes) in kosaraju_scc(graph)
         .into_iter()
         .filter(|nodes| nodes.len() > 1)
@@ -126,13 +131,15 @@ fn cyclic_part<'a>(graph: &Graph<'a>) -> Graph<'a> {
     )
 }
 
-/// Returns the cheapest of some cycles, or `None` if the graph is empty. Every edge of `graph` is part of a cycle.
+/// Returns the cheapest of some cycles, or `None` if the graph is empty. Every edge of `graph` is
+/// part of a cycle.
 fn shortest(dependencies: &Dependencies, graph: &Graph<'_>) -> Option<Vec<Link>> {
     let time = |vertex| match vertex {
         Vertex::Transaction(index) => index as isize,
         Vertex::Junction(index) => dependencies.junctions[index] as isize,
     };
-    // Most dependencies point forward in time. So those that point furthest back are the likely cause of a cycle.
+    // Most dependencies point forward in time. So those that point furthest back are the likely
+    // cause of a cycle.
     let mut suspects: Vec<_> = graph
         .edge_references()
         .filter_map(|edge| Some((edge, (*edge.weight())?)))
@@ -192,9 +199,9 @@ fn links(mut edges: Vec<&Edge>) -> Vec<Link> {
     paths.filter_map(link).collect()
 }
 
-/// Returns a cycle that has each transaction once, beginning with the earliest one. A cycle of the graph may pass the
-/// start and the commit of a transaction separately. It then consists of two cycles, and one of them does not join two
-/// read-write dependencies.
+/// Returns a cycle that has each transaction once, beginning with the earliest one. A cycle of the
+/// graph may pass the start and the commit of a transaction separately. It then consists of two
+/// cycles, and one of them does not join two read-write dependencies.
 fn simplified(mut cycle: Vec<Link>) -> Vec<Link> {
     let repeated = |cycle: &[Link]| {
         let mut places = std::collections::HashMap::new();

@@ -1,8 +1,8 @@
 //! Lists which transaction must come before which, and why.
 //!
-//! Some groups of transactions all come before other groups: many readers can precede many writers, and real time
-//! orders almost all pairs. Those dependencies go through a *junction*, so that the number of edges stays proportional
-//! to the number of steps.
+//! Some groups of transactions all come before other groups: many readers can precede many writers,
+//! and real time orders almost all pairs. Those dependencies go through a *junction*, so that the
+//! number of edges stays proportional to the number of steps.
 
 use super::transaction::Isolation;
 use super::versions::{Append, List, Versions};
@@ -17,19 +17,22 @@ pub(super) enum Vertex {
 /// Why one transaction comes before another one. `list` is an index into `Versions::lists`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// A read has the `later` value of the second transaction after the `earlier` value of the first one.
+    /// A read has the `later` value of the second transaction after the `earlier` value of the
+    /// first one.
     Followed {
         list: usize,
         earlier: u64,
         later: u64,
     },
-    /// The longest read ends with the `earlier` value of the first transaction, and lacks the `later` value.
+    /// The longest read ends with the `earlier` value of the first transaction, and lacks the
+    /// `later` value.
     Unread {
         list: usize,
         earlier: u64,
         later: u64,
     },
-    /// The first transaction appended its `earlier` value to a snapshot that lacks the `later` value.
+    /// The first transaction appended its `earlier` value to a snapshot that lacks the `later`
+    /// value.
     Extended {
         list: usize,
         earlier: u64,
@@ -65,7 +68,8 @@ impl Reason {
     }
 }
 
-/// A dependency, or a part of one. On a path through junctions, the last edge has the reason for the whole path.
+/// A dependency, or a part of one. On a path through junctions, the last edge has the reason for
+/// the whole path.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Edge {
     pub(super) from: Vertex,
@@ -119,7 +123,8 @@ struct KeyDependencies<'a> {
     list: &'a List<'a>,
     /// The appends of the longest read.
     order: Vec<Append>,
-    /// The committed appends that no read returned. They follow `order`, in an order that is unknown.
+    /// The committed appends that no read returned. They follow `order`, in an order that is
+    /// unknown.
     unread: Vec<Append>,
 }
 
@@ -139,7 +144,8 @@ impl Dependencies {
         Vertex::Junction(self.junctions.len() - 1)
     }
 
-    /// Adds the dependencies on the writer of each value: those of the next writer, and those of its readers.
+    /// Adds the dependencies on the writer of each value: those of the next writer, and those of
+    /// its readers.
     fn add_writes(&mut self, key: &KeyDependencies<'_>) {
         let list = key.number;
         for (one, next) in key.order.iter().zip(key.order.iter().skip(1)) {
@@ -222,7 +228,8 @@ impl Dependencies {
         }
     }
 
-    /// Adds a chain with a junction for each acknowledgement. A transaction follows the last one before its beginning.
+    /// Adds a chain with a junction for each acknowledgement. A transaction follows the last one
+    /// before its beginning.
     fn add_real_time(&mut self, versions: &Versions<'_>) {
         let all = versions.transactions;
         let mut acknowledged: Vec<usize> =

@@ -25,7 +25,8 @@ pub(super) fn check(
         name: list.key.escape_debug().to_string(),
         anomalies,
     };
-    // The values of any other read are among those of the longest one, unless the two are incompatible.
+    // The values of any other read are among those of the longest one, unless the two are
+    // incompatible.
     key.values(longest);
     key.read_before_repetition();
     for read in &list.reads {
@@ -55,7 +56,8 @@ struct KeyReads<'a, 'b> {
 }
 
 impl KeyReads<'_, '_> {
-    /// Checks that each value of a read was appended once, by a transaction that may have committed, and in its order.
+    /// Checks that each value of a read was appended once, by a transaction that may have
+    /// committed, and in its order.
     fn values(&mut self, read: &Read<'_>) {
         let (name, reader, mut seen) = (&self.name, read.transaction, HashSet::new());
         for &value in read.values {
@@ -192,7 +194,8 @@ impl KeyReads<'_, '_> {
         }
     }
 
-    /// Checks that a final read has the values of each transaction whose commit was certain when that read began.
+    /// Checks that a final read has the values of each transaction whose commit was certain when
+    /// that read began.
     fn lost_append(&mut self, read: &Read<'_>) {
         let (all, name) = (self.versions.transactions, &self.name);
         let present: HashSet<u64> = read.values.iter().copied().collect();
@@ -225,7 +228,8 @@ impl KeyReads<'_, '_> {
         }
     }
 
-    /// Checks that the reads of one transaction return one snapshot, followed by the transaction's own appends.
+    /// Checks that the reads of one transaction return one snapshot, followed by the transaction's
+    /// own appends.
     fn internal(&mut self, reads: &[Read<'_>]) {
         let (reader, name, mut first) = (reads[0].transaction, &self.name, None);
         for &Read { step, values, .. } in reads {
@@ -262,7 +266,8 @@ impl KeyReads<'_, '_> {
             .chunk_by(|one, other| one.transaction == other.transaction)
         {
             let (second, snapshot) = (reads[0].transaction, self.list.snapshot(&reads[0]));
-            // A snapshot that includes the transaction's own append is an internal inconsistency instead.
+            // A snapshot that includes the transaction's own append is an internal inconsistency
+            // instead.
             let is_later = |append: &&Append| {
                 append
                     .position

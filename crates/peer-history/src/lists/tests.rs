@@ -19,8 +19,9 @@ pub(super) const LEVELS: [Isolation; 5] = [
     StrictSerializable,
 ];
 
-/// Parses transactions that run one after the other, such as `"x+1 y=; x=1 y+2 fail"`. `x+1` appends 1, and `x=12` reads
-/// `[1, 2]`. The words `fail`, `unknown` and `final` mark a transaction.
+/// Parses transactions that run one after the other, such as `"x+1 y=; x=1 y+2 fail"`. `x+1`
+/// appends 1, and `x=12` reads `[1, 2]`. The words `fail`, `unknown` and `final` mark a
+/// transaction.
 fn history(text: &str) -> Vec<Transaction> {
     let transaction = |text: &str| {
         let (mut steps, mut lists) = (Vec::new(), Vec::new());

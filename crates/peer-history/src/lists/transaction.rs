@@ -34,8 +34,8 @@ impl Step {
     }
 }
 
-/// The isolation level that the transactions on [`Lists`](crate::Lists) must meet. Each level also forbids the anomalies
-/// of the levels to its left:
+/// The isolation level that the transactions on [`Lists`](crate::Lists) must meet. Each level also
+/// forbids the anomalies of the levels to its left:
 ///
 /// ```text
 ///                          ┌─ StrongSnapshot ─┐
@@ -43,8 +43,8 @@ impl Step {
 ///                          └── Serializable ──┘
 /// ```
 ///
-/// A level compares as greater than those to its left. `StrongSnapshot` also sorts before `Serializable`, although
-/// neither includes the other.
+/// A level compares as greater than those to its left. `StrongSnapshot` also sorts before
+/// `Serializable`, although neither includes the other.
 ///
 /// Needs the feature `faults`.
 ///
@@ -75,25 +75,31 @@ impl Step {
 /// | read-write (`rw`) | T1 read a list without a value of T2 |
 /// | `real-time` | T1 was acknowledged before T2 began |
 ///
-/// `ReadCommitted` does not check that a transaction reads its own appends: `append x 1, read x → []` passes, as it
-/// does in Elle. Adya's definitions, which name the anomalies G0 to G2, require that at every level. `Snapshot` and the
-/// stronger levels report an internal inconsistency.
+/// `ReadCommitted` does not check that a transaction reads its own appends:
+/// `append x 1, read x → []` passes, as it does in Elle. Adya's definitions, which name the
+/// anomalies G0 to G2, require that at every level. `Snapshot` and the stronger levels report an
+/// internal inconsistency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Isolation {
-    /// Transactions read only committed values, and their writes do not interleave. Forbids G0, G1a, G1b and G1c.
+    /// Transactions read only committed values, and their writes do not interleave. Forbids G0,
+    /// G1a, G1b and G1c.
     ReadCommitted,
-    /// Each transaction reads from one snapshot, and concurrent transactions do not change the same key. Forbids lost
-    /// updates, G-single and G-nonadjacent, but allows write skew. PostgreSQL calls this level `repeatable read`.
+    /// Each transaction reads from one snapshot, and concurrent transactions do not change the same
+    /// key. Forbids lost updates, G-single and G-nonadjacent, but allows write skew. PostgreSQL
+    /// calls this level `repeatable read`.
     Snapshot,
-    /// The transactions seem to run one at a time, in any order. Forbids G2-item, such as write skew.
+    /// The transactions seem to run one at a time, in any order. Forbids G2-item, such as write
+    /// skew.
     #[default]
     Serializable,
-    /// The transactions seem to run one at a time, and each after all those that had committed before it began.
+    /// The transactions seem to run one at a time, and each after all those that had committed
+    /// before it began.
     StrictSerializable,
     // New levels come last, because casts and some serde formats expose the position of a variant.
-    /// Snapshot isolation in which each snapshot has all transactions that were acknowledged before its transaction
-    /// began. Forbids stale reads, but allows write skew. Elle calls this level `strong-snapshot-isolation`.
+    /// Snapshot isolation in which each snapshot has all transactions that were acknowledged before
+    /// its transaction began. Forbids stale reads, but allows write skew. Elle calls this level
+    /// `strong-snapshot-isolation`.
     StrongSnapshot,
 }
 
@@ -148,8 +154,8 @@ pub(super) fn describe(steps: &[Step], lists: &[Vec<u64>]) -> String {
     steps.iter().map(step).collect::<Vec<_>>().join(", ")
 }
 
-/// Finds the `earlier` transactions with an unknown outcome of whose appends `reads` show some, but not all. Returns the
-/// keys of the missing appends.
+/// Finds the `earlier` transactions with an unknown outcome of whose appends `reads` show some, but
+/// not all. Returns the keys of the missing appends.
 pub(super) fn keys_of_missing_appends<'a>(
     earlier: &'a [Transaction],
     reads: &[Transaction],

@@ -1,4 +1,5 @@
-//! Sorts the steps of all transactions by key, and derives the order of each key's values from its longest read.
+//! Sorts the steps of all transactions by key, and derives the order of each key's values from its
+//! longest read.
 
 use std::collections::HashMap;
 
@@ -11,11 +12,13 @@ pub(super) struct Versions<'a> {
     pub(super) transactions: &'a [&'a Transaction],
     /// The keys, in the order of their first use.
     pub(super) lists: Vec<List<'a>>,
-    /// For each transaction, the one whose reply first proved its commit: itself, or a reader of one of its values.
+    /// For each transaction, the one whose reply first proved its commit: itself, or a reader of
+    /// one of its values.
     pub(super) witnesses: Vec<Option<usize>>,
 }
 
-/// The steps on one key. Both `appends` and `reads` are in the order of the transactions and their steps.
+/// The steps on one key. Both `appends` and `reads` are in the order of the transactions and their
+/// steps.
 #[derive(Default)]
 pub(super) struct List<'a> {
     pub(super) key: &'a str,
@@ -131,7 +134,8 @@ impl<'a> Versions<'a> {
             });
             let list = &mut self.lists[number];
             if let Step::Append(key, value) = action {
-                // A client may try the steps of an aborted transaction again. The value then belongs to the new attempt.
+                // A client may try the steps of an aborted transaction again. The value then
+                // belongs to the new attempt.
                 let is_taken = list
                     .append_of(*value)
                     .is_some_and(|other| !all[other.transaction].has_failed());

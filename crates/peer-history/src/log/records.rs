@@ -141,7 +141,8 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
         }
     }
 
-    /// Returns the finding. The error names an acknowledged value of which no reply shows whether it is lost.
+    /// Returns the finding. The error names an acknowledged value of which no reply shows whether
+    /// it is lost.
     pub(super) fn check(&self, is_cut_short: bool) -> Result<Finding, String> {
         let mut replies = self.replies.iter();
         if let Some(finding) =
@@ -149,7 +150,8 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
         {
             return Ok(finding);
         }
-        // A loss comes first, because a log that has lost its end also gives the same offsets to new records.
+        // A loss comes first, because a log that has lost its end also gives the same offsets to
+        // new records.
         let durable = match self.durability().check(is_cut_short) {
             Some(loss @ Finding::Invalid { .. }) => return Ok(loss),
             durable => durable,
@@ -197,7 +199,8 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
         }
     }
 
-    /// Returns a value that was acknowledged as two records. A server may acknowledge a retry with the same offset.
+    /// Returns a value that was acknowledged as two records. A server may acknowledge a retry with
+    /// the same offset.
     fn repeated(&self) -> Option<&'a V> {
         let mut first = HashMap::new();
         self.appends
@@ -372,7 +375,8 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
         )
     }
 
-    /// Finds a record that precedes one whose append had been acknowledged before its own append began.
+    /// Finds a record that precedes one whose append had been acknowledged before its own append
+    /// began.
     fn reordered(&self) -> Option<Finding> {
         let (mut seen, mut latest) = (HashSet::new(), None::<(usize, &Sighting<'_, V>)>);
         self.offsets
@@ -383,7 +387,8 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
                     return None;
                 };
                 let append = self.operations[writer];
-                // Without an offset in the acknowledgement, this sighting may be a later copy of the record.
+                // Without an offset in the acknowledgement, this sighting may be a later copy of
+                // the record.
                 let may_be_copy =
                     self.allows_duplicates && append.output() == Some(&LogOutput::Appended(None));
                 match latest {

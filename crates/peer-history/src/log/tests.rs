@@ -38,7 +38,8 @@ fn headline(operations: impl IntoIterator<Item = Recorded>) -> String {
     }
 }
 
-// Reads whose headlines `each_defect_of_a_read_is_named` pins. Other tests compare their headlines with those.
+// Reads whose headlines `each_defect_of_a_read_is_named` pins. Other tests compare their headlines
+// with those.
 const DUPLICATED: &str = "1a 2b 4c 5b";
 const REORDERED: &str = "2b 1a 4c";
 const INVENTED: &str = "1a 2b 3z 4c";

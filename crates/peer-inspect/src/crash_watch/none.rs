@@ -35,7 +35,8 @@ impl CrashWatch {
         Condition::Healthy
     }
 
-    /// Returns `None`. This method describes the side effects of tracing, and this build never traces.
+    /// Returns `None`. This method describes the side effects of tracing, and this build never
+    /// traces.
     pub fn remark(&self) -> Option<String> {
         None
     }

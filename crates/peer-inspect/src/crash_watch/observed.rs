@@ -1,7 +1,7 @@
 //! Collects evidence of a crash from the `ptrace` stops of a traced process.
 //!
-//! A fault that the server handles costs no stack copy. The stack is copied only when the process ends, or when a check
-//! finds the handler running.
+//! A fault that the server handles costs no stack copy. The stack is copied only when the process
+//! ends, or when a check finds the handler running.
 
 use std::collections::HashMap;
 use std::os::unix::process::ExitStatusExt;
@@ -13,8 +13,8 @@ use crate::os::crash_notice::{CrashNotice, FrameRegisters};
 use crate::os::{self, Stop, StopCause, ThreadStatus};
 use crate::traced::{self, Handler, InHandler, Sample};
 
-/// A fault within this many bytes of the stack pointer counts as a stack overflow, since it has hit the stack's guard
-/// region.
+/// A fault within this many bytes of the stack pointer counts as a stack overflow, since it has hit
+/// the stack's guard region.
 const GUARD: u64 = 64 << 10;
 
 #[derive(Default)]
@@ -23,8 +23,8 @@ pub(super) struct Observed {
     pub(super) is_fatal: bool,
     /// The stack at the point where the fatal crash began.
     pub(super) site: Option<Site>,
-    /// For each thread id, the latest crash signal that was delivered to a handler. Such a signal need not be fatal,
-    /// since some runtimes handle faults and continue.
+    /// For each thread id, the latest crash signal that was delivered to a handler. Such a signal
+    /// need not be fatal, since some runtimes handle faults and continue.
     pub(super) handled: HashMap<u32, Delivery>,
     /// The total number of crash signals that were delivered to handlers.
     pub(super) deliveries: u64,
@@ -66,16 +66,16 @@ impl Observed {
         else {
             return;
         };
-        // If a handler re-raises its signal and returns, the signal arrives with the same registers but without the
-        // fault address. Reuse the address from the earlier delivery.
+        // If a handler re-raises its signal and returns, the signal arrives with the same registers
+        // but without the fault address. Reuse the address from the earlier delivery.
         let earlier = self
             .handled
             .get(&stop.tid)
             .filter(|earlier| earlier.registers == registers);
         let fault_address = stop.fault_address().or_else(|| earlier?.fault_address);
         if status.catches_any(&[signal]) {
-            // Do not copy the stack yet. It can be copied later, because a handler does not modify the stack frames of
-            // the interrupted code.
+            // Do not copy the stack yet. It can be copied later, because a handler does not modify
+            // the stack frames of the interrupted code.
             self.handled.insert(
                 stop.tid,
                 Delivery {
@@ -100,7 +100,8 @@ impl Observed {
         let Some((registers, has_called_exit)) = stop.registers() else {
             return;
         };
-        // SIGSYS need not be fatal to the process, because a seccomp filter can kill a single thread with it.
+        // SIGSYS need not be fatal to the process, because a seccomp filter can kill a single
+        // thread with it.
         self.is_fatal |= has_called_exit
             || status
                 .signal()
@@ -112,9 +113,9 @@ impl Observed {
             };
             self.site = self.site_of_handler(stop.tid, registers).or_else(of_exit);
         } else if self.deliveries == 1 && self.handled.contains_key(&stop.tid) {
-            // Only one crash handler has run so far, and it ran on this thread. The handler may have asked another
-            // thread to end the process. So report the site at which the handler's signal occurred, unless `self.site`
-            // already holds the site of a fault.
+            // Only one crash handler has run so far, and it ran on this thread. The handler may
+            // have asked another thread to end the process. So report the site at which the
+            // handler's signal occurred, unless `self.site` already holds the site of a fault.
             let is_explained = self.site.as_ref().is_some_and(|site| site.is_fault);
             if let Some(site) = (!is_explained)
                 .then(|| self.site_of_handler(stop.tid, registers))
@@ -125,8 +126,9 @@ impl Observed {
         }
     }
 
-    /// If the thread is inside a crash handler, returns the site where the signal occurred. This is the real crash
-    /// site. The handler's later call to `abort`, `_exit` or `raise` only ends the process.
+    /// If the thread is inside a crash handler, returns the site where the signal occurred. This is
+    /// the real crash site. The handler's later call to `abort`, `_exit` or `raise` only ends the
+    /// process.
     fn site_of_handler(&self, tid: u32, registers: FrameRegisters) -> Option<Site> {
         match traced::in_handler(
             tid,
@@ -157,8 +159,8 @@ impl Site {
     }
 
     fn at(tid: u32, registers: FrameRegisters, fault_address: Option<u64>) -> Option<Self> {
-        // Read memory through the thread id instead of the pid. If the main thread has exited, the pid gives no access
-        // to the memory.
+        // Read memory through the thread id instead of the pid. If the main thread has exited, the
+        // pid gives no access to the memory.
         let sample = traced::of_crash(tid, CrashNotice { registers })?;
         let is_overflow =
             fault_address.is_some_and(|address| address.abs_diff(registers[1]) < GUARD);

@@ -67,12 +67,12 @@ impl CrashWatch {
         self.observed.lock().is_fatal
     }
 
-    /// Checks whether any thread is running the handler of a crash signal. Returns `Suspect` if the check was
-    /// inconclusive.
+    /// Checks whether any thread is running the handler of a crash signal. Returns `Suspect` if the
+    /// check was inconclusive.
     pub fn look_for_handler(&self, depth: CheckDepth) -> Condition {
         if depth == CheckDepth::Thorough {
-            // Let the tracer catch up first, because a thread may be stopped at a signal that the tracer has not
-            // processed yet.
+            // Let the tracer catch up first, because a thread may be stopped at a signal that the
+            // tracer has not processed yet.
             self.catch_up();
         }
         let is_complete = self
@@ -111,7 +111,8 @@ impl CrashWatch {
             InHandler::Unknown | InHandler::No => None,
         };
         if found.is_none() {
-            // Let the tracer catch up, because a handler that has just returned may have left a fatal signal pending.
+            // Let the tracer catch up, because a handler that has just returned may have left a
+            // fatal signal pending.
             self.catch_up();
         }
         let delivery = found
@@ -128,8 +129,8 @@ impl CrashWatch {
         self.tracer.iter().for_each(|tracer| tracer.catch_up());
     }
 
-    /// Whether a signal such as SIGSTOP has paused the process inside a handler that may be harmless. Such a handler
-    /// might return once the process resumes.
+    /// Whether a signal such as SIGSTOP has paused the process inside a handler that may be
+    /// harmless. Such a handler might return once the process resumes.
     fn may_be_paused_in(&self, handler: &Handler, deliveries: u64) -> bool {
         let is_stopped =
             self.is_stopped() || Seen::read(self.pid).is_some_and(|process| process.is_stopped());

@@ -1,4 +1,5 @@
-//! The options that limit how much crash detection may disturb a process, and the possible results of a check.
+//! The options that limit how much crash detection may disturb a process, and the possible results
+//! of a check.
 
 use std::path::Path;
 
@@ -20,8 +21,8 @@ pub enum Tracing {
 pub enum CheckDepth {
     /// Stops only a thread that shows a sign of a crash.
     Gentle,
-    /// Also briefly stops the running threads of an untraced process. This can interrupt a system call, so use it only
-    /// on a process that is about to be terminated or paused.
+    /// Also briefly stops the running threads of an untraced process. This can interrupt a system
+    /// call, so use it only on a process that is about to be terminated or paused.
     Thorough,
 }
 

@@ -22,10 +22,11 @@ pub(crate) struct BlockedCall {
     pub(crate) stack_pointer: u64,
 }
 
-/// Returns the system call in which a thread is blocked, or `None` if the thread is running or the kernel does not
-/// report the call.
+/// Returns the system call in which a thread is blocked, or `None` if the thread is running or the
+/// kernel does not report the call.
 pub(crate) fn blocked_call(pid: u32, tid: u32) -> Option<BlockedCall> {
-    // The file contains the system call number, six arguments, the stack pointer and the program counter.
+    // The file contains the system call number, six arguments, the stack pointer and the program
+    // counter.
     let text = Proc::of(pid).thread(tid).text("syscall").ok()?;
     let mut fields = text.split_whitespace();
     let number = fields.next()?.parse().ok()?;

@@ -3,11 +3,12 @@
 use std::io;
 use std::os::fd::AsRawFd;
 
-/// Maps a file into memory for the rest of this process's life. The file must not be truncated afterwards.
+/// Maps a file into memory for the rest of this process's life. The file must not be truncated
+/// afterwards.
 pub(crate) fn map_file(file: &std::fs::File) -> io::Result<&'static [u8]> {
     let size = usize::try_from(file.metadata()?.len()).map_err(io::Error::other)?;
-    // SAFETY: this is a new, private, read-only mapping that is never unmapped. Linkers and package managers replace
-    // program files instead of modifying them in place.
+    // SAFETY: this is a new, private, read-only mapping that is never unmapped. Linkers and package
+    // managers replace program files instead of modifying them in place.
     unsafe {
         let start = libc::mmap(
             std::ptr::null_mut(),

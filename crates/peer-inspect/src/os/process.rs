@@ -18,8 +18,8 @@ pub fn copy_descriptor(pid: u32, descriptor: RawFd) -> io::Result<OwnedFd> {
     Ok(pidfd_getfd(process, descriptor, PidfdGetfdFlags::empty())?)
 }
 
-/// Returns the CPU time of all threads of a process, or `None` if the process has ended. The kernel updates a thread's
-/// time at each context switch and at each tick.
+/// Returns the CPU time of all threads of a process, or `None` if the process has ended. The kernel
+/// updates a thread's time at each context switch and at each tick.
 pub(super) fn cpu_time(pid: u32) -> Option<Duration> {
     let (mut clock, mut time) = (
         0,

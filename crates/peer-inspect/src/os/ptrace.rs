@@ -1,5 +1,5 @@
-//! Wrappers for the system calls of a tracing thread. Only the thread that attached may make these calls. When the
-//! tracing thread exits, the kernel detaches all threads that it traced.
+//! Wrappers for the system calls of a tracing thread. Only the thread that attached may make these
+//! calls. When the tracing thread exits, the kernel detaches all threads that it traced.
 
 use std::io;
 use std::mem::zeroed;
@@ -11,7 +11,8 @@ use libc::{c_int, c_uint};
 use super::registers;
 use crate::os::crash_notice::FrameRegisters;
 
-/// The value that `waitpid` reports in place of a signal number when a thread stops at a system call.
+/// The value that `waitpid` reports in place of a signal number when a thread stops at a system
+/// call.
 const AT_CALL: c_int = libc::SIGTRAP | 0x80;
 
 /// Why a traced thread has stopped.
@@ -96,7 +97,8 @@ pub(super) fn interrupt(tid: u32) -> bool {
     unsafe { request(libc::PTRACE_INTERRUPT, tid, 0) }
 }
 
-/// Overwrites a word in the memory of a stopped thread. A read-only page is copied first, so no other process sees it.
+/// Overwrites a word in the memory of a stopped thread. A read-only page is copied first, so no
+/// other process sees it.
 #[cfg(exec)]
 pub(super) fn poke(tid: u32, address: u64, word: u64) -> io::Result<()> {
     // SAFETY: both arguments are integers to this process.
@@ -106,8 +108,8 @@ pub(super) fn poke(tid: u32, address: u64, word: u64) -> io::Result<()> {
     }
 }
 
-/// Waits until a traced thread stops or exits. Fails if no traced thread is left, or if a signal handler interrupts the
-/// wait.
+/// Waits until a traced thread stops or exits. Fails if no traced thread is left, or if a signal
+/// handler interrupts the wait.
 pub(super) fn wait() -> io::Result<Waited> {
     wait_for(-1, 0)?.ok_or_else(|| io::ErrorKind::Interrupted.into())
 }
@@ -155,7 +157,8 @@ pub(super) fn is_thread_of(pid: u32, tid: u32) -> bool {
 
 fn wait_for(which: libc::pid_t, options: c_int) -> io::Result<Option<Waited>> {
     let mut status = 0;
-    // SAFETY: `status` is valid for a write. `__WNOTHREAD` leaves the children of other threads alone.
+    // SAFETY: `status` is valid for a write. `__WNOTHREAD` leaves the children of other threads
+    // alone.
     let tid = unsafe {
         libc::waitpid(
             which,
@@ -188,8 +191,9 @@ impl Stop {
         Self { tid, cause }
     }
 
-    /// Returns the address of the fault that raised the signal. Returns `None` if a process sent the signal, or if the
-    /// kernel reports no address, for example when the stack has no room for a signal handler.
+    /// Returns the address of the fault that raised the signal. Returns `None` if a process sent
+    /// the signal, or if the kernel reports no address, for example when the stack has no room for
+    /// a signal handler.
     pub(crate) fn fault_address(&self) -> Option<u64> {
         let info =
             signal_info(self.tid).filter(|info| (1..libc::SI_KERNEL).contains(&info.si_code))?;
@@ -197,7 +201,8 @@ impl Stop {
         Some(unsafe { info.si_addr() } as u64)
     }
 
-    /// Returns the thread's registers, and whether the thread has called `exit_group` to end its process.
+    /// Returns the thread's registers, and whether the thread has called `exit_group` to end its
+    /// process.
     pub(crate) fn registers(&self) -> Option<(FrameRegisters, bool)> {
         let snapshot = registers::snapshot(self.tid).ok()?;
         Some((
@@ -211,7 +216,8 @@ impl Stop {
         Some(ExitStatus::from_raw(self.message()?.cast_signed()))
     }
 
-    /// Returns the ptrace event message. At a [`StopCause::Clone`] stop, this is the id of the new thread or process.
+    /// Returns the ptrace event message. At a [`StopCause::Clone`] stop, this is the id of the new
+    /// thread or process.
     pub(super) fn message(&self) -> Option<u32> {
         let mut message: libc::c_ulong = 0;
         // SAFETY: `PTRACE_GETEVENTMSG` writes a `c_ulong`, which is the type of `message`.
@@ -230,8 +236,9 @@ impl Stop {
         unsafe { request(libc::PTRACE_SETOPTIONS, self.tid, follows.options()) };
     }
 
-    /// Resumes the thread as if it had no tracer: it receives its signal, or stays in a job-control stop. Returns false
-    /// if the kernel refuses the request, for example under a seccomp filter that was installed after attaching.
+    /// Resumes the thread as if it had no tracer: it receives its signal, or stays in a job-control
+    /// stop. Returns false if the kernel refuses the request, for example under a seccomp filter
+    /// that was installed after attaching.
     pub(super) fn resume(self, how: Resume) -> bool {
         let how = match (how, self.cause) {
             (Resume::Untraced, _) => libc::PTRACE_DETACH,
@@ -244,8 +251,8 @@ impl Stop {
         } else {
             0
         };
-        // SAFETY: the data argument of these requests is an integer. They fail harmlessly if the thread has been
-        // killed.
+        // SAFETY: the data argument of these requests is an integer. They fail harmlessly if the
+        // thread has been killed.
         let is_resumed = unsafe { request(how, self.tid, signal as usize) };
         is_resumed || io::Error::last_os_error().raw_os_error() == Some(libc::ESRCH)
     }

@@ -6,7 +6,8 @@ use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 use peer_base::os::processes;
 use peer_base::os::procfs::{Proc, TcpRow, TcpState};
 
-/// Returns the inodes of the sockets that have unread data, a closed other end or a connection to accept.
+/// Returns the inodes of the sockets that have unread data, a closed other end or a connection to
+/// accept.
 pub(crate) fn readable_sockets(pid: u32) -> Vec<u64> {
     let sockets = Proc::of(pid).sockets();
     let polled = || {
@@ -25,7 +26,8 @@ pub(crate) fn readable_sockets(pid: u32) -> Vec<u64> {
         }
         Some(readable)
     };
-    // Some containers forbid `pidfd_getfd`. The kernel's table is slower, and has only the TCP sockets.
+    // Some containers forbid `pidfd_getfd`. The kernel's table is slower, and has only the TCP
+    // sockets.
     polled().unwrap_or_else(|| {
         let is_readable = |row: &TcpRow| row.queued > 0 || row.state == TcpState::HungUp;
         let readable = Proc::of(pid)

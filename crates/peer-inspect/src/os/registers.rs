@@ -12,7 +12,8 @@ pub(super) fn snapshot(tid: u32) -> io::Result<Snapshot> {
     let all = read_all(tid)?;
     #[cfg(target_arch = "x86_64")]
     let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
-    // If a system call will be restarted, the kernel has already restored its first argument in `regs[0]`.
+    // If a system call will be restarted, the kernel has already restored its first argument in
+    // `regs[0]`.
     #[cfg(target_arch = "aarch64")]
     let (frame, call) = (
         [all.pc, all.sp, all.regs[29], all.regs[30]],
@@ -26,8 +27,8 @@ pub(super) fn snapshot(tid: u32) -> io::Result<Snapshot> {
 pub(super) struct Call(libc::user_regs_struct);
 
 impl Call {
-    /// Whether a tracer can restart a finished system call. It cannot on aarch64, where the result overwrites the first
-    /// argument.
+    /// Whether a tracer can restart a finished system call. It cannot on aarch64, where the result
+    /// overwrites the first argument.
     pub(super) const CAN_REPEAT: bool = cfg!(target_arch = "x86_64");
 
     pub(super) fn read(tid: u32) -> Option<Self> {
@@ -40,7 +41,8 @@ impl Call {
             iov_base: (&raw mut self.0).cast(),
             iov_len: size_of_val(&self.0),
         };
-        // SAFETY: the kernel reads at most `iov_len` bytes, which is the size of the register struct.
+        // SAFETY: the kernel reads at most `iov_len` bytes, which is the size of the register
+        // struct.
         unsafe {
             libc::ptrace(
                 libc::PTRACE_SETREGSET,
@@ -56,9 +58,9 @@ impl Call {
 impl Call {
     /// Returns the system call number, or a negative value if the thread is not in a system call.
     pub(super) fn number(&self) -> i64 {
-        // The `syscall` instruction saves its return address in `rcx`. If `rip` differs from `rcx`, the kernel has
-        // prepared a restart or a signal handler. In that case `rax` holds no result, although `orig_rax` still holds
-        // the system call number.
+        // The `syscall` instruction saves its return address in `rcx`. If `rip` differs from `rcx`,
+        // the kernel has prepared a restart or a signal handler. In that case `rax` holds no
+        // result, although `orig_rax` still holds the system call number.
         if self.0.rip == self.0.rcx {
             self.0.orig_rax.cast_signed()
         } else {
@@ -89,7 +91,8 @@ impl Call {
         })
     }
 
-    /// Returns the registers for the same system call, with its buffer advanced past the first `done` bytes.
+    /// Returns the registers for the same system call, with its buffer advanced past the first
+    /// `done` bytes.
     pub(super) fn after(self, done: u64) -> Self {
         Self(libc::user_regs_struct {
             rsi: self.0.rsi + done,
@@ -98,7 +101,8 @@ impl Call {
         })
     }
 
-    /// Returns the registers with which the `syscall` instruction at `rip` makes another system call.
+    /// Returns the registers with which the `syscall` instruction at `rip` makes another system
+    /// call.
     pub(super) fn redirected(
         self,
         rip: u64,
@@ -132,7 +136,8 @@ impl Call {
         })
     }
 
-    /// Marks the thread as not being in a system call. This keeps a later stop from changing the system call's result.
+    /// Marks the thread as not being in a system call. This keeps a later stop from changing the
+    /// system call's result.
     pub(super) fn finished(self) -> Self {
         Self(libc::user_regs_struct {
             orig_rax: u64::MAX,

@@ -1,4 +1,5 @@
-//! The frames that the kernel pushes on a stack when it calls a signal handler (`struct rt_sigframe`).
+//! The frames that the kernel pushes on a stack when it calls a signal handler
+//! (`struct rt_sigframe`).
 
 use std::ops::Range;
 
@@ -9,12 +10,12 @@ use crate::os::CRASH_SIGNALS;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::find;
 
-/// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern consists of the saved
-/// segment registers, which have fixed values in 64-bit code.
+/// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern consists
+/// of the saved segment registers, which have fixed values in 64-bit code.
 #[cfg(target_arch = "x86_64")]
 const MARK: (u64, usize) = (0x002b_0000_0000_0033, 184);
-/// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern is the header of the
-/// floating-point registers.
+/// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern is the
+/// header of the floating-point registers.
 #[cfg(target_arch = "aarch64")]
 const MARK: (u64, usize) = (0x0000_0210_4650_8001, 592);
 
@@ -24,8 +25,8 @@ const RETURNS: &[&[u8]] = &[b"\x48\xc7\xc0\x0f\0\0\0\x0f\x05", b"\xb8\x0f\0\0\0\
 #[cfg(target_arch = "aarch64")]
 const RETURNS: &[&[u8]] = &[b"\x68\x11\x80\xd2\x01\0\0\xd4"];
 
-/// A signal frame found in a copy of a stack. A frame stays in memory after its handler has returned, so finding one
-/// does not prove that the handler is still running.
+/// A signal frame found in a copy of a stack. A frame stays in memory after its handler has
+/// returned, so finding one does not prove that the handler is still running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SignalFrame {
     /// The stack pointer when the handler returns.
@@ -40,14 +41,14 @@ pub(crate) struct SignalFrame {
     general: Vec<u8>,
     /// The signals that were blocked before the handler was called.
     blocked: u64,
-    /// The signal number, if it can be determined from the frame. The kernel stores the number only for a handler with
-    /// `SA_SIGINFO`.
+    /// The signal number, if it can be determined from the frame. The kernel stores the number only
+    /// for a handler with `SA_SIGINFO`.
     signal: Option<c_int>,
 }
 
 impl SignalFrame {
-    /// Finds all signal frames in `stack`, innermost first. `stack` is a copy of the stack of thread `tid`, beginning
-    /// at address `start`.
+    /// Finds all signal frames in `stack`, innermost first. `stack` is a copy of the stack of
+    /// thread `tid`, beginning at address `start`.
     pub(crate) fn all(tid: u32, start: u64, stack: &[u8]) -> Vec<Self> {
         let (mut frames, mut from) = (Vec::new(), MARK.1);
         while let Some(at) = stack
@@ -61,7 +62,8 @@ impl SignalFrame {
         frames
     }
 
-    /// Returns the frame's signal if it is a crash signal. `blocked` is the thread's current signal mask.
+    /// Returns the frame's signal if it is a crash signal. `blocked` is the thread's current signal
+    /// mask.
     pub(crate) fn crash_signal(&self, blocked: u64) -> Option<c_int> {
         // By default, the kernel blocks only the signal itself while its handler runs.
         let by_mask = CRASH_SIGNALS
@@ -86,14 +88,15 @@ impl SignalFrame {
             word(bytes, 224)?,
             Info::parse(bytes.get(304..)?)?,
         );
-        // In a frame that the kernel wrote, `floats` points to the floating-point registers directly after the frame. A
-        // handler may have copied the frame elsewhere. Reject such a copy: its `floats` still points to the registers
-        // after the original frame, which are not nearby.
+        // In a frame that the kernel wrote, `floats` points to the floating-point registers
+        // directly after the frame. A handler may have copied the frame elsewhere. Reject such a
+        // copy: its `floats` still points to the registers after the original frame, which are not
+        // nearby.
         if register(REG_OLDMASK)? != blocked || floats.wrapping_sub(address) > 1024 {
             return None;
         }
-        // The trap number and address always describe the thread's latest fault, even for an unrelated signal. So trust
-        // them only if the resume flag is set.
+        // The trap number and address always describe the thread's latest fault, even for an
+        // unrelated signal. So trust them only if the resume flag is set.
         let (trap, accessed) = (
             (register(REG_EFL)? & RESUME_FLAG != 0).then_some(register(REG_TRAPNO)?),
             register(REG_CR2)?,
@@ -146,7 +149,8 @@ impl SignalFrame {
     }
 }
 
-/// The beginning of a `siginfo_t`. Without `SA_SIGINFO`, these bytes are whatever was on the stack before.
+/// The beginning of a `siginfo_t`. Without `SA_SIGINFO`, these bytes are whatever was on the stack
+/// before.
 struct Info {
     signal: c_int,
     code: c_int,
@@ -164,8 +168,8 @@ impl Info {
         })
     }
 
-    /// Returns the signal number if a process sent the signal, for example with `kill`. In that case, the bytes of
-    /// `address` hold the sender's pid.
+    /// Returns the signal number if a process sent the signal, for example with `kill`. In that
+    /// case, the bytes of `address` hold the sender's pid.
     fn sent(&self) -> Option<c_int> {
         /// The kernel's limit for process ids.
         const PIDS: u32 = 1 << 22;
@@ -181,7 +185,8 @@ fn alternate_stack(context: &[u8]) -> Option<Range<u64>> {
     Some(start..start.checked_add(word(context, 32)?)?)
 }
 
-/// Whether the code at `address` is the `rt_sigreturn` trampoline. The code is read from the process of thread `tid`.
+/// Whether the code at `address` is the `rt_sigreturn` trampoline. The code is read from the
+/// process of thread `tid`.
 pub(crate) fn returns_from_handler(tid: u32, address: u64) -> bool {
     let code = read_memory(tid, address, 16);
     RETURNS.iter().any(|expected| code.starts_with(expected))

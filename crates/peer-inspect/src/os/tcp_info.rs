@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::os::fd::{BorrowedFd, RawFd};
 use std::time::Duration;
 
-/// Field offsets in `struct tcp_info` of `linux/tcp.h`, in 4-byte words. The C library's struct lacks the later fields.
+/// Field offsets in `struct tcp_info` of `linux/tcp.h`, in 4-byte words. The C library's struct
+/// lacks the later fields.
 const STATE: usize = 0;
 const LAST_DATA_SENT: usize = 11;
 const LAST_DATA_RECEIVED: usize = 13;
@@ -23,7 +24,8 @@ const ESTABLISHED: u8 = 1;
 pub(crate) struct Flow {
     pub(crate) bytes: u64,
     pub(crate) segments: u32,
-    /// The time since the last data segment. Its resolution is one tick of the kernel's clock, which is 1 to 10 ms.
+    /// The time since the last data segment. Its resolution is one tick of the kernel's clock,
+    /// which is 1 to 10 ms.
     pub(crate) age: Duration,
 }
 
@@ -34,8 +36,9 @@ pub(crate) struct TcpCounters {
     pub(crate) received: Flow,
     /// The time since the last acknowledgement arrived, with or without data.
     pub(crate) ack_age: Duration,
-    /// Whether the socket is in the kernel's "ping-pong" mode. A socket enters this mode when it sends data soon after
-    /// receiving data. It leaves the mode when a delayed acknowledgement has to be sent without data.
+    /// Whether the socket is in the kernel's "ping-pong" mode. A socket enters this mode when it
+    /// sends data soon after receiving data. It leaves the mode when a delayed acknowledgement has
+    /// to be sent without data.
     pub(crate) has_replied: bool,
 }
 
@@ -74,8 +77,8 @@ pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
 fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u32; WORDS]> {
     let mut value = [0; WORDS];
     let mut size = libc::socklen_t::try_from(size_of_val(&value)).ok()?;
-    // SAFETY: the kernel writes at most `size` bytes. The call only reads, so it is harmless if the descriptor has been
-    // closed or reused.
+    // SAFETY: the kernel writes at most `size` bytes. The call only reads, so it is harmless if the
+    // descriptor has been closed or reused.
     let status = unsafe {
         libc::getsockopt(
             descriptor,
@@ -88,7 +91,8 @@ fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u
     (status == 0).then_some(value)
 }
 
-/// Returns the inode number of a socket, which identifies it even if its descriptor is duplicated or reused.
+/// Returns the inode number of a socket, which identifies it even if its descriptor is duplicated
+/// or reused.
 pub(crate) fn socket_inode(descriptor: RawFd) -> Option<u64> {
     // SAFETY: `fstat` only reads, so it is harmless if the descriptor has been closed or reused.
     rustix::fs::fstat(unsafe { BorrowedFd::borrow_raw(descriptor) })
@@ -96,9 +100,11 @@ pub(crate) fn socket_inode(descriptor: RawFd) -> Option<u64> {
         .map(|stat| stat.st_ino)
 }
 
-/// Returns the local and the remote address of a connected socket. The socket may be in any network namespace.
+/// Returns the local and the remote address of a connected socket. The socket may be in any network
+/// namespace.
 pub(crate) fn connection_addresses(descriptor: RawFd) -> Option<(SocketAddr, SocketAddr)> {
-    // SAFETY: the calls below only read, so they are harmless if the descriptor has been closed or reused.
+    // SAFETY: the calls below only read, so they are harmless if the descriptor has been closed or
+    // reused.
     let descriptor = unsafe { BorrowedFd::borrow_raw(descriptor) };
     let socket = socket2::SockRef::from(&descriptor);
     Some((

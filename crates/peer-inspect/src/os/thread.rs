@@ -61,8 +61,8 @@ pub(super) fn set_of(signals: &[c_int]) -> u64 {
         .fold(0, |set, signal| set | 1 << (signal - 1))
 }
 
-/// Returns the program counter and the stack pointer of a blocked or stopped thread, with the other registers set to 0.
-/// Returns `None` if the thread is running or has exited.
+/// Returns the program counter and the stack pointer of a blocked or stopped thread, with the other
+/// registers set to 0. Returns `None` if the thread is running or has exited.
 pub(crate) fn waiting_at(tid: u32) -> Option<FrameRegisters> {
     let line = Proc::Id(tid).text("syscall").ok()?;
     let mut last = line
@@ -72,7 +72,8 @@ pub(crate) fn waiting_at(tid: u32) -> Option<FrameRegisters> {
     Some([last.next()??, last.next()??, 0, 0])
 }
 
-/// Copies up to `size` bytes at `address` from the process of thread `tid`. Stops at unreadable memory.
+/// Copies up to `size` bytes at `address` from the process of thread `tid`. Stops at unreadable
+/// memory.
 pub(crate) fn read_memory(tid: u32, address: u64, size: usize) -> Vec<u8> {
     let mut bytes = Vec::<u8>::with_capacity(size);
     let here = libc::iovec {
@@ -83,7 +84,8 @@ pub(crate) fn read_memory(tid: u32, address: u64, size: usize) -> Vec<u8> {
         iov_base: std::ptr::without_provenance_mut(address as usize),
         iov_len: size,
     };
-    // SAFETY: the kernel writes at most `size` bytes, for which the vector has room, and returns how many it has written.
+    // SAFETY: the kernel writes at most `size` bytes, for which the vector has room, and returns
+    // how many it has written.
     unsafe {
         let read = libc::process_vm_readv(
             tid.cast_signed(),

@@ -1,12 +1,13 @@
-//! Traces the threads of a process, either for the lifetime of the process or just long enough to read their registers,
-//! to prepare a new program or to change a system call.
+//! Traces the threads of a process, either for the lifetime of the process or just long enough to
+//! read their registers, to prepare a new program or to change a system call.
 //!
-//! The kernel accepts ptrace requests only from the thread that attached, so all work on a traced process goes to the
-//! thread of its `family`. The keeper must not be the tracer, because it would mistake the stops of traced threads for
-//! exits of its children.
+//! The kernel accepts ptrace requests only from the thread that attached, so all work on a traced
+//! process goes to the thread of its `family`. The keeper must not be the tracer, because it would
+//! mistake the stops of traced threads for exits of its children.
 //!
-//! A healthy program must behave the same with and without a tracer, which `tests/differential/` checks. Where the
-//! tracer cannot hide its effects, it detaches. It records each possible effect as a `Difference` for the report.
+//! A healthy program must behave the same with and without a tracer, which `tests/differential/`
+//! checks. Where the tracer cannot hide its effects, it detaches. It records each possible effect
+//! as a `Difference` for the report.
 //!
 //! # What tracing changes
 //! `docs/src/limitations.md` lists the main effects. These are the details:
@@ -21,7 +22,8 @@
 //! | `wait` or `waitpid(-1)` in the test process | The call can return a thread of a traced peer. That thread then stands still for up to 50 ms, or a second if the peer was idle, and tracing ends. |
 //! | SIGURG in the test process | If the test replaces the handler with one that has `SA_RESTART`, resumed calls miss their time-outs. |
 //!
-//! An ignored signal that arrives while another thread starts can also cause `EINTR` or a partial transfer.
+//! An ignored signal that arrives while another thread starts can also cause `EINTR` or a partial
+//! transfer.
 
 mod alarm;
 mod blocking;
@@ -68,8 +70,9 @@ pub(crate) struct Tracer {
 }
 
 impl Tracer {
-    /// Traces a process that is stopped by SIGSTOP, and calls `observe` whenever one of its threads stops. Tracing ends
-    /// when `observe` returns false. Returns `None` if the kernel refuses to trace the process.
+    /// Traces a process that is stopped by SIGSTOP, and calls `observe` whenever one of its threads
+    /// stops. Tracing ends when `observe` returns false. Returns `None` if the kernel refuses to
+    /// trace the process.
     pub(crate) fn attach(
         pid: u32,
         observe: impl FnMut(&Stop) -> bool + Send + 'static,
@@ -77,7 +80,8 @@ impl Tracer {
         Self::begin(pid, None, Observer::new(observe))
     }
 
-    /// Like [`attach`](Self::attach), for one thread of a running process. The thread is not interrupted.
+    /// Like [`attach`](Self::attach), for one thread of a running process. The thread is not
+    /// interrupted.
     pub(crate) fn attach_to_thread(
         pid: u32,
         tid: u32,
@@ -129,10 +133,11 @@ pub fn is_stopped(pid: u32) -> bool {
     family::facts(pid).is_some_and(|facts| facts.is_stopped)
 }
 
-/// Stops the threads `tids` until the result is dropped. This works whether or not the process has a [`Tracer`].
+/// Stops the threads `tids` until the result is dropped. This works whether or not the process has
+/// a [`Tracer`].
 ///
-/// A thread is omitted if it has exited, if the kernel refuses to trace it, or if it does not stop within `limit`. A
-/// thread can be slow to stop while it waits for a disk or a processor.
+/// A thread is omitted if it has exited, if the kernel refuses to trace it, or if it does not stop
+/// within `limit`. A thread can be slow to stop while it waits for a disk or a processor.
 pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
     halt_traced(pid, tids, limit).or_else(|| {
         let (request, answer) = HaltRequest::new(tids, limit);

@@ -1,4 +1,5 @@
-//! A common model for threads and tasks: their source location, what they wait for, and what they hold.
+//! A common model for threads and tasks: their source location, what they wait for, and what they
+//! hold.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,18 +11,20 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
 
-/// The number of a node's threads and tasks for each value of [`Actor::spawned`]. Running tasks are counted too.
+/// The number of a node's threads and tasks for each value of [`Actor::spawned`]. Running tasks are
+/// counted too.
 pub(super) type Spawned = HashMap<u64, usize>;
 
-/// A participant in the wait-for graph. It is a thread that runs user code, one branch of a task (such as an arm of a
-/// `select!`), or a library future that carries requests over a connection.
+/// A participant in the wait-for graph. It is a thread that runs user code, one branch of a task
+/// (such as an arm of a `select!`), or a library future that carries requests over a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Actor {
     pub(super) is_thread: bool,
-    /// The user code's stack frames, innermost first. They are preceded by the library function that the user code
-    /// called. Empty for a library future.
+    /// The user code's stack frames, innermost first. They are preceded by the library function
+    /// that the user code called. Empty for a library future.
     pub(super) frames: Arc<[StackFrame]>,
-    /// What the actor waits for. A `select!` has several waits. Timers are listed only if there is no other wait.
+    /// What the actor waits for. A `select!` has several waits. Timers are listed only if there is
+    /// no other wait.
     pub(super) waits: Vec<Wait>,
     pub(super) holds: Vec<Holding>,
     /// Whether the wait is wrapped in a timeout that will end it.
@@ -30,8 +33,9 @@ pub(super) struct Actor {
     pub(super) is_handler: bool,
     /// Whether the actor is a thread that is polling a task.
     pub(super) is_in_runtime: bool,
-    /// Identifies the function or future that the thread or task was spawned with. The value is the same in all
-    /// processes that run the same executable. It is 0 for runtime threads and for remote functions.
+    /// Identifies the function or future that the thread or task was spawned with. The value is the
+    /// same in all processes that run the same executable. It is 0 for runtime threads and for
+    /// remote functions.
     pub(super) spawned: u64,
     pub(super) progress: Progress,
     /// For a thread that spins, how long it was seen to do so.
@@ -66,7 +70,8 @@ pub(super) enum Resource {
     Thread(u64),
     /// The descriptor of a TCP connection or a listener.
     Socket(u64),
-    /// An HTTP/2 request, identified by the address of its [`Holding::Multiplexer`] and its stream id.
+    /// An HTTP/2 request, identified by the address of its [`Holding::Multiplexer`] and its stream
+    /// id.
     Stream(u64, u64),
 }
 
@@ -75,15 +80,18 @@ pub(super) enum Holding {
     Sure(Resource),
     /// This address was found on the thread's stack. It may be left over from an earlier call.
     Guess(u64),
-    /// The address of a resource inside a message that is queued in the actor's channel. An example is the `oneshot`
-    /// sender through which the message is to be answered.
+    /// The address of a resource inside a message that is queued in the actor's channel. An example
+    /// is the `oneshot` sender through which the message is to be answered.
     Queued(u64),
-    /// The address of a resource that the actor's memory shows, but that its source code seems to have dropped or moved.
-    /// The source code can mislead, so the actor is not named as the holder, but is not ruled out as one either.
+    /// The address of a resource that the actor's memory shows, but that its source code seems to
+    /// have dropped or moved. The source code can mislead, so the actor is not named as the holder,
+    /// but is not ruled out as one either.
     Doubtful(u64),
-    /// The address of the state shared by all streams of an HTTP/2 connection. The same actor also holds the socket.
+    /// The address of the state shared by all streams of an HTTP/2 connection. The same actor also
+    /// holds the socket.
     Multiplexer(u64),
-    /// The actor holds the receiver of a channel with queued messages. `received` counts the messages received so far.
+    /// The actor holds the receiver of a channel with queued messages. `received` counts the
+    /// messages received so far.
     UnreadMessages {
         received: u64,
     },
@@ -106,8 +114,8 @@ impl Actor {
         if self.is_thread { "thread" } else { "task" }
     }
 
-    /// Returns the most informative wait. If there are several waits, this is the first one that contends for a
-    /// resource, such as a lock.
+    /// Returns the most informative wait. If there are several waits, this is the first one that
+    /// contends for a resource, such as a lock.
     pub(super) fn wait(&self) -> Option<Wait> {
         match self.waits[..] {
             [only] => Some(only),
@@ -136,8 +144,8 @@ impl Actor {
         self.wait().is_some_and(|wait| wait.kind.is_contention())
     }
 
-    /// Returns whether the actor neglects its channel: messages are queued, but the actor waits for something else and
-    /// makes no progress.
+    /// Returns whether the actor neglects its channel: messages are queued, but the actor waits for
+    /// something else and makes no progress.
     pub(super) fn leaves_messages(&self) -> bool {
         let has_unread = self
             .holds
@@ -160,7 +168,8 @@ impl Actor {
         }
     }
 
-    /// Converts the actor to a `Party`, which describes it in a report. Returns `None` for a library future.
+    /// Converts the actor to a `Party`, which describes it in a report. Returns `None` for a
+    /// library future.
     pub(super) fn party(&self, node: &NodeId, link: Option<Link>) -> Option<Party> {
         let trace = place::trace(&self.frames)?;
         Some(Party {

@@ -1,8 +1,9 @@
 //! Finds the source location of a system call in which a thread of another process is blocked.
 //!
-//! `ptrace` cannot stop a thread in a call that a seccomp filter has suspended, such as a sync on a simulated disk. So
-//! the stack is read through `/proc`, which does not give the frame pointer, and the unwinder recovers that
-//! register's value. If it has to guess, the function that the user's code has called is not named.
+//! `ptrace` cannot stop a thread in a call that a seccomp filter has suspended, such as a sync on a
+//! simulated disk. So the stack is read through `/proc`, which does not give the frame pointer, and
+//! the unwinder recovers that register's value. If it has to guess, the function that the user's
+//! code has called is not named.
 
 use std::fmt;
 
@@ -22,7 +23,8 @@ const STACK: usize = 64 << 10;
 /// The crates that only pass a system call on.
 const WRAPPERS: [&str; 6] = ["fs-err", "libc", "memmap2", "nix", "rustix", "tokio"];
 
-/// A copy of the stack of a blocked thread. It is cheap to take, and can be symbolized after the process has ended.
+/// A copy of the stack of a blocked thread. It is cheap to take, and can be symbolized after the
+/// process has ended.
 pub struct BlockedStack(Option<ProcessCopy>);
 
 impl fmt::Debug for BlockedStack {
@@ -39,8 +41,8 @@ impl BlockedStack {
         Self(copy(tid))
     }
 
-    /// Describes where a dependency has made the call, if one has, and where the user's code is. Returns `None` without
-    /// debug information.
+    /// Describes where a dependency has made the call, if one has, and where the user's code is.
+    /// Returns `None` without debug information.
     pub fn path(&self) -> Option<String> {
         let sample = Sample::of_blocked(self.0.as_ref()?).ok()?;
         let Thread {

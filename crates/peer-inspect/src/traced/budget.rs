@@ -9,8 +9,9 @@ use crate::os::Proc;
 /// The maximum total size of all heap copies, in bytes.
 pub(super) const TOTAL: u64 = 128 << 20;
 
-/// The number of bytes that must remain free below this process's memory limits (`RLIMIT_DATA` and `RLIMIT_AS`).
-/// Nothing is copied if less memory is left, because a failed allocation in a test would abort the process.
+/// The number of bytes that must remain free below this process's memory limits (`RLIMIT_DATA` and
+/// `RLIMIT_AS`). Nothing is copied if less memory is left, because a failed allocation in a test
+/// would abort the process.
 const SPARE: u64 = 4 * TOTAL;
 
 static USED: AtomicU64 = AtomicU64::new(0);
@@ -19,8 +20,8 @@ static USED: AtomicU64 = AtomicU64::new(0);
 pub(super) struct Chunk(Vec<u8>);
 
 impl Chunk {
-    /// Copies `bytes`. Returns `None` if the total size of all copies would exceed `ceiling`, or if the allocation
-    /// fails.
+    /// Copies `bytes`. Returns `None` if the total size of all copies would exceed `ceiling`, or if
+    /// the allocation fails.
     pub(super) fn of(bytes: &[u8], ceiling: u64) -> Option<Self> {
         let mut copy = Vec::new();
         copy.try_reserve_exact(bytes.len()).ok()?;
@@ -44,7 +45,8 @@ impl Drop for Chunk {
     }
 }
 
-/// Returns how many more bytes may be copied, given that all copies together are limited to `ceiling` bytes.
+/// Returns how many more bytes may be copied, given that all copies together are limited to
+/// `ceiling` bytes.
 pub(super) fn left(ceiling: u64) -> u64 {
     let is_near = |(resource, field): (Resource, &str)| {
         getrlimit(resource)

@@ -12,9 +12,9 @@ use super::module;
 use super::sample::Sample;
 use super::tasks::{Task, TaskTypes, Tasks};
 
-/// Reads each task of this process as if `input` had overwritten the task's memory. The first byte of `input` chooses
-/// the offset within the task, and the remaining bytes are the data. The process must have full debug information, and
-/// its tasks must never finish.
+/// Reads each task of this process as if `input` had overwritten the task's memory. The first byte
+/// of `input` chooses the offset within the task, and the remaining bytes are the data. The process
+/// must have full debug information, and its tasks must never finish.
 pub fn tasks(input: &[u8]) {
     static OWN: LazyLock<(&Mutex<TaskTypes>, Range<u64>, Vec<Task>)> = LazyLock::new(|| {
         let sample =

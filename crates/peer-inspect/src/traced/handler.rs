@@ -1,8 +1,9 @@
 //! Proves that a thread is inside the handler of a crash signal.
 //!
-//! A blocked signal is no proof, because healthy threads also block signals. Neither is a signal frame on the stack,
-//! which stays in memory after the handler has returned or jumped out. The handler is running only if unwinding the
-//! thread's stack reaches that frame, or if the thread is on its alternate stack.
+//! A blocked signal is no proof, because healthy threads also block signals. Neither is a signal
+//! frame on the stack, which stays in memory after the handler has returned or jumped out. The
+//! handler is running only if unwinding the thread's stack reaches that frame, or if the thread is
+//! on its alternate stack.
 
 use super::sample::Sample;
 use super::unwind;
@@ -12,7 +13,8 @@ use crate::os::{self, Proc, SignalFrame, ThreadStatus};
 
 /// The number of stack bytes that a normal search reads, which is enough for most handlers.
 const USUAL_STACK: usize = 96 << 10;
-/// The maximum number of stack bytes that a deep search reads. Redis's crash handler has a 1 MiB buffer on its stack.
+/// The maximum number of stack bytes that a deep search reads. Redis's crash handler has a 1 MiB
+/// buffer on its stack.
 const DEEP_STACK: u64 = 8 << 20;
 
 /// A running handler of a crash signal.
@@ -26,13 +28,14 @@ pub(crate) struct Handler {
 pub(crate) enum InHandler {
     Yes(Handler),
     No,
-    /// The stack contains the frame of a crash signal, but unwinding from these registers does not get that far.
+    /// The stack contains the frame of a crash signal, but unwinding from these registers does not
+    /// get that far.
     Unknown,
 }
 
-/// Determines whether a thread is inside a crash handler. The thread must not be running. `delivered` is the latest
-/// crash signal that a tracer observed for the thread, with the registers at that moment. A handler that uses a lot of
-/// stack is found only if `is_deep` is set.
+/// Determines whether a thread is inside a crash handler. The thread must not be running.
+/// `delivered` is the latest crash signal that a tracer observed for the thread, with the registers
+/// at that moment. A handler that uses a lot of stack is found only if `is_deep` is set.
 pub(crate) fn in_handler(
     tid: u32,
     registers: FrameRegisters,
@@ -67,8 +70,8 @@ pub(crate) fn in_handler(
     let Some(outermost) = frames.iter().rev().find_map(handler) else {
         return InHandler::No;
     };
-    // A frame on the alternate stack is sufficient proof: only handlers run there, and each signal that switches to
-    // that stack overwrites the frame at its top.
+    // A frame on the alternate stack is sufficient proof: only handlers run there, and each signal
+    // that switches to that stack overwrites the frame at its top.
     let is_on_alternate = |frame: &&SignalFrame| {
         [start, frame.address]
             .iter()
@@ -95,8 +98,8 @@ pub(crate) fn in_handler(
     }
 }
 
-/// Returns the signal frames that the thread will return to, innermost first, and the highest stack address that
-/// unwinding reached.
+/// Returns the signal frames that the thread will return to, innermost first, and the highest stack
+/// address that unwinding reached.
 fn live_frames(tid: u32, mut sample: Sample, frames: &[SignalFrame]) -> (Vec<&SignalFrame>, u64) {
     let mut live: Vec<&SignalFrame> = Vec::new();
     loop {

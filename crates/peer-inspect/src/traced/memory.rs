@@ -11,7 +11,8 @@ use peer_base::util::sort;
 use super::budget::Chunk;
 use crate::os::Proc;
 
-/// The size of one read, in bytes: `BLOCK` for reading a value and its surroundings, and `CHUNK` for scanning a heap.
+/// The size of one read, in bytes: `BLOCK` for reading a value and its surroundings, and `CHUNK`
+/// for scanning a heap.
 const BLOCK: usize = 1 << 10;
 const CHUNK: usize = 256 << 10;
 /// The number of page table entries that are read at once.
@@ -20,7 +21,8 @@ const PAGES: u64 = 16 << 10;
 pub(super) struct Memory {
     pid: u32,
     file: File,
-    /// An earlier copy of the heaps and stacks, sorted by address. Empty when reading the live process.
+    /// An earlier copy of the heaps and stacks, sorted by address. Empty when reading the live
+    /// process.
     copy: Vec<(u64, Arc<Chunk>)>,
 }
 
@@ -38,8 +40,8 @@ impl Memory {
         self.heaps().iter().map(|(used, _)| used).sum()
     }
 
-    /// Copies the heaps and stacks. Returns `None` if the total size of all copies would exceed `ceiling`. Chunks that
-    /// are unchanged since the `earlier` copy are shared with it.
+    /// Copies the heaps and stacks. Returns `None` if the total size of all copies would exceed
+    /// `ceiling`. Chunks that are unchanged since the `earlier` copy are shared with it.
     pub(super) fn copied(self, ceiling: u64, earlier: Option<&Self>) -> Option<Self> {
         let (mut copy, earlier) = (Vec::new(), earlier.map_or(&[][..], |earlier| &earlier.copy));
         let scanned = self.scan(&mut |start, bytes| {
@@ -61,7 +63,8 @@ impl Memory {
         scanned.is_continue().then_some(Self { copy, ..self })
     }
 
-    /// Returns a view of the memory in which the bytes at `start + offset` are replaced with `garbage`.
+    /// Returns a view of the memory in which the bytes at `start + offset` are replaced with
+    /// `garbage`.
     #[cfg(fuzzing)]
     pub(super) fn with_garbage(self, start: u64, offset: usize, garbage: &[u8]) -> Self {
         let mut bytes = vec![0; offset + garbage.len() + BLOCK];
@@ -76,9 +79,9 @@ impl Memory {
         }
     }
 
-    /// Calls `visit` with the address and the bytes of each used part of all heaps and stacks, smallest mapping first.
-    /// In a live process, `visit` also receives an empty slice before each batch of `PAGES` pages. It can therefore end
-    /// the scan even within a large unused range.
+    /// Calls `visit` with the address and the bytes of each used part of all heaps and stacks,
+    /// smallest mapping first. In a live process, `visit` also receives an empty slice before each
+    /// batch of `PAGES` pages. It can therefore end the scan even within a large unused range.
     pub(super) fn scan(
         &self,
         visit: &mut dyn FnMut(u64, &[u8]) -> ControlFlow<()>,
@@ -159,7 +162,8 @@ impl Memory {
     }
 }
 
-/// Returns the ranges of pages that are resident or swapped out. If the page table is unavailable, returns all pages.
+/// Returns the ranges of pages that are resident or swapped out. If the page table is unavailable,
+/// returns all pages.
 fn used_pages(table: Option<&File>, pages: Range<u64>) -> Vec<Range<u64>> {
     let mut entries = vec![0; (pages.end - pages.start) as usize * 8];
     if table.is_none_or(|table| table.read_exact_at(&mut entries, pages.start * 8).is_err()) {

@@ -18,8 +18,8 @@ use super::sample::Sample;
 use super::tasks::TaskTypes;
 use crate::os::{self, Proc, procfs};
 
-/// An executable or a shared library. It stays mapped and parsed until this process exits, because most failures in a
-/// run need the same files.
+/// An executable or a shared library. It stays mapped and parsed until this process exits, because
+/// most failures in a run need the same files.
 pub(super) struct Module {
     object: MappedElf,
     symbols: OnceLock<Symbols>,
@@ -29,8 +29,8 @@ pub(super) struct Module {
     has_hyper: OnceLock<bool>,
 }
 
-/// Identifies a file by device, inode, size and modification time. The inode is not enough, because a test may
-/// overwrite the file with another build.
+/// Identifies a file by device, inode, size and modification time. The inode is not enough, because
+/// a test may overwrite the file with another build.
 type FileId = (u64, u64, u64, Option<std::time::SystemTime>);
 
 static MODULES: Mutex<Vec<(FileId, &'static Module)>> = Mutex::new(Vec::new());
@@ -71,8 +71,8 @@ impl Module {
         section(self.object, name)
     }
 
-    /// Returns the frames for an address in the file: first the inlined functions, then the function that contains
-    /// them.
+    /// Returns the frames for an address in the file: first the inlined functions, then the
+    /// function that contains them.
     pub(super) fn frames(&'static self, address: u64, lines: Lines) -> Vec<StackFrame> {
         self.names().lock().frames(address, lines)
     }
@@ -97,7 +97,8 @@ impl Module {
             .get_or_init(|| Mutex::new(Names::of(self.object, self.symbols(), self.units())))
     }
 
-    /// Returns the directory in which the module's `main` was compiled, or an empty string if it is unknown.
+    /// Returns the directory in which the module's `main` was compiled, or an empty string if it is
+    /// unknown.
     pub(super) fn root(&'static self) -> &'static str {
         self.names().lock().root.unwrap_or_default()
     }
@@ -107,8 +108,8 @@ impl Module {
             .get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), self.root())))
     }
 
-    /// Returns whether the module is a Rust program without line tables. If `closely` is set, also returns true for a
-    /// Rust program that has line tables, but none for `main`.
+    /// Returns whether the module is a Rust program without line tables. If `closely` is set, also
+    /// returns true for a Rust program that has line tables, but none for `main`.
     pub(super) fn lacks_lines(&'static self, closely: bool) -> bool {
         self.is_rust()
             && (self.object.section_by_name(".debug_line").is_none()
@@ -134,8 +135,8 @@ impl Module {
     }
 }
 
-/// Returns the executable of a sampled process, and its address range in that process. The range starts at the load
-/// base.
+/// Returns the executable of a sampled process, and its address range in that process. The range
+/// starts at the load base.
 pub(super) fn executable(sample: &Sample) -> Option<(&'static Module, Range<u64>)> {
     let mapping = code(&sample.maps).find(|mapping| mapping.path == sample.executable.0)?;
     let module = mapping.module(sample)?;
@@ -184,8 +185,8 @@ impl Mapping<'_> {
         Module::of(&File::open(library).ok()?)
     }
 
-    /// For a mapping on another host, finds the library in this process that is most likely the same. The two must have
-    /// the same file name and code size.
+    /// For a mapping on another host, finds the library in this process that is most likely the
+    /// same. The two must have the same file name and code size.
     fn same_here(&self) -> Option<String> {
         let maps = Proc::Own.maps().ok()?;
         let shape = |mapping: &Mapping<'_>| {
@@ -199,7 +200,8 @@ impl Mapping<'_> {
 
     /// Returns the load base: the address in the process that corresponds to address 0 of the file.
     pub(super) fn base(&self, module: &Module) -> Option<u64> {
-        // Consider only the executable segment, because another segment may share a page of the file with it.
+        // Consider only the executable segment, because another segment may share a page of the
+        // file with it.
         let is_code = |flags| matches!(flags, SegmentFlags::Elf { p_flags } if p_flags & object::elf::PF_X != 0);
         module
             .object
@@ -209,8 +211,8 @@ impl Mapping<'_> {
                 let (offset, size) = segment.file_range();
                 let is_mapped =
                     offset < self.offset + (self.end - self.start) && self.offset < offset + size;
-                // Subtract the segment's address in the file from its address in the process. The segment may start inside
-                // the mapping.
+                // Subtract the segment's address in the file from its address in the process. The
+                // segment may start inside the mapping.
                 is_mapped.then(|| {
                     self.start
                         .wrapping_add(offset)

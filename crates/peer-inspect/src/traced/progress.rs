@@ -1,4 +1,5 @@
-//! Reads the counters of a node's threads over time: before its stacks are sampled, and while its tasks are watched.
+//! Reads the counters of a node's threads over time: before its stacks are sampled, and while its
+//! tasks are watched.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -8,9 +9,9 @@ use peer_base::util::timeouts::{Deadline, PROGRESS};
 
 use crate::os::{self, Counters, Proc};
 
-/// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more rounds, because a few
-/// samples can miss a task that spins and yields. Such a task is neither running nor scheduled while its thread polls
-/// for I/O.
+/// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more
+/// rounds, because a few samples can miss a task that spins and yields. Such a task is neither
+/// running nor scheduled while its thread polls for I/O.
 const ROUNDS: u32 = 10;
 const BUSY_ROUNDS: u32 = 40;
 /// The maximum number of threads that are checked to decide whether a node is busy.
@@ -18,8 +19,8 @@ const BUSIEST: usize = 8;
 /// How long sampling may wait in total for a node that gets no CPU time.
 const STARVED: Duration = Duration::from_secs(2);
 
-/// Delays each sampling round until the node has run. On a loaded machine, the node may get no CPU time between two
-/// samples, which would then be identical.
+/// Delays each sampling round until the node has run. On a loaded machine, the node may get no CPU
+/// time between two samples, which would then be identical.
 pub(super) struct Pace {
     /// The threads with the most CPU time. A spinning task may migrate between them.
     threads: Vec<u32>,
@@ -33,7 +34,8 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// If `has_runnable_task` is set, the node counts as busy even if none of its threads is runnable at this moment.
+    /// If `has_runnable_task` is set, the node counts as busy even if none of its threads is
+    /// runnable at this moment.
     pub(super) fn new(tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
         let mut all: Vec<_> = tids
             .filter_map(|tid| Some((tid, Counters::of(tid)?)))
@@ -69,15 +71,16 @@ impl Pace {
         self.taken
     }
 
-    /// Returns whether a task spins. `running` counts the rounds in which the task was running, and `runnable` those in
-    /// which it was running or scheduled. `is_alone` means that no other work can have delayed the task in the run
-    /// queue.
+    /// Returns whether a task spins. `running` counts the rounds in which the task was running, and
+    /// `runnable` those in which it was running or scheduled. `is_alone` means that no other work
+    /// can have delayed the task in the run queue.
     pub(super) fn shows_spin(&self, running: u32, runnable: u32, is_alone: bool) -> bool {
-        // On a loaded machine, a worker tends to be preempted just after it schedules the task and wakes another
-        // worker. In that case, every sample may find the task scheduled but not running.
+        // On a loaded machine, a worker tends to be preempted just after it schedules the task and
+        // wakes another worker. In that case, every sample may find the task scheduled but not
+        // running.
         let is_polled = running > 0 || is_alone && runnable > self.taken * 3 / 4;
-        // Require few idle rounds: a task that pauses between pieces of work lets all threads sleep, and is not
-        // spinning.
+        // Require few idle rounds: a task that pauses between pieces of work lets all threads
+        // sleep, and is not spinning.
         self.was_busy && self.idle <= self.taken / 10 && is_polled && runnable > self.taken / 2
     }
 
@@ -107,8 +110,9 @@ impl Pace {
     }
 }
 
-/// Records how long each thread has gone without a voluntary context switch. Maps each thread id to two values: the
-/// first reading of the counters after the thread's last such switch, and the thread's stack pointer if it is blocked.
+/// Records how long each thread has gone without a voluntary context switch. Maps each thread id to
+/// two values: the first reading of the counters after the thread's last such switch, and the
+/// thread's stack pointer if it is blocked.
 #[derive(Clone, Default)]
 pub(super) struct Unchanged(HashMap<u32, (Counters, Option<u64>)>);
 
@@ -144,7 +148,8 @@ pub(super) struct Baseline(HashMap<u32, History>);
 #[derive(Clone, Copy)]
 pub(super) struct History {
     pub(super) counters: Counters,
-    /// How long the thread is known to have gone without a voluntary context switch before its stack was sampled.
+    /// How long the thread is known to have gone without a voluntary context switch before its
+    /// stack was sampled.
     pub(super) unchanged_for: Duration,
     /// The thread's stack pointer, if it spent all of `unchanged_for` in a single wait.
     pub(super) asleep_at: Option<u64>,

@@ -18,12 +18,14 @@ use crate::os::{Counters, Proc, RunState, run_state, waiting_at};
 /// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
 const PROCESS: usize = 16 << 20;
-/// `PAGE` is the page size. After a stack overflow, the stack pointer may lie up to `GUARD` pages below the stack.
+/// `PAGE` is the page size. After a stack overflow, the stack pointer may lie up to `GUARD` pages
+/// below the stack.
 const PAGE: u64 = 4 << 10;
 const GUARD: u64 = 16;
 /// How far below the stack pointer a function may write.
 const RED_ZONE: u64 = 128;
-/// The frame pointer of a thread that was not stopped. The kernel does not report that register for a blocked thread.
+/// The frame pointer of a thread that was not stopped. The kernel does not report that register for
+/// a blocked thread.
 pub(super) const UNKNOWN_FRAME: u64 = u64::MAX >> 1;
 
 /// The threads of a process at one moment.
@@ -31,11 +33,13 @@ pub struct Sample {
     pub(super) threads: Vec<ThreadSample>,
     /// The mappings of the process, as `/proc/PID/maps` lists them.
     pub(super) maps: String,
-    /// The executable's path as listed in the mappings, and the open file. The path may no longer refer to that file.
+    /// The executable's path as listed in the mappings, and the open file. The path may no longer
+    /// refer to that file.
     pub(super) executable: (String, File),
     /// The text of `/proc/PID/status`.
     pub(super) status: Fields,
-    /// Whether the tracer found the process stopped by a signal. `status` does not show this for a traced process.
+    /// Whether the tracer found the process stopped by a signal. `status` does not show this for a
+    /// traced process.
     was_stopped: bool,
     /// The threads that were not asleep just before the tracer stopped them.
     pub(super) awake: Vec<u32>,
@@ -45,10 +49,11 @@ pub struct Sample {
     pub(super) is_here: bool,
 }
 
-/// Samples several processes in parallel. The result is `None` for a process that cannot be traced, because it has
-/// exited or the kernel refuses.
+/// Samples several processes in parallel. The result is `None` for a process that cannot be traced,
+/// because it has exited or the kernel refuses.
 pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
-    /// Serializes sampling, because two tests may share a node and a thread can have only one tracer.
+    /// Serializes sampling, because two tests may share a node and a thread can have only one
+    /// tracer.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
     let take = |pid: u32| {
@@ -105,8 +110,8 @@ impl Sample {
         ))
     }
 
-    /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
-    /// as the current process.
+    /// Builds a sample from the stacks that a process on another host has copied. That process runs
+    /// the same executable as the current process.
     pub(super) fn elsewhere(
         ProcessCopy {
             threads,
@@ -126,7 +131,8 @@ impl Sample {
         })
     }
 
-    /// Builds a sample from the stack of a process that ran on this machine, and that may have ended.
+    /// Builds a sample from the stack of a process that ran on this machine, and that may have
+    /// ended.
     pub(super) fn of_blocked(copy: &ProcessCopy) -> io::Result<Self> {
         let executable = (copy.executable.clone(), File::open(&copy.executable)?);
         Ok(Self::new(

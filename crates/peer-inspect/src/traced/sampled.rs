@@ -1,7 +1,7 @@
 //! A snapshot of several nodes. Their stacks are unwound on first use.
 //!
-//! A report uses the same moment for all nodes: the present, or the last snapshot of an unanswered request if that
-//! shows more of the request.
+//! A report uses the same moment for all nodes: the present, or the last snapshot of an unanswered
+//! request if that shows more of the request.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -81,7 +81,8 @@ impl Sampled {
         } else {
             unanswered::read_connections()
         };
-        // Fetch the earlier snapshots before the slow inspection, because a later request may replace them.
+        // Fetch the earlier snapshots before the slow inspection, because a later request may
+        // replace them.
         let past = unanswered::past(&pids, &connections, period);
         let all = self.side_by_side(past.as_ref(), budget);
         let framings: Vec<_> = self.nodes.iter().zip(&all).map(framing).collect();
@@ -174,8 +175,9 @@ impl Sampled {
         })
     }
 
-    /// Finds missing threads and tasks by comparing nodes that run the same executable and were inspected completely.
-    /// A node is not compared if it was sampled at a moment that hides some of its work.
+    /// Finds missing threads and tasks by comparing nodes that run the same executable and were
+    /// inspected completely. A node is not compared if it was sampled at a moment that hides some
+    /// of its work.
     fn missing(&self, states: &[NodeState<'_>], all: &[Inspection]) -> Vec<Missing> {
         let mut executables = HashMap::<_, Vec<_>>::new();
         for (((node, threads), state), inspection) in self.threads().zip(states).zip(all) {
@@ -195,8 +197,8 @@ impl Sampled {
     }
 }
 
-/// Returns a node's current state, or its state in the `past` snapshot. Parts that the snapshot lacks are taken from
-/// the current state.
+/// Returns a node's current state, or its state in the `past` snapshot. Parts that the snapshot
+/// lacks are taken from the current state.
 fn state<'a>(node: &'a Node, inspection: &'a Inspection, past: Option<&'a Past>) -> NodeState<'a> {
     let actors = inspection
         .earlier
@@ -221,9 +223,9 @@ fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
     }
 }
 
-/// Returns whether the earlier heap copies reveal more about the unanswered requests than the current state does.
-/// Always returns false if the current state has more cycles or stalls, because a report that is based on the earlier
-/// copies would omit them.
+/// Returns whether the earlier heap copies reveal more about the unanswered requests than the
+/// current state does. Always returns false if the current state has more cycles or stalls, because
+/// a report that is based on the earlier copies would omit them.
 fn says_more(earlier: &Hang, now: &Hang) -> bool {
     let shown = |hang: &Hang| -> usize {
         let first = hang
@@ -240,8 +242,8 @@ fn says_more(earlier: &Hang, now: &Hang) -> bool {
     !hides && shown(earlier) > shown(now)
 }
 
-/// Sets `age` on the requests and cycles that appear in the earlier heap copies but not in the current state. Such a
-/// request may have been `answered`, on a port and after a time.
+/// Sets `age` on the requests and cycles that appear in the earlier heap copies but not in the
+/// current state. Such a request may have been `answered`, on a port and after a time.
 fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>, answered: Option<(u16, Duration)>) {
     for request in &mut earlier.requests {
         request.age = age.filter(|_| !now.requests.iter().any(|it| it.chain == request.chain));

@@ -14,8 +14,8 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Creates an endpoint with canonical addresses, because an IPv6 socket reports IPv4 connections with IPv4-mapped
-    /// addresses.
+    /// Creates an endpoint with canonical addresses, because an IPv6 socket reports IPv4
+    /// connections with IPv4-mapped addresses.
     pub(super) fn new(local: SocketAddr, remote: SocketAddr) -> Self {
         let [local, remote] =
             [local, remote].map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
@@ -52,8 +52,8 @@ impl Sockets {
         Self::of_all(&[pid]).remove(&pid).unwrap_or_default()
     }
 
-    /// Returns the sockets of several processes. The kernel's TCP table is slow to read, so it is read only once per
-    /// network namespace.
+    /// Returns the sockets of several processes. The kernel's TCP table is slow to read, so it is
+    /// read only once per network namespace.
     pub(super) fn of_all(pids: &[u32]) -> HashMap<u32, Self> {
         let mut tables = HashMap::new();
         let of = |&pid: &u32| {
@@ -70,9 +70,11 @@ impl Sockets {
         pids.iter().map(of).collect()
     }
 
-    /// Selects a process's sockets from the TCP table. `descriptors` lists pairs of file descriptor and inode.
+    /// Selects a process's sockets from the TCP table. `descriptors` lists pairs of file descriptor
+    /// and inode.
     fn read(descriptors: &[(RawFd, u64)], table: &[TcpRow]) -> Self {
-        // A connection without an inode waits to be accepted, unless its owner has closed it or the handshake goes on.
+        // A connection without an inode waits to be accepted, unless its owner has closed it or the
+        // handshake goes on.
         let table = table
             .iter()
             .filter(|row| row.inode != 0 || row.state != TcpState::Changing);

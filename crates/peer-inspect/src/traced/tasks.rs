@@ -1,15 +1,16 @@
 //! Finds the tokio tasks in the memory of a process, and reads where they wait.
 //!
-//! A task begins with a header that points to a vtable, and the vtable contains the task's `poll` function. The debug
-//! information for that function gives the type of the future. The future of an async function is an enum with one
-//! variant for each `await`.
+//! A task begins with a header that points to a vtable, and the vtable contains the task's `poll`
+//! function. The debug information for that function gives the type of the future. The future of an
+//! async function is an enum with one variant for each `await`.
 //!
-//! Tokio's own task dump is not an option, because it needs an unstable build flag and code in the server. The process
-//! keeps running while its heap is scanned. That is sufficient, because a stuck task does not change, and a task that
-//! changes within `timeouts::PROGRESS` is not stuck.
+//! Tokio's own task dump is not an option, because it needs an unstable build flag and code in the
+//! server. The process keeps running while its heap is scanned. That is sufficient, because a stuck
+//! task does not change, and a task that changes within `timeouts::PROGRESS` is not stuck.
 //!
-//! A scan takes at most 6 s (2 s after an interrupt), and reads at most 50,000 tasks of a node. The tasks in a copy of
-//! the heap may take as long again. An optimized build may hide the future of `main`.
+//! A scan takes at most 6 s (2 s after an interrupt), and reads at most 50,000 tasks of a node. The
+//! tasks in a copy of the heap may take as long again. An optimized build may hide the future of
+//! `main`.
 
 mod awaits;
 mod entries;
@@ -54,11 +55,11 @@ const NO_TYPES: &str = "async tasks are missing: build the program with `debug =
 pub(super) struct TaskTypes {
     plans: Plans,
     interned: Interned,
-    /// Maps a code address in the executable file to the local variables in scope there. It covers the addresses at
-    /// which threads were found waiting.
+    /// Maps a code address in the executable file to the local variables in scope there. It covers
+    /// the addresses at which threads were found waiting.
     variables: HashMap<u64, Vec<Variable>>,
-    /// The task layouts, keyed by the address of the task's `poll` function. A layout is `None` until a task of that
-    /// type is found.
+    /// The task layouts, keyed by the address of the task's `poll` function. A layout is `None`
+    /// until a task of that type is found.
     layouts: BTreeMap<u64, Option<Result<TaskLayout, Unreadable>>>,
 }
 
@@ -92,9 +93,9 @@ impl TaskTypes {
         )
     }
 
-    /// Returns the layout of any one task type, which is enough because all tasks have the same header. Tries only the
-    /// `poll` functions with the lowest addresses. They most likely belong to user code, which comes first in an
-    /// executable.
+    /// Returns the layout of any one task type, which is enough because all tasks have the same
+    /// header. Tries only the `poll` functions with the lowest addresses. They most likely belong
+    /// to user code, which comes first in an executable.
     fn header(&mut self) -> Option<Result<TaskLayout, Unreadable>> {
         let polls: Vec<u64> = self.layouts.keys().copied().take(4).collect();
         polls
@@ -114,8 +115,8 @@ pub(super) struct Task {
 }
 
 impl Task {
-    /// Returns an id for the task's type. The id is the address of the type's `Plan`, which all tasks of that type
-    /// share.
+    /// Returns an id for the task's type. The id is the address of the type's `Plan`, which all
+    /// tasks of that type share.
     pub(super) fn spawned(self) -> u64 {
         std::ptr::from_ref(self.future.1).addr() as u64
     }
@@ -126,8 +127,8 @@ impl Task {
 pub(super) struct TaskSample {
     pub(super) is_running: bool,
     pub(super) is_scheduled: bool,
-    /// One actor for each place where the task waits, such as each arm of a `select!`. For a running task, they show
-    /// where it last waited.
+    /// One actor for each place where the task waits, such as each arm of a `select!`. For a
+    /// running task, they show where it last waited.
     pub(super) branches: Vec<Actor>,
 }
 
@@ -140,8 +141,9 @@ pub(super) struct Tasks<'a> {
 }
 
 impl Tasks<'_> {
-    /// Searches the memory for tasks until `deadline`. If tasks are missed for any reason other than the deadline, adds
-    /// an explanation to `notes` or to [`unrecognised`](Self::unrecognised).
+    /// Searches the memory for tasks until `deadline`. If tasks are missed for any reason other
+    /// than the deadline, adds an explanation to `notes` or to
+    /// [`unrecognised`](Self::unrecognised).
     pub(super) fn find(&self, deadline: Deadline, notes: &mut BTreeSet<String>) -> Vec<Task> {
         let mut note = |types: &mut TaskTypes, why| match why {
             Unreadable::NoTypes => notes.insert(NO_TYPES.to_owned()),
@@ -196,8 +198,8 @@ impl Tasks<'_> {
         tasks
     }
 
-    /// Returns the private names of libraries that were needed for the tasks read so far, and that the executable
-    /// lacks.
+    /// Returns the private names of libraries that were needed for the tasks read so far, and that
+    /// the executable lacks.
     pub(super) fn unrecognised(&self) -> Vec<Unrecognised> {
         self.types
             .lock()
@@ -238,8 +240,8 @@ impl Tasks<'_> {
         })
     }
 
-    /// Returns the value of a local pointer variable in the stack frame `call`. The variable's type name must start
-    /// with `of_type`.
+    /// Returns the value of a local pointer variable in the stack frame `call`. The variable's type
+    /// name must start with `of_type`.
     pub(super) fn pointer(&self, call: &PhysicalFrame, of_type: &str) -> Option<u64> {
         self.memory.reader().word(self.local(call, of_type)?.0)
     }
@@ -271,8 +273,8 @@ impl Tasks<'_> {
                     all.extend(
                         held.into_iter()
                             .filter_map(|held| match (variable.used, held) {
-                                // Keep a socket even if a call may have consumed it. A stale socket is harmless, because its
-                                // closed descriptor matches no connection.
+                                // Keep a socket even if a call may have consumed it. A stale socket
+                                // is harmless, because its closed descriptor matches no connection.
                                 (Use::Kept, _)
                                 | (Use::Called, Holding::Sure(Resource::Socket(_))) => Some(held),
                                 (Use::Called, _) if survives_calls => Some(held),
@@ -285,8 +287,8 @@ impl Tasks<'_> {
         all
     }
 
-    /// Returns the address and type of the local variable whose type name starts with `of_type`. In optimized code, few
-    /// variables have a fixed address.
+    /// Returns the address and type of the local variable whose type name starts with `of_type`. In
+    /// optimized code, few variables have a fixed address.
     fn local(&self, call: &PhysicalFrame, of_type: &str) -> Option<(u64, entries::Id)> {
         let entries = &mut self.types.lock().plans.types.entries;
         let function = entries.at_address(call.start.checked_sub(self.image.start)?)?;
@@ -326,8 +328,8 @@ impl Tasks<'_> {
             .iter_mut()
             .filter(|branch| !branch.frames.is_empty())
         {
-            // Record that the task holds its own address, because an actor that awaits the task's `JoinHandle` waits
-            // for that address.
+            // Record that the task holds its own address, because an actor that awaits the task's
+            // `JoinHandle` waits for that address.
             branch
                 .holds
                 .push(Holding::Sure(Resource::Memory(task.address)));
@@ -337,8 +339,9 @@ impl Tasks<'_> {
                 task.spawned()
             };
         }
-        // Tokio puts a task that has yielded on a separate list of its worker thread, and the task's state word does
-        // not mark it as scheduled. So recognise such a task by the function that it awaits.
+        // Tokio puts a task that has yielded on a separate list of its worker thread, and the
+        // task's state word does not mark it as scheduled. So recognise such a task by the function
+        // that it awaits.
         let yields = |branch: &Actor| {
             branch
                 .frames
@@ -354,7 +357,8 @@ impl Tasks<'_> {
     }
 }
 
-/// Returns the offsets in `bytes` that look like the header of a live task, each with its vtable address.
+/// Returns the offsets in `bytes` that look like the header of a live task, each with its vtable
+/// address.
 fn headers(bytes: &[u8], layout: &TaskLayout, image: &Range<u64>) -> Vec<(u64, u64)> {
     let word = |at: u64| {
         bytes
@@ -362,16 +366,17 @@ fn headers(bytes: &[u8], layout: &TaskLayout, image: &Range<u64>) -> Vec<(u64, u
             .and_then(<[u8]>::first_chunk)
             .map_or(0, |it| u64::from_le_bytes(*it))
     };
-    // This loop runs eight million times per GiB, in an unoptimized build. As a fast filter, it first compares a single
-    // byte of the candidate vtable address. It uses the highest byte that is nonzero in the executable's addresses.
+    // This loop runs eight million times per GiB, in an unoptimized build. As a fast filter, it
+    // first compares a single byte of the candidate vtable address. It uses the highest byte that
+    // is nonzero in the executable's addresses.
     let byte = u64::from(image.end.max(1).ilog2() / 8);
     let [low, high] = [image.start, image.end].map(|address| address.to_le_bytes()[byte as usize]);
     let (mut found, mut at, size) = (Vec::new(), layout.vtable + byte, bytes.len() as u64);
     while at < size {
         if low <= bytes[at as usize] && bytes[at as usize] <= high {
             let (start, vtable) = (at - byte - layout.vtable, word(at - byte));
-            // The state word has flags in its low bits and a reference count above them. The range check rejects freed
-            // tasks, into which the allocator writes pointers.
+            // The state word has flags in its low bits and a reference count above them. The range
+            // check rejects freed tasks, into which the allocator writes pointers.
             let is_live = |state| state & tokio::COMPLETE == 0 && (8..1 << 32).contains(&state);
             if image.contains(&vtable)
                 && is_live(word(start + layout.state))

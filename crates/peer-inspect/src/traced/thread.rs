@@ -20,7 +20,8 @@ pub(super) struct Thread {
     pub(super) words: Vec<u64>,
     /// The address of the first element of `words`.
     pub(super) stack_pointer: u64,
-    /// Whether the frame pointer is a guess. The innermost frames may then include a call that has already returned.
+    /// Whether the frame pointer is a guess. The innermost frames may then include a call that has
+    /// already returned.
     pub(super) is_guessed: bool,
 }
 
@@ -43,8 +44,8 @@ pub(super) struct PhysicalFrame {
 impl Thread {
     /// Returns the remote function that the thread is running, if any.
     pub(super) fn running<'a>(&self, remote: &'a [String]) -> Option<&'a str> {
-        // Search from the outermost frame, because only the outermost remote function was called remotely. It may have
-        // called other remote functions as ordinary functions.
+        // Search from the outermost frame, because only the outermost remote function was called
+        // remotely. It may have called other remote functions as ordinary functions.
         let of_frame = |frame: &StackFrame| remote.iter().find(|name| frame.is_part_of(name));
         self.frames
             .iter()
@@ -70,7 +71,8 @@ impl Thread {
         let (inner, outer) = self
             .frames
             .split_at(self.frames.iter().position(StackFrame::is_of_user)?);
-        // Stop at the task boundary, because the code that started the runtime is not a caller of the task.
+        // Stop at the task boundary, because the code that started the runtime is not a caller of
+        // the task.
         let callers = outer
             .iter()
             .take_while(|frame| !frame.function.starts_with(tokio::TASK));
@@ -107,8 +109,9 @@ impl Thread {
         })
     }
 
-    /// Returns whether the stack hides what a running thread was spawned for. That is so if the thread has not reached
-    /// user code yet, or if it is polling the future of `block_on`, which can be read only between two polls.
+    /// Returns whether the stack hides what a running thread was spawned for. That is so if the
+    /// thread has not reached user code yet, or if it is polling the future of `block_on`, which
+    /// can be read only between two polls.
     pub(super) fn hides_its_work(&self) -> bool {
         match self.actor() {
             Some(actor) => self.is_in("::block_on") && !actor.is_in_block_on(),
@@ -116,14 +119,16 @@ impl Thread {
         }
     }
 
-    /// Returns the standard library lock that contains the awaited futex. The writers of an `RwLock` sleep on the
-    /// lock's second 32-bit word, so for them the lock begins 4 bytes before the futex.
+    /// Returns the standard library lock that contains the awaited futex. The writers of an
+    /// `RwLock` sleep on the lock's second 32-bit word, so for them the lock begins 4 bytes before
+    /// the futex.
     fn lock(&self) -> Option<Resource> {
         let offset = if self.is_in("write_contended") { 4 } else { 0 };
         Some(Resource::Memory(self.futex?.checked_sub(offset)?))
     }
 
-    /// Returns the part of the stack that belongs to the library code that the user code called, as 64-bit words.
+    /// Returns the part of the stack that belongs to the library code that the user code called, as
+    /// 64-bit words.
     pub(super) fn words_of_callee(&self) -> &[u64] {
         let caller = self.calls.iter().find(|call| call.users_line.is_some());
         let bytes = caller.map_or(0, |call| {
@@ -159,7 +164,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns a thread with these functions, innermost first. Those of the crate `kv` are user code.
+    /// Returns a thread with these functions, innermost first. Those of the crate `kv` are user
+    /// code.
     fn thread(functions: &[&str]) -> Thread {
         let file = |function: &str| {
             if function.starts_with("kv::") {

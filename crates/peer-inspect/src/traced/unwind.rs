@@ -45,7 +45,8 @@ const LIBRARIES: [&str; 7] = [
     "rustix::",
 ];
 
-/// A module loaded in a process: the address range of its code, its load base, and the module itself.
+/// A module loaded in a process: the address range of its code, its load base, and the module
+/// itself.
 type Loaded = (Range<u64>, u64, &'static module::Module);
 
 /// The code address of each frame, innermost first, with its stack pointer and frame pointer.
@@ -89,8 +90,8 @@ fn unwinder(
     (unwinder, modules)
 }
 
-/// Returns the return addresses of the sample's first thread, innermost first, each with the stack pointer after that
-/// return.
+/// Returns the return addresses of the sample's first thread, innermost first, each with the stack
+/// pointer after that return.
 pub(super) fn callers(sample: &Sample) -> Vec<(u64, u64)> {
     let Some(thread) = sample.threads.first() else {
         return Vec::new();
@@ -101,7 +102,8 @@ pub(super) fn callers(sample: &Sample) -> Vec<(u64, u64)> {
         &unwinder(sample).0,
         &mut CacheNative::<_>::new(),
     );
-    // A caller's frame address is the last byte of its call instruction, so add 1 to get the return address.
+    // A caller's frame address is the last byte of its call instruction, so add 1 to get the return
+    // address.
     frames
         .into_iter()
         .skip(1)
@@ -183,12 +185,13 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     sample.threads.iter().map(&mut thread).collect()
 }
 
-/// Unwinds a stack whose frame pointer is unknown. The standard library's functions cannot be unwound without it.
-/// Returns the frames, and whether they rest on a guess.
+/// Unwinds a stack whose frame pointer is unknown. The standard library's functions cannot be
+/// unwound without it. Returns the frames, and whether they rest on a guess.
 ///
-/// The right value leads through code to the stack's bottom. But so may a wrong one, because the unused variables of a
-/// frame still hold the return addresses of earlier calls. So the value that follows from the `frame_size` at an address
-/// comes first, and the words near the top of the stack are tried only after it.
+/// The right value leads through code to the stack's bottom. But so may a wrong one, because the
+/// unused variables of a frame still hold the return addresses of earlier calls. So the value that
+/// follows from the `frame_size` at an address comes first, and the words near the top of the stack
+/// are tried only after it.
 fn recover_frame_pointer(
     top: u64,
     mut unwind: impl FnMut(u64) -> Addresses,
@@ -229,13 +232,14 @@ fn recover_frame_pointer(
         .unwrap_or_default()
 }
 
-/// Whether the symbol names alone show that a thread runs no user code. If so, its debug information need not be read.
+/// Whether the symbol names alone show that a thread runs no user code. If so, its debug
+/// information need not be read.
 fn is_parked(calls: &[PhysicalFrame]) -> bool {
     let has = |call: &PhysicalFrame, parts: &[&str]| {
         parts.iter().any(|part| call.function.contains(part))
     };
-    // The optimizer may inline user code into these functions, so a thread that is inside one of them may be running
-    // user code.
+    // The optimizer may inline user code into these functions, so a thread that is inside one of
+    // them may be running user code.
     let runs = [tokio::TASK, "core::ops::function"];
     let is_library = |call: &PhysicalFrame| {
         !call.function.contains("::")
@@ -321,8 +325,8 @@ mod tests {
     const STALE: u64 = 2;
     const CALLER: u64 = 3;
 
-    /// Recovers a stack of `callers` recursive calls and a sync, whose frame has 48 bytes and a stale return address.
-    /// Returns the caller of the sync, and whether that is a guess.
+    /// Recovers a stack of `callers` recursive calls and a sync, whose frame has 48 bytes and a
+    /// stale return address. Returns the caller of the sync, and whether that is a guess.
     fn caller(callers: u64, size: Option<u64>) -> (u64, bool) {
         let outer = |skipped| (skipped..callers).map(|at| (CALLER + at, [64 + 16 * at, 0]));
         let unwind = |pointer| {

@@ -16,7 +16,8 @@ use serde::Serialize;
 use crate::os;
 use crate::wire::{DESCRIPTORS, LIMIT, ToKeeper};
 
-/// The descriptors that came with a request; `None` if this process had reached its limit of open files.
+/// The descriptors that came with a request; `None` if this process had reached its limit of open
+/// files.
 pub(super) type Descriptors = Option<[OwnedFd; DESCRIPTORS]>;
 
 pub(super) struct Request {
@@ -35,8 +36,8 @@ pub(super) struct OriginSocket {
     stream: Stream,
     /// The received descriptors of requests whose frames have not fully arrived yet.
     descriptors: VecDeque<Descriptors>,
-    /// Outgoing bytes that the socket has not accepted yet. They are buffered because the origin may be stopped and not
-    /// reading.
+    /// Outgoing bytes that the socket has not accepted yet. They are buffered because the origin
+    /// may be stopped and not reading.
     outgoing: Vec<u8>,
 }
 
@@ -91,8 +92,8 @@ impl OriginSocket {
             }
         }
         if any {
-            // Store `None` if some descriptors are missing. The kernel drops them when this process has reached its
-            // limit of open files.
+            // Store `None` if some descriptors are missing. The kernel drops them when this process
+            // has reached its limit of open files.
             self.descriptors.push_back(came.try_into().ok());
         }
         self.stream.filled(received.bytes);

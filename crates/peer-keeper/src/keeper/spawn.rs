@@ -14,8 +14,9 @@ const DEFAULT_PATH: &[u8] = b"/bin:/usr/bin";
 
 /// Reserves the peer's name across processes.
 ///
-/// The keeper holds the name, because the origin has many threads. A child that one of them has forked keeps a copy of
-/// each descriptor until `exec`, so a name that the origin had released could still be taken.
+/// The keeper holds the name, because the origin has many threads. A child that one of them has
+/// forked keeps a copy of each descriptor until `exec`, so a name that the origin had released
+/// could still be taken.
 pub(super) fn hold_name(spawn: &Spawn) -> Result<Option<NameLease>, SpawnFailure> {
     let held = spawn.name.as_deref().map(NameLease::take).transpose();
     held.map_err(|error| SpawnFailure {

@@ -1,4 +1,5 @@
-//! Supervises the keeper's children: the processes that it spawned, their descendants, and the orphans that it adopted.
+//! Supervises the keeper's children: the processes that it spawned, their descendants, and the
+//! orphans that it adopted.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
@@ -26,18 +27,19 @@ use crate::wire::{
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::{Deadline, LOOK_AGAIN, UNLIMITED};
 
-/// How long an exiting keeper waits for its guards, the child processes that remove containers, pods and jobs. A
-/// guard's own time-out is shorter.
+/// How long an exiting keeper waits for its guards, the child processes that remove containers,
+/// pods and jobs. A guard's own time-out is shorter.
 const GUARDS: Duration = Duration::from_secs(90);
 
-/// The maximum number of children to reap, or of searches to repeat, before the keeper handles other events.
+/// The maximum number of children to reap, or of searches to repeat, before the keeper handles
+/// other events.
 const AT_ONCE: usize = 1000;
 
 struct Child {
     pid: u32,
     is_guard: bool,
-    /// Set once the child has exited. Holds the progress of killing the child's descendants, and the grace before the
-    /// killing starts.
+    /// Set once the child has exited. Holds the progress of killing the child's descendants, and
+    /// the grace before the killing starts.
     ending: Option<(SubtreeKill, Grace)>,
     /// Set while a pause is in progress: its deadline, and the number of the request.
     pausing: Option<(Deadline, u32)>,
@@ -57,7 +59,8 @@ pub(super) struct Supervisor {
     search: Search,
     children: HashMap<ProcessTag, Child>,
     tags: HashMap<u32, ProcessTag>,
-    /// The tags of the guards that clean up while the keeper exits. Their descendants are not killed as orphans.
+    /// The tags of the guards that clean up while the keeper exits. Their descendants are not
+    /// killed as orphans.
     spared: HashSet<ProcessTag>,
     inherited: Orphans,
     leftovers: Leftovers,
@@ -164,7 +167,8 @@ impl Supervisor {
     /// The pid of a child that is not reaped yet.
     fn running(&self, tag: ProcessTag) -> Option<u32> {
         let child = self.children.get(&tag)?;
-        // Check that the pid still maps to this tag, because a reaped child's pid may have been reused.
+        // Check that the pid still maps to this tag, because a reaped child's pid may have been
+        // reused.
         (self.tags.get(&child.pid) == Some(&tag)).then_some(child.pid)
     }
 
@@ -188,7 +192,8 @@ impl Supervisor {
             return;
         };
         self.look_for_segments();
-        // The node may be a descendant of the child, if a wrapper command such as `strace` started it.
+        // The node may be a descendant of the child, if a wrapper command such as `strace` started
+        // it.
         let below = if pid == child {
             None
         } else {
@@ -203,13 +208,13 @@ impl Supervisor {
         }
     }
 
-    /// Reaps children that have ended, and continues unfinished kills and pauses. Returns how long the caller may wait
-    /// before the next call.
+    /// Reaps children that have ended, and continues unfinished kills and pauses. Returns how long
+    /// the caller may wait before the next call.
     pub(super) fn poll_children(&mut self) -> io::Result<Duration> {
         self.look_for_segments();
         self.socket.flush()?;
-        // Drain the signal descriptor and ignore its content, since `waitid` reports which child has exited. The read
-        // fails if no signal is pending.
+        // Drain the signal descriptor and ignore its content, since `waitid` reports which child
+        // has exited. The read fails if no signal is pending.
         let _ = rustix::io::read(&self.signals, &mut [0; 128]);
         let (mut more, mut handled) = (true, 0);
         while handled < AT_ONCE {
@@ -255,14 +260,16 @@ impl Supervisor {
     fn exited(&mut self, tag: ProcessTag, pid: u32, exit: Exit) -> io::Result<()> {
         let orphans = self.inherited_from(Some(tag));
         if orphans.is_empty() {
-            // Kill the process group before reaping the child, because until then the group id cannot be reused.
+            // Kill the process group before reaping the child, because until then the group id
+            // cannot be reused.
             kill_group(pid);
             self.reap([pid]);
             self.children.remove(&tag);
             self.socket.queue(&event(tag, ProcessEvent::Exited(exit)));
             return self.is_gone(tag, Vec::new());
         }
-        // If the child exited by itself rather than by a signal, give its descendants time to notice and exit too.
+        // If the child exited by itself rather than by a signal, give its descendants time to
+        // notice and exit too.
         let is_orderly = matches!(exit, Exit::Status(_));
         let grace = Grace::new(if is_orderly { orphans } else { Vec::new() });
         if let Some(child) = self.children.get_mut(&tag) {
@@ -270,8 +277,8 @@ impl Supervisor {
             child.ending = Some((SubtreeKill::new(Some(pid)), grace));
         }
         if !is_orderly {
-            // Run one kill step before killing the process group. The step records the command lines of leaked
-            // processes, which cannot be read after the kill.
+            // Run one kill step before killing the process group. The step records the command
+            // lines of leaked processes, which cannot be read after the kill.
             self.step(tag);
             kill_group(pid);
         }
@@ -314,8 +321,8 @@ impl Supervisor {
         let Some((ending, _)) = self.children.remove(&tag).and_then(|child| child.ending) else {
             return Ok(());
         };
-        // Reap the descendants that were orphaned and are now the keeper's children. Other descendants are reaped
-        // by their own parents.
+        // Reap the descendants that were orphaned and are now the keeper's children. Other
+        // descendants are reaped by their own parents.
         self.reap(
             ending
                 .pids()
@@ -330,8 +337,9 @@ impl Supervisor {
         self.socket
             .send(&event(tag, ProcessEvent::Gone { leaked }))?;
         if self.children.is_empty() {
-            // All spawned children are gone, so any remaining orphan is left over from one of them, even if its tag is
-            // unknown. Kill these orphans. Run only one step, so that an unkillable process cannot block the keeper.
+            // All spawned children are gone, so any remaining orphan is left over from one of them,
+            // even if its tag is unknown. Kill these orphans. Run only one step, so that an
+            // unkillable process cannot block the keeper.
             SubtreeKill::new(None).step(|| {
                 self.stop_groups(None);
                 self.find(|supervisor| supervisor.inherited_from(None))
@@ -340,11 +348,13 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Sends SIGSTOP to the process groups of the orphans with `tag`, or of all orphans if `tag` is `None`.
+    /// Sends SIGSTOP to the process groups of the orphans with `tag`, or of all orphans if `tag` is
+    /// `None`.
     ///
-    /// This catches a chain of processes in which each process forks and then exits, faster than the keeper can list
-    /// them. The keeper adopts the exited processes of such a chain, and can read their process group id until it reaps
-    /// them. Stopping that group also stops the process of the chain that is currently running.
+    /// This catches a chain of processes in which each process forks and then exits, faster than
+    /// the keeper can list them. The keeper adopts the exited processes of such a chain, and can
+    /// read their process group id until it reaps them. Stopping that group also stops the process
+    /// of the chain that is currently running.
     fn stop_groups(&mut self, tag: Option<ProcessTag>) {
         let own = rustix::process::getpgrp();
         let mut known = HashSet::from([own]);
@@ -354,8 +364,8 @@ impl Supervisor {
             let group = tree::pid(pid)
                 .ok()
                 .and_then(|pid| rustix::process::getpgid(Some(pid)).ok());
-            // Signalling a whole group cannot affect another peer: each peer has a session of its own, so all processes
-            // of a group descend from the same peer.
+            // Signalling a whole group cannot affect another peer: each peer has a session of its
+            // own, so all processes of a group descend from the same peer.
             let Some(group) = group.filter(|group| !known.contains(group)) else {
                 continue;
             };
@@ -384,11 +394,13 @@ impl Supervisor {
     fn inherited_from(&mut self, tag: Option<ProcessTag>) -> Vec<u32> {
         for _ in 0..AT_ONCE {
             let mut from = self.orphans();
-            // Reap exited orphans first, which is cheap. A process that keeps forking leaves many of them.
+            // Reap exited orphans first, which is cheap. A process that keeps forking leaves many
+            // of them.
             let ended = self.reap(from.iter().copied());
             from.retain(|pid| !ended.contains(pid));
             from.retain(|pid| tag.is_none() || self.inherited.tag(*pid) == tag);
-            // If nothing was found but an orphan has just exited, search again. That orphan may have left new orphans.
+            // If nothing was found but an orphan has just exited, search again. That orphan may
+            // have left new orphans.
             if !from.is_empty() || ended.is_empty() {
                 return from;
             }
@@ -413,7 +425,8 @@ impl Supervisor {
         for _ in 0..AT_ONCE {
             let mut roots = roots(self);
             let found = self.search.below(&Roots::Pids(roots.clone()));
-            // If nothing was found but an orphan has just exited, search again. That orphan may have left new orphans.
+            // If nothing was found but an orphan has just exited, search again. That orphan may
+            // have left new orphans.
             roots.retain(|pid| !self.tags.contains_key(pid));
             let ended = !self.reap(roots).is_empty();
             if !found.is_empty() || !ended {
@@ -426,7 +439,8 @@ impl Supervisor {
 
     /// Kills everything below the keeper. Guards first get SIGTERM, and time to clean up.
     pub(super) fn end_all(&mut self, origin_goes_on: bool) {
-        // Forget the tags of all children except guards, so that those children are killed as orphans.
+        // Forget the tags of all children except guards, so that those children are killed as
+        // orphans.
         self.tags
             .retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
         if !self.tags.is_empty() {
@@ -535,7 +549,8 @@ fn kill_group(leader: u32) {
     }
 }
 
-/// Signals a child. The child must not have been reaped yet, which guarantees that its pid has not been reused.
+/// Signals a child. The child must not have been reaped yet, which guarantees that its pid has not
+/// been reused.
 fn signal(pid: u32, signal: Signal) {
     if let Ok(pid) = tree::pid(pid) {
         // This fails for another user's process. The wait for that process to exit then times out.

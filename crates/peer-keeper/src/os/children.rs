@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::process_tag::ProcessTag;
 
-/// Prepares the interception of a new process's system calls, for a disk or a clock. It runs in the keeper, and only it
-/// knows the format of its argument.
+/// Prepares the interception of a new process's system calls, for a disk or a clock. It runs in the
+/// keeper, and only it knows the format of its argument.
 pub type Interceptor = fn(&[u8]) -> io::Result<Interception>;
 
 /// Runs in the new process before that executes its program. It must not allocate, lock or unwind.
@@ -24,7 +24,8 @@ pub struct Credentials {
     pub groups: Vec<u32>,
 }
 
-/// Describes a process to spawn. The new process becomes the leader of its own session and process group.
+/// Describes a process to spawn. The new process becomes the leader of its own session and process
+/// group.
 pub(crate) struct SpawnPlan<'a> {
     /// The paths to try to execute, in order.
     pub(crate) programs: &'a [CString],
@@ -32,7 +33,8 @@ pub(crate) struct SpawnPlan<'a> {
     pub(crate) env: &'a [CString],
     pub(crate) directory: BorrowedFd<'a>,
     pub(crate) directory_matters: bool,
-    /// The standard input, output and error of the new process. None of these descriptors may be numbered 0, 1 or 2.
+    /// The standard input, output and error of the new process. None of these descriptors may be
+    /// numbered 0, 1 or 2.
     pub(crate) standard: [BorrowedFd<'a>; 3],
     pub(crate) tag: ProcessTag,
     pub(crate) nice: i32,
@@ -49,7 +51,8 @@ pub(crate) struct SpawnPlan<'a> {
         allow(dead_code, reason = "the origin refuses disks there")
     )]
     pub(crate) interception: Option<Interception>,
-    /// Whether the new process stops before the first instruction of its program, until it receives SIGCONT.
+    /// Whether the new process stops before the first instruction of its program, until it receives
+    /// SIGCONT.
     #[cfg_attr(
         not(linux_backend),
         allow(dead_code, reason = "no process is traced there")
@@ -75,12 +78,12 @@ pub enum Exit {
     Signal(i32),
 }
 
-/// Returns the pid and exit status of a child that has exited but is not yet reaped. Neither blocks nor reaps the
-/// child.
+/// Returns the pid and exit status of a child that has exited but is not yet reaped. Neither blocks
+/// nor reaps the child.
 pub(crate) fn next_ended() -> Option<(u32, Exit)> {
     loop {
-        // SAFETY: all zeroes is a valid `siginfo_t`. The fields that are read are those that `waitid` fills in for a
-        // child.
+        // SAFETY: all zeroes is a valid `siginfo_t`. The fields that are read are those that
+        // `waitid` fills in for a child.
         unsafe {
             let mut info: libc::siginfo_t = std::mem::zeroed();
             let options = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
@@ -91,8 +94,8 @@ pub(crate) fn next_ended() -> Option<(u32, Exit)> {
             let (pid, status) = (info.si_pid().unsigned_abs(), info.si_status() & 0xff);
             match info.si_code {
                 libc::CLD_EXITED => return Some((pid, Exit::Status(status))),
-                // macOS may report a stopped child even without `WSTOPPED`, and repeats the report until a wait
-                // consumes it.
+                // macOS may report a stopped child even without `WSTOPPED`, and repeats the report
+                // until a wait consumes it.
                 libc::CLD_STOPPED => libc::waitid(
                     libc::P_PID,
                     pid,

@@ -23,7 +23,8 @@ pub fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Gives this user full permissions on `folder` and all its subdirectories. Does not follow symbolic links.
+/// Gives this user full permissions on `folder` and all its subdirectories. Does not follow
+/// symbolic links.
 pub fn make_writable(folder: &Path) -> io::Result<()> {
     fs::set_permissions(folder, Permissions::from_mode(secure_dir::MODE))?;
     for entry in fs::read_dir(folder)? {

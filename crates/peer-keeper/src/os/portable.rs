@@ -1,5 +1,5 @@
-//! The back end for macOS and musl. It uses POSIX, `flock` and `/dev/fd`. Its functions are documented on their
-//! counterparts in the `linux` module.
+//! The back end for macOS and musl. It uses POSIX, `flock` and `/dev/fd`. Its functions are
+//! documented on their counterparts in the `linux` module.
 
 mod handle;
 mod leases;

@@ -1,12 +1,13 @@
-//! Tags that identify a peer and all its descendants. A process keeps its tag when it changes its parent, session or
-//! environment.
+//! Tags that identify a peer and all its descendants. A process keeps its tag when it changes its
+//! parent, session or environment.
 //!
-//! On Linux, a tag is stored as the soft limit of `RLIMIT_LOCKS`, which children inherit, the kernel ignores, and
-//! programs do not reset by accident. A tag must therefore be below the hard limit.
+//! On Linux, a tag is stored as the soft limit of `RLIMIT_LOCKS`, which children inherit, the
+//! kernel ignores, and programs do not reset by accident. A tag must therefore be below the hard
+//! limit.
 //!
-//! An administrator may also have set this limit, and such a value must not be mistaken for a tag. So every tag has a
-//! fixed remainder modulo `DIVISOR`, which round numbers do not have. If the hard limit allows it, a tag is also larger
-//! than any limit that people usually set.
+//! An administrator may also have set this limit, and such a value must not be mistaken for a tag.
+//! So every tag has a fixed remainder modulo `DIVISOR`, which round numbers do not have. If the
+//! hard limit allows it, a tag is also larger than any limit that people usually set.
 
 /// A number that identifies a peer and all its descendants.
 pub type ProcessTag = u64;
@@ -15,17 +16,19 @@ pub type ProcessTag = u64;
 const DIVISOR: ProcessTag = 1009;
 const REMAINDER: ProcessTag = 312;
 
-/// The minimum number of tags that must fit below the hard limit. With fewer, an unused tag would be hard to find.
+/// The minimum number of tags that must fit below the hard limit. With fewer, an unused tag would
+/// be hard to find.
 const FEWEST: ProcessTag = 10_000;
 
-/// Tags above this value come from a range so large that they can be treated as unique on this machine.
+/// Tags above this value come from a range so large that they can be treated as unique on this
+/// machine.
 pub const UNIQUE: ProcessTag = 1 << 32;
 
 /// The exclusive upper bound of all tags.
 const END: ProcessTag = ProcessTag::MAX >> 2;
 
-/// Makes a tag from any number. `hard` is the hard limit of `RLIMIT_LOCKS`. If too few tags fit below that limit, the
-/// returned tag exceeds the limit, and the kernel will refuse to set the tag.
+/// Makes a tag from any number. `hard` is the hard limit of `RLIMIT_LOCKS`. If too few tags fit
+/// below that limit, the returned tag exceeds the limit, and the kernel will refuse to set the tag.
 pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
     let low = hard.filter(|hard| *hard / DIVISOR > FEWEST);
     let (first, end) = low.map_or((UNIQUE / DIVISOR + 1, END / DIVISOR), |hard| {

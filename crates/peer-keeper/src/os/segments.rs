@@ -1,4 +1,5 @@
-//! System V shared memory segments. They outlive their processes, so a killed server leaves its segments behind.
+//! System V shared memory segments. They outlive their processes, so a killed server leaves its
+//! segments behind.
 
 use std::time::{Duration, SystemTime};
 
@@ -11,11 +12,13 @@ use crate::os::processes::Seen;
 /// The kernel records whole seconds, and reads them from a clock that lags slightly.
 const RESOLUTION: Duration = Duration::from_secs(2);
 
-/// How long a removal waits for attached segments. A program that is reading the command line of a process, such as `ps`,
-/// keeps the segments of that process attached, even after the process has been reaped.
+/// How long a removal waits for attached segments. A program that is reading the command line of a
+/// process, such as `ps`, keeps the segments of that process attached, even after the process has
+/// been reaped.
 const DETACHED: Duration = Duration::from_millis(500);
 
-/// The attributes of a segment that never change. They tell it from a later segment with the same id.
+/// The attributes of a segment that never change. They tell it from a later segment with the same
+/// id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Segment {
     id: i32,
@@ -85,8 +88,8 @@ pub(crate) fn parse(table: &str) -> Vec<Listed> {
     table.lines().skip(1).filter_map(row).collect()
 }
 
-/// Removes those of `segments` that still exist, and that no process keeps attached. It may wait briefly for a
-/// segment whose creator is gone.
+/// Removes those of `segments` that still exist, and that no process keeps attached. It may wait
+/// briefly for a segment whose creator is gone.
 pub fn remove_unattached(segments: &[Segment]) {
     if !segments.is_empty() {
         let abandoned = Vec::from_iter(
@@ -96,7 +99,8 @@ pub fn remove_unattached(segments: &[Segment]) {
                 .filter(|segment| Seen::read(segment.pid).is_none()),
         );
         let table = when_detached(&abandoned, Deadline::after(DETACHED), list);
-        // Ignore errors: the segment may just have been removed, or a set-user-ID program may have created it.
+        // Ignore errors: the segment may just have been removed, or a set-user-ID program may have
+        // created it.
         removable(&table, segments)
             .for_each(|segment| drop(os::remove_segment(segment.id, segment.uid)));
     }

@@ -1,4 +1,5 @@
-//! Writes a node's resource usage and logged errors to `summary.json`. `docs/src/formats.md` documents the fields.
+//! Writes a node's resource usage and logged errors to `summary.json`. `docs/src/formats.md`
+//! documents the fields.
 
 use peer_base::util::sanitize;
 

@@ -1,4 +1,5 @@
-//! `summary.json`: a failed attempt, without its timeline. `docs/src/formats.md` documents the fields.
+//! `summary.json`: a failed attempt, without its timeline. `docs/src/formats.md` documents the
+//! fields.
 
 use std::time::SystemTime;
 
@@ -30,7 +31,8 @@ pub struct Run {
     pub nextest_attempt: Option<usize>,
 }
 
-/// `sorted` has an entry for each line of the attempt's output. `reports` names the bundle's text files.
+/// `sorted` has an entry for each line of the attempt's output. `reports` names the bundle's text
+/// files.
 pub(super) fn json(
     result: &Rendered<'_>,
     sorted: &[Sorted],

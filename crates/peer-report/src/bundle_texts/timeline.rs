@@ -1,5 +1,5 @@
-//! `timeline.jsonl`: the output and the activities of the test and its nodes, sorted by time. `docs/src/formats.md`
-//! documents the fields.
+//! `timeline.jsonl`: the output and the activities of the test and its nodes, sorted by time.
+//! `docs/src/formats.md` documents the fields.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ use crate::render::nodes::seconds;
 use crate::render::result::Rendered;
 use crate::render::short_names::local;
 
-/// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not change the version.
+/// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not
+/// change the version.
 pub(super) const VERSION: u32 = 1;
 
 /// One line of the file.
@@ -181,8 +182,8 @@ fn output<'a>(line: &'a Line, sorted: Sorted, reported: &[Location]) -> Event<'a
     }
 }
 
-/// The locations of the panics that are reported as a finding, a failure or the reason for a crash. Any other panic was
-/// caught or expected.
+/// The locations of the panics that are reported as a finding, a failure or the reason for a crash.
+/// Any other panic was caught or expected.
 fn reported_panics(
     Rendered {
         last, diagnosis, ..

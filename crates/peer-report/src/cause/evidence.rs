@@ -30,7 +30,8 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Adds the facts about the nodes, and continues the chains of waits into the nodes' child processes.
+    /// Adds the facts about the nodes, and continues the chains of waits into the nodes' child
+    /// processes.
     pub fn add_facts(&mut self, scene: Scene<'_>) {
         let sessions = Sessions {
             nodes: scene.nodes,
@@ -69,17 +70,18 @@ impl Evidence {
 pub struct Symptom {
     /// Whether the test waited for something that did not happen in time.
     pub has_waited: bool,
-    /// Whether the test was repeating a check that returned quickly each time. If so, the test was not waiting for the
-    /// answer to a request.
+    /// Whether the test was repeating a check that returned quickly each time. If so, the test was
+    /// not waiting for the answer to a request.
     pub is_polling: bool,
     pub is_barrier: bool,
     /// Whether a remote function has returned an error to the test, which may explain the failure.
     pub is_returned: bool,
     pub is_lost_connection: bool,
-    /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already states its cause.
+    /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already
+    /// states its cause.
     pub is_explained: bool,
-    /// Whether the failure is a checker's verdict on a history. Its explanation may quote a client's time-out, although
-    /// the test has not waited for anything.
+    /// Whether the failure is a checker's verdict on a history. Its explanation may quote a
+    /// client's time-out, although the test has not waited for anything.
     pub is_invalid_history: bool,
     /// The nodes that the failure message mentions.
     pub nodes: Vec<NodeId>,
@@ -96,7 +98,8 @@ pub struct MissedBarrier {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
     pub node: NodeId,
-    /// A description of the exit that is printed after the node name, such as `went down: exit status 3`.
+    /// A description of the exit that is printed after the node name, such as
+    /// `went down: exit status 3`.
     pub what: String,
     /// The exit status or the signal.
     pub status: String,
@@ -105,8 +108,8 @@ pub struct Exit {
     pub before: Duration,
     /// Whether the peer crashed. If false, it exited with status 0.
     pub is_crash: bool,
-    /// Whether a panic could have caused this exit. A panic makes a process exit or abort. So this is false if a signal
-    /// other than SIGABRT killed the process.
+    /// Whether a panic could have caused this exit. A panic makes a process exit or abort. So this
+    /// is false if a signal other than SIGABRT killed the process.
     pub may_follow_panic: bool,
     pub relation: Relation,
 }
@@ -119,20 +122,21 @@ pub enum Relation {
     Only,
     /// The peer is not linked, so the test might not be using it.
     Unlinked,
-    /// A test has expected the exit of this unlinked peer, or the option `crashes` says to ignore it.
+    /// A test has expected the exit of this unlinked peer, or the option `crashes` says to ignore
+    /// it.
     Expected,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Panic {
     pub node: NodeId,
-    /// The source location of the panic. For a panic in a library, this is the calling line in the user's code, if
-    /// known.
+    /// The source location of the panic. For a panic in a library, this is the calling line in the
+    /// user's code, if known.
     pub location: Location,
     /// The line in the library that panicked, if `location` points to the library's caller.
     pub raised_at: Option<Location>,
-    /// Whether `location` is in a library only because no backtrace is available to find the calling line in the user's
-    /// code.
+    /// Whether `location` is in a library only because no backtrace is available to find the
+    /// calling line in the user's code.
     pub lacks_backtrace: bool,
     pub message: String,
     /// How long before the test's failure the panic happened.
@@ -140,16 +144,19 @@ pub struct Panic {
     /// The exit status or the signal, if the panic terminated the node.
     pub status: Option<String>,
     pub role: Role,
-    /// How many calls and requests the nodes are known to have answered between the panic and the failure.
+    /// How many calls and requests the nodes are known to have answered between the panic and the
+    /// failure.
     pub replies: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
     Original,
-    /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused it.
+    /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused
+    /// it.
     Consequence,
-    /// The panic happened while its thread was unwinding from an earlier panic, so the process aborted.
+    /// The panic happened while its thread was unwinding from an earlier panic, so the process
+    /// aborted.
     InCleanup,
     /// The process that panicked has since crashed, and the test continued after that crash.
     Past,
@@ -168,7 +175,8 @@ pub struct LostError {
     pub is_panic: bool,
     /// Whether other tests use the node, too, and may have caused the error.
     pub is_shared: bool,
-    /// How many calls and requests the nodes are known to have answered between the error and the failure.
+    /// How many calls and requests the nodes are known to have answered between the error and the
+    /// failure.
     pub replies: usize,
     /// Whether the test allows the error, or has learned of its reason in another way.
     pub is_expected: bool,
@@ -180,10 +188,11 @@ pub struct Call {
     pub node: NodeId,
     pub function: String,
     pub place: Place,
-    /// The wait chain of the thread or task that runs the function. Empty if that thread or task was not found.
+    /// The wait chain of the thread or task that runs the function. Empty if that thread or task
+    /// was not found.
     pub chain: Chain,
-    /// Whether a caller is waiting for the result. If false, a cast started the function, which may be a long-running
-    /// server.
+    /// Whether a caller is waiting for the result. If false, a cast started the function, which may
+    /// be a long-running server.
     pub is_awaited: bool,
     /// Whether the failure message mentions this function.
     pub is_named: bool,

@@ -10,14 +10,18 @@ use super::evidence::{Call, Exit, LostError, Panic};
 use super::node_facts::NodeFacts;
 use crate::facts::place::Place;
 
-/// The diagnosis of a failure. A report prints it first, followed by the failure as the test saw it.
+/// The diagnosis of a failure. A report prints it first, followed by the failure as the test saw
+/// it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FirstCause {
-    /// Findings that are defects regardless of what the test did. The first entry is reported as the cause.
+    /// Findings that are defects regardless of what the test did. The first entry is reported as
+    /// the cause.
     pub proofs: Vec<Counted>,
-    /// Where the test, or a call or request that it made, was waiting. These findings state facts and assign no blame.
+    /// Where the test, or a call or request that it made, was waiting. These findings state facts
+    /// and assign no blame.
     pub paths: Vec<Counted>,
-    /// Possible causes. If `proofs` is not empty, then this field, `missing` and `facts` are all empty.
+    /// Possible causes. If `proofs` is not empty, then this field, `missing` and `facts` are all
+    /// empty.
     pub candidates: Vec<Counted>,
     pub missing: Option<Missing>,
     pub facts: NodeFacts,
@@ -40,12 +44,13 @@ pub enum Finding {
     /// The node is suspended by a signal such as SIGSTOP.
     Stopped(NodeId),
     Cycle(Cycle),
-    /// A wait chain that starts at a suspicious thread or task: one that spins, blocks its runtime, or waits where a
-    /// healthy server rarely waits for long.
+    /// A wait chain that starts at a suspicious thread or task: one that spins, blocks its runtime,
+    /// or waits where a healthy server rarely waits for long.
     Chain(Chain),
     Request(Request),
     Call(Call),
-    /// The node has not arrived at the barrier with this name. The call, if there is one, shows where the node is.
+    /// The node has not arrived at the barrier with this name. The call, if there is one, shows
+    /// where the node is.
     Absent(NodeId, String, Option<Call>),
     /// The test itself was waiting at this source location.
     Test(Place),
@@ -75,8 +80,8 @@ impl FirstCause {
             .map(|it| &it.finding)
     }
 
-    /// The node that the first finding blames. If that finding is a remote call, the node that runs the called
-    /// function.
+    /// The node that the first finding blames. If that finding is a remote call, the node that runs
+    /// the called function.
     pub fn node(&self) -> Option<&NodeId> {
         self.head()
             .filter(|head| !matches!(head, Finding::Request(_)))?
@@ -88,7 +93,8 @@ impl FirstCause {
         self.head().is_some_and(|head| head.before().is_none())
     }
 
-    /// The time between the cause and the test's failure. `None` for an ongoing cause, such as a deadlock.
+    /// The time between the cause and the test's failure. `None` for an ongoing cause, such as a
+    /// deadlock.
     pub fn before(&self) -> Option<Duration> {
         self.head()?.before()
     }
@@ -179,7 +185,8 @@ impl Finding {
             .any(|it| it.is_alike(party))
     }
 
-    /// Returns the finding without its list of a lock's possible holders, if the `earlier` findings show all of those.
+    /// Returns the finding without its list of a lock's possible holders, if the `earlier` findings
+    /// show all of those.
     pub(crate) fn without_repeated_holders(&self, earlier: &[&Self]) -> Self {
         let mut finding = self.clone();
         if let Self::Chain(chain)
@@ -221,7 +228,8 @@ impl Finding {
         }
     }
 
-    /// All source locations that the text of the finding may show, each with its node unless it is in the test itself.
+    /// All source locations that the text of the finding may show, each with its node unless it is
+    /// in the test itself.
     pub fn locations(&self) -> Vec<(Option<&NodeId>, &Location)> {
         let own: Vec<&Location> = match self {
             Self::Exit(exit) => exit.location.iter().collect(),

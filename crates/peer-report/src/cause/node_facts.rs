@@ -1,5 +1,6 @@
-//! Notable facts about the nodes of a failed test, whatever program they run: their state, what the test has done to
-//! them, the resource limits that they are close to, and what they have logged. These facts do not blame any node.
+//! Notable facts about the nodes of a failed test, whatever program they run: their state, what the
+//! test has done to them, the resource limits that they are close to, and what they have logged.
+//! These facts do not blame any node.
 //!
 //! | fact | shown for |
 //! |---|---|
@@ -9,11 +10,12 @@
 //! | what does not follow a clock | a test that has changed a clock |
 //! | whose port or address a number is | a port or an address of exactly one node, in the failure or in a logged message |
 //!
-//! `pressure`, `sessions` and `logs` describe the other facts. `summary.json` has all readings of each node, notable or not.
+//! `pressure`, `sessions` and `logs` describe the other facts. `summary.json` has all readings of
+//! each node, notable or not.
 //!
-//! If a server closes its sockets before it exits, its exit may be listed here and not as the cause. The line of an
-//! exit quotes the last output, which for Elixir is not the exception. A harmless warning that first appears after the
-//! set-up can begin a report.
+//! If a server closes its sockets before it exits, its exit may be listed here and not as the
+//! cause. The line of an exit quotes the last output, which for Elixir is not the exception. A
+//! harmless warning that first appears after the set-up can begin a report.
 
 mod addresses;
 mod faults;
@@ -62,8 +64,8 @@ pub struct Scene<'a> {
 /// The notable facts about the nodes of a test. Healthy and undisturbed nodes have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct NodeFacts {
-    /// Each kind of resource pressure, with the nodes that are under it. Pressures that have reached a limit come
-    /// first.
+    /// Each kind of resource pressure, with the nodes that are under it. Pressures that have
+    /// reached a limit come first.
     pub pressures: Vec<(Pressure, Vec<NodeId>)>,
     /// The nodes that cannot answer, each with the reason.
     pub absent: Vec<(NodeId, String)>,
@@ -150,7 +152,8 @@ impl NodeFacts {
                 .any(|fact| fact.kind <= Kind::PeriodicError)
     }
 
-    /// The first node that has run out of file descriptors, or has reached one of its own memory limits.
+    /// The first node that has run out of file descriptors, or has reached one of its own memory
+    /// limits.
     pub(crate) fn has_exhausted(&self) -> Option<&NodeId> {
         self.pressures
             .iter()

@@ -1,5 +1,5 @@
-//! Sorts the evidence about a failure into three classes. Proofs are definite defects. Paths show where the test was
-//! waiting. Candidates are possible causes.
+//! Sorts the evidence about a failure into three classes. Proofs are definite defects. Paths show
+//! where the test was waiting. Candidates are possible causes.
 //!
 //! The first row that applies heads the report:
 //!
@@ -19,17 +19,19 @@
 //! | path | the test itself still waits | after its timetrap |
 //! | candidate | a thread or a task waits for a lock, a semaphore or room in a channel, or leaves messages in its channel | after a time-out |
 //!
-//! Further proofs follow the first one, except after a crash, and paths follow those. Equal findings on several nodes
-//! are shown once. A panic or a spin that does not explain the failure is a *bystander*. After a failure that is no
-//! time-out, other paths and candidates are only comments. So are open requests if the test fails in an `eventually` whose
-//! attempts return at once, and a panic whose node crashed while the test went on.
+//! Further proofs follow the first one, except after a crash, and paths follow those. Equal
+//! findings on several nodes are shown once. A panic or a spin that does not explain the failure is
+//! a *bystander*. After a failure that is no time-out, other paths and candidates are only
+//! comments. So are open requests if the test fails in an `eventually` whose attempts return at
+//! once, and a panic whose node crashed while the test went on.
 //!
-//! The crash of a peer that is not linked is a proof if the test has no other node, has lost a connection, names that
-//! peer in its failure, or has timed out without a request that is stuck in another node. Deadlocks and panics on the
-//! test's own nodes come before it.
+//! The crash of a peer that is not linked is a proof if the test has no other node, has lost a
+//! connection, names that peer in its failure, or has timed out without a request that is stuck in
+//! another node. Deadlocks and panics on the test's own nodes come before it.
 //!
 //! # Cycles with a way out
-//! A server may rely on the way out of a cycle. Such a cycle is a proof if an unanswered request or call waits for it.
+//! A server may rely on the way out of a cycle. Such a cycle is a proof if an unanswered request or
+//! call waits for it.
 //!
 //! | the way out | without such a request, the cycle is |
 //! |---|---|
@@ -55,7 +57,8 @@ mod tests;
 /// If a process exits within this time of a panic, the panic is taken to be the cause of the exit.
 const FATAL_WITHIN: Duration = Duration::from_secs(1);
 
-/// If the nodes have answered this many requests since a panic, the panic is no likely cause of a wrong result.
+/// If the nodes have answered this many requests since a panic, the panic is no likely cause of a
+/// wrong result.
 const MANY_REPLIES: usize = 10;
 
 /// How many findings of each class are listed.
@@ -65,11 +68,13 @@ const LISTED: usize = 3;
 #[derive(Debug, Default)]
 pub struct Diagnosis {
     pub cause: Option<FirstCause>,
-    /// Spins and panics that would be proofs, but do not explain this failure. They follow the failure as facts.
+    /// Spins and panics that would be proofs, but do not explain this failure. They follow the
+    /// failure as facts.
     pub bystanders: Vec<Counted>,
     /// Weaker findings that may be unrelated to the failure.
     pub asides: Vec<Counted>,
-    /// The facts about the nodes if none of them stands out, and there is no cause. They follow the failure.
+    /// The facts about the nodes if none of them stands out, and there is no cause. They follow the
+    /// failure.
     pub context: NodeFacts,
 }
 
@@ -91,12 +96,12 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     let bystanders: Vec<_> = counted(bystanders).into_iter().take(LISTED).collect();
     let may_be_returned = symptom.is_returned && !symptom.is_lost_connection;
     if proofs.is_empty() && !has_request && !may_be_returned {
-        // A linked peer that exited without crashing may have finished its work. Blame it only if nothing
-        // else explains the failure.
+        // A linked peer that exited without crashing may have finished its work. Blame it only if
+        // nothing else explains the failure.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
     }
-    // If a path leads to a thread or task that also appears in a proof, show only that path. The other paths may be
-    // unrelated: a request such as a subscription stays unanswered by design.
+    // If a path leads to a thread or task that also appears in a proof, show only that path. The
+    // other paths may be unrelated: a request such as a subscription stays unanswered by design.
     let meets_proof = |path: &Finding| {
         path.parties()
             .iter()
@@ -109,7 +114,8 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
         unrelated.extend(paths.extract_if(.., |path| matches!(path, Finding::Request(_))));
     }
     let mut proofs = counted(proofs);
-    // After a crash, other findings may be its consequences, so only the crash is listed as a proof.
+    // After a crash, other findings may be its consequences, so only the crash is listed as a
+    // proof.
     let has_crash = proofs.first().is_some_and(|proof| is_end(&proof.finding));
     let mut asides = proofs.split_off(proofs.len().min(if has_crash { 1 } else { LISTED }));
     // `events` adds a few of the remaining lost errors, of which there may be hundreds.
@@ -125,9 +131,10 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     let mut candidates = counted(candidates(evidence, &shown));
     asides.extend(counted(events(evidence, listed())));
     if has_crash || !symptom.has_waited {
-        // After a crash, or if the test did not time out, open requests and candidates are unlikely to be the cause. An
-        // open request may be a subscription, and contention does not explain a wrong result. So list them as possibly
-        // unrelated findings if there is no proof, and omit them otherwise.
+        // After a crash, or if the test did not time out, open requests and candidates are unlikely
+        // to be the cause. An open request may be a subscription, and contention does not explain a
+        // wrong result. So list them as possibly unrelated findings if there is no proof, and omit
+        // them otherwise.
         paths.retain(|path| matches!(path, Finding::Request(_)) && !path.parties().is_empty());
         let requests = paths.extract_if(.., |path| !proofs.is_empty() || !is_slow(path));
         let all = counted(requests.collect())
@@ -193,8 +200,8 @@ fn is_slow(path: &Finding) -> bool {
     matches!(path, Finding::Request(Request { age: Some(age), waited: Some(waited), .. }) if age <= waited)
 }
 
-/// Whether a defect can explain the failure that the test saw. `has_request` is true if the test is known to have
-/// waited for a request or a call.
+/// Whether a defect can explain the failure that the test saw. `has_request` is true if the test is
+/// known to have waited for a request or a call.
 fn may_explain(evidence: &Evidence, proof: &Finding, has_request: bool) -> bool {
     let Evidence {
         symptom, panics, ..
@@ -204,7 +211,8 @@ fn may_explain(evidence: &Evidence, proof: &Finding, has_request: bool) -> bool 
         .is_some_and(|node| symptom.nodes.contains(node));
     match proof {
         Finding::Chain(stall) => {
-            // A thread of its own is the right place for long work, but a runtime that stalls delays all its tasks.
+            // A thread of its own is the right place for long work, but a runtime that stalls
+            // delays all its tasks.
             let may_be_work = stall
                 .parties
                 .first()
@@ -230,7 +238,8 @@ fn may_explain(evidence: &Evidence, proof: &Finding, has_request: bool) -> bool 
     }
 }
 
-/// Returns a kind of task that a node lacks. A node that lacks several kinds probably has another role.
+/// Returns a kind of task that a node lacks. A node that lacks several kinds probably has another
+/// role.
 fn lone_missing(all: &[Missing]) -> Option<&Missing> {
     all.iter().find(|missing| {
         all.iter()
@@ -240,8 +249,8 @@ fn lone_missing(all: &[Missing]) -> Option<&Missing> {
     })
 }
 
-/// Returns the findings that are defects regardless of what the test saw, in the order of the table in the docs of
-/// this module.
+/// Returns the findings that are defects regardless of what the test saw, in the order of the table
+/// in the docs of this module.
 fn proofs(evidence: &Evidence) -> Vec<Finding> {
     let Evidence {
         symptom,
@@ -254,8 +263,8 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
         .iter()
         .filter(|exit| exit.relation == Relation::Linked && exit.is_crash);
     let mut all: Vec<_> = crashes.map(|exit| of_exit(evidence, exit)).collect();
-    // A suspended node counts only if the test timed out. A test may suspend a node on purpose, to see how the other
-    // nodes react.
+    // A suspended node counts only if the test timed out. A test may suspend a node on purpose, to
+    // see how the other nodes react.
     all.extend(
         hang.stopped
             .iter()
@@ -274,9 +283,9 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
             .iter()
             .map(|cycle| Finding::Cycle(from_named_node(evidence, cycle))),
     );
-    // A stall is a thread or task that spins or blocks its runtime. It may be only a consequence of another defect. So
-    // omit a stall whose wait chain leads into a deadlock, and sort a stall that waits for another stall after the
-    // others.
+    // A stall is a thread or task that spins or blocks its runtime. It may be only a consequence of
+    // another defect. So omit a stall whose wait chain leads into a deadlock, and sort a stall that
+    // waits for another stall after the others.
     let is_stall = |party: &Party| matches!(party.state, Activity::Spins | Activity::BlocksRuntime);
     let is_in_deadlock = |party: &Party| {
         cycles
@@ -323,8 +332,8 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     }
     all.extend(other.into_iter().cloned().map(Finding::Chain));
     if let Some(exit) = unlinked_exit(evidence) {
-        // The test might not be using the unlinked peer, so rank its exit after the definite findings on the test's own
-        // nodes.
+        // The test might not be using the unlinked peer, so rank its exit after the definite
+        // findings on the test's own nodes.
         let at = all
             .iter()
             .position(|it| it.node() == Some(&exit.node) || matches!(it, Finding::Chain(_)));
@@ -344,8 +353,8 @@ fn is_lost_cause(Evidence { symptom, .. }: &Evidence, lost: &LostError) -> bool 
     lost.is_certain && !lost.is_shared && lost.replies < MANY_REPLIES
 }
 
-/// Whether a wait cycle counts as a deadlock. Not every cycle does: if a timeout or another event outside the cycle can
-/// end one of its waits, the program may wait like this by design.
+/// Whether a wait cycle counts as a deadlock. Not every cycle does: if a timeout or another event
+/// outside the cycle can end one of its waits, the program may wait like this by design.
 fn is_deadlock(cycle: &Cycle, has_waited: bool) -> bool {
     let lasts = match cycle.way_out {
         None => true,
@@ -375,8 +384,9 @@ fn from_named_node(evidence: &Evidence, cycle: &Cycle) -> Cycle {
     cycle
 }
 
-/// Whether a request or a call is waiting, directly or indirectly, for the node on which `stall` occurs. This compares
-/// nodes rather than tasks, because a blocked runtime never starts a task for the request.
+/// Whether a request or a call is waiting, directly or indirectly, for the node on which `stall`
+/// occurs. This compares nodes rather than tasks, because a blocked runtime never starts a task for
+/// the request.
 fn is_awaited(evidence: &Evidence, stall: &Chain) -> bool {
     let Some(Party { node, .. }) = stall.parties.first() else {
         return false;
@@ -406,7 +416,8 @@ fn unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
         unexpected.min_by_key(|exit| !exit.is_crash)?,
         &evidence.symptom,
     );
-    // A request that is stuck in a running node explains a time-out better, unless the test was polling.
+    // A request that is stuck in a running node explains a time-out better, unless the test was
+    // polling.
     let is_stuck = !symptom.is_polling
         && evidence
             .hang
@@ -419,7 +430,8 @@ fn unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
     (exit.relation == Relation::Only || is_missed).then_some(exit)
 }
 
-/// Returns the finding for an exit: the first of the panics that led to the exit, or else the exit itself.
+/// Returns the finding for an exit: the first of the panics that led to the exit, or else the exit
+/// itself.
 fn of_exit(evidence: &Evidence, exit: &Exit) -> Finding {
     let own: Vec<&Panic> = evidence
         .panics
@@ -452,9 +464,9 @@ fn of_exit(evidence: &Evidence, exit: &Exit) -> Finding {
     })
 }
 
-/// Returns what the test was waiting for. The open requests come first, followed by the most relevant remote call. If
-/// the failure message mentions that call, it comes before the requests. If there is no call, the test's own source
-/// location is included instead.
+/// Returns what the test was waiting for. The open requests come first, followed by the most
+/// relevant remote call. If the failure message mentions that call, it comes before the requests.
+/// If there is no call, the test's own source location is included instead.
 fn paths(evidence: &Evidence) -> Vec<Finding> {
     let Evidence { symptom, hang, .. } = evidence;
     // The nodes that have arrived at a barrier only wait for the others.
@@ -475,8 +487,8 @@ fn paths(evidence: &Evidence) -> Vec<Finding> {
             .map(|it| Finding::Absent(it.clone(), name.clone(), call(it).cloned()))
             .collect();
     }
-    // A cast does not wait for the function that it starts, so the test is normally not waiting for such a function.
-    // Include these functions only if the test failed at a barrier.
+    // A cast does not wait for the function that it starts, so the test is normally not waiting for
+    // such a function. Include these functions only if the test failed at a barrier.
     let mut calls: Vec<_> = evidence
         .calls
         .iter()
@@ -489,8 +501,8 @@ fn paths(evidence: &Evidence) -> Vec<Finding> {
             call.is_awaited,
         ))
     });
-    // Drop a request that has no wait chain if its node is running a remote call. What looks like a request may be just
-    // the connection that carries the call.
+    // Drop a request that has no wait chain if its node is running a remote call. What looks like a
+    // request may be just the connection that carries the call.
     let is_call = |node: &NodeId| calls.iter().any(|call| call.node == *node);
     let requests = hang
         .requests
@@ -503,9 +515,10 @@ fn paths(evidence: &Evidence) -> Vec<Finding> {
             Finding::Call((*call).clone()),
         );
     }
-    // The test may not be waiting for any of the requests, because each could be a subscription. So if there is no
-    // call, also list the test's own source location. It comes first, unless the first request was observed at the
-    // client's end of the connection, and not merely inferred from the server's end.
+    // The test may not be waiting for any of the requests, because each could be a subscription. So
+    // if there is no call, also list the test's own source location. It comes first, unless the
+    // first request was observed at the client's end of the connection, and not merely inferred
+    // from the server's end.
     if calls.is_empty() {
         let is_seen =
             |it: &Finding| matches!(it, Finding::Request(request) if request.waited.is_some());
@@ -549,8 +562,8 @@ fn candidates(evidence: &Evidence, shown: &[&Finding]) -> Vec<Finding> {
     all
 }
 
-/// Returns the panics, the lost errors and the exits of unlinked peers that are not among the `shown` findings. The newest
-/// panic comes first.
+/// Returns the panics, the lost errors and the exits of unlinked peers that are not among the
+/// `shown` findings. The newest panic comes first.
 fn events<'a>(
     evidence: &Evidence,
     shown: impl Iterator<Item = &'a Counted> + Clone,

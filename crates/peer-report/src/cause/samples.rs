@@ -1,4 +1,5 @@
-//! Pieces of evidence for tests. Each has a node, and a line of `kv.rs` by which a test recognises it.
+//! Pieces of evidence for tests. Each has a node, and a line of `kv.rs` by which a test recognises
+//! it.
 
 use std::time::Duration;
 

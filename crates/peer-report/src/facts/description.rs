@@ -32,7 +32,8 @@ pub struct Description {
     pub crash_location: Option<Location>,
     /// The source locations of the stack in `crash_details`.
     pub crash_frames: Vec<Location>,
-    /// Details that appear only in a crash dump: the peer's memory, and the stack of the thread that crashed.
+    /// Details that appear only in a crash dump: the peer's memory, and the stack of the thread
+    /// that crashed.
     pub crash_details: String,
     pub calls: Vec<String>,
     /// The last remote function that returned an `Err`, and how long ago it returned.
@@ -45,13 +46,15 @@ pub struct Description {
     /// A hint on how to reach the peer, if its host has its own network.
     pub network: Option<String>,
     pub output: String,
-    /// What the peer did during the attempt. Like the next two fields, it is collected only for a bundle.
+    /// What the peer did during the attempt. Like the next two fields, it is collected only for a
+    /// bundle.
     #[serde(skip)]
     pub activities: Vec<Activity>,
     /// The peer's resource usage and limits at the time of the failure.
     #[serde(skip)]
     pub limits: Option<Limits>,
-    /// Whether the peer runs an older release or an installed program, whose source paths do not refer to this workspace.
+    /// Whether the peer runs an older release or an installed program, whose source paths do not
+    /// refer to this workspace.
     pub is_foreign: bool,
 }
 
@@ -84,7 +87,8 @@ impl Description {
                 .collect::<String>()
     }
 
-    /// Returns the description without the peer's output. For a running peer, the command line is omitted too.
+    /// Returns the description without the peer's output. For a running peer, the command line is
+    /// omitted too.
     pub fn head(&self) -> String {
         let Self {
             process,

@@ -1,21 +1,24 @@
-//! Replaces node names with labels in the messages that a report quotes. A label is the name that the test's source
-//! code uses for a node, such as `nodes[0]`.
+//! Replaces node names with labels in the messages that a report quotes. A label is the name that
+//! the test's source code uses for a node, such as `nodes[0]`.
 //!
-//! Names are replaced when the report is written, not when an error is created. There are two reasons. First, user code
-//! may match on the text of an error, so the error must keep the node name. Second, an error can reach a report
-//! embedded in other text: through `unwrap`, inside another error, or from another node.
+//! Names are replaced when the report is written, not when an error is created. There are two
+//! reasons. First, user code may match on the text of an error, so the error must keep the node
+//! name. Second, an error can reach a report embedded in other text: through `unwrap`, inside
+//! another error, or from another node.
 //!
-//! A label has the name of the test's parameter, so it is `cluster[1]` for `cluster: Nodes`. Its index is the rank,
-//! also in an `everywhere` test, and a restart keeps it.
+//! A label has the name of the test's parameter, so it is `cluster[1]` for `cluster: Nodes`. Its
+//! index is the rank, also in an `everywhere` test, and a restart keeps it.
 //!
-//! Any other peer gets its label from its nickname when the test has ended. Equal nicknames are numbered in the order
-//! of the peers, as in `redis-server#2`. A name that the test has chosen needs no label.
+//! Any other peer gets its label from its nickname when the test has ended. Equal nicknames are
+//! numbered in the order of the peers, as in `redis-server#2`. A name that the test has chosen
+//! needs no label.
 //!
-//! Live output has both the label and the name, since concurrent tests have equal labels. The faults and frames of a
-//! network have a label such as `nodes[1]`, or else a host name such as `n2`.
+//! Live output has both the label and the name, since concurrent tests have equal labels. The
+//! faults and frames of a network have a label such as `nodes[1]`, or else a host name such as
+//! `n2`.
 //!
-//! `Peer::name`, host names, directories and schedules have no labels. The lines about the crashes and leaks of a test
-//! that passes have names.
+//! `Peer::name`, host names, directories and schedules have no labels. The lines about the crashes
+//! and leaks of a test that passes have names.
 
 use serde::Serialize;
 
@@ -65,7 +68,8 @@ impl Labels {
         self.0.iter().find(|id| *id.name == *name)?.label.as_deref()
     }
 
-    /// Replaces each node name with its label, if the name is the entire text between two backquotes.
+    /// Replaces each node name with its label, if the name is the entire text between two
+    /// backquotes.
     pub fn apply(&self, text: &str) -> String {
         let parts: Vec<&str> = text.split('`').collect();
         let is_quoted = |at| at > 0 && at + 1 < parts.len();
@@ -79,8 +83,8 @@ impl Labels {
     /// The label of the node that `word` names, if `word` unambiguously refers to a node.
     fn meant(&self, word: &str) -> Option<&str> {
         let Some((name, host)) = word.split_once('@') else {
-            // `word` has no `@host` part, so replace it only if it is a generated name. A name that the test chose,
-            // such as `db`, could also be the name of a function or a barrier.
+            // `word` has no `@host` part, so replace it only if it is a generated name. A name that
+            // the test chose, such as `db`, could also be the name of a function or a barrier.
             let is_generated = word
                 .rsplit('-')
                 .take_while(|part| part.parse::<u32>().is_ok())

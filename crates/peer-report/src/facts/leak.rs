@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// A resource that outlived its peer. It is either a process, which the keeper then killed, or a container, pod or job
-/// that could not be removed.
+/// A resource that outlived its peer. It is either a process, which the keeper then killed, or a
+/// container, pod or job that could not be removed.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Leak {
     /// The name of the peer.

@@ -26,7 +26,8 @@ pub enum MemoryLimit {
     AddressSpace,
     /// `RLIMIT_DATA`.
     Data,
-    /// The limit of a control group, which other processes may share. Cached files do not count as used.
+    /// The limit of a control group, which other processes may share. Cached files do not count as
+    /// used.
     ControlGroup,
 }
 
@@ -38,8 +39,8 @@ pub struct Listener {
     pub unaccepted: u64,
 }
 
-/// The resource usage of a process and its descendants. For each resource, the value comes from the process that is
-/// closest to its limit.
+/// The resource usage of a process and its descendants. For each resource, the value comes from the
+/// process that is closest to its limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Limits {
     /// The number of open descriptors, with `RLIMIT_NOFILE` as the limit.
@@ -49,7 +50,7 @@ pub struct Limits {
     /// The usage of each memory limit that is set, in bytes.
     pub memory: Vec<(MemoryLimit, Usage)>,
     pub listeners: Vec<Listener>,
-    /// The ports of all TCP listeners and UDP sockets in the network namespace, whichever process has them. They
-    /// are only read for a node that declares ports.
+    /// The ports of all TCP listeners and UDP sockets in the network namespace, whichever process
+    /// has them. They are only read for a node that declares ports.
     pub open_ports: Option<Vec<u16>>,
 }

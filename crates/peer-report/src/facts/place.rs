@@ -41,7 +41,8 @@ impl Place {
         }
     }
 
-    /// Decodes a node's reply. Version 1 of the node protocol has a place as text, and so has Erlang.
+    /// Decodes a node's reply. Version 1 of the node protocol has a place as text, and so has
+    /// Erlang.
     pub fn of_reply(path: String) -> Self {
         let innermost = path.lines().next().unwrap_or_default().to_owned();
         let location = places::all(&innermost).next();

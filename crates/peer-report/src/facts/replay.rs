@@ -1,4 +1,5 @@
-//! How to rerun a failed test with the fault schedule or the crash state that is saved in its bundle.
+//! How to rerun a failed test with the fault schedule or the crash state that is saved in its
+//! bundle.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! What happened during an attempt, besides the output of its nodes. All times are measured from the start of the attempt.
+//! What happened during an attempt, besides the output of its nodes. All times are measured from
+//! the start of the attempt.
 
 use std::fmt;
 use std::time::Duration;
@@ -54,7 +55,8 @@ pub enum TestActivity {
     Line { at: Duration, text: String },
     /// This many lines before `at` were dropped.
     Dropped { at: Duration, lines: usize },
-    /// The attempts `first` to `last` of one call of `eventually` had the same result: success, or this `failure`.
+    /// The attempts `first` to `last` of one call of `eventually` had the same result: success, or
+    /// this `failure`.
     Attempts {
         at: Duration,
         took: Duration,
@@ -63,7 +65,8 @@ pub enum TestActivity {
         last: u32,
         failure: Option<String>,
     },
-    /// The test had a TCP connection to a node. `unanswered` is the time of its last request, if that got no answer.
+    /// The test had a TCP connection to a node. `unanswered` is the time of its last request, if
+    /// that got no answer.
     Connection {
         at: Duration,
         took: Duration,

@@ -11,7 +11,8 @@ const FRAMES: usize = 4;
 const SKIPPED: u32 = 100;
 const DEEPEST_INDENTATION: usize = 40;
 
-/// Reads the lines of one process or message. Other lines may stand between the frames of a backtrace.
+/// Reads the lines of one process or message. Other lines may stand between the frames of a
+/// backtrace.
 #[derive(Default)]
 pub struct Cutter {
     /// The lowest number that the next frame can have. `None` before the first heading.

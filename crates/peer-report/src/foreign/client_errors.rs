@@ -1,5 +1,5 @@
-//! Classifies the error message of a failed test, for example as a time-out or a lost connection. Each client library
-//! uses its own wording for these errors.
+//! Classifies the error message of a failed test, for example as a time-out or a lost connection.
+//! Each client library uses its own wording for these errors.
 
 use peer_base::util::truncate;
 
@@ -28,8 +28,8 @@ const TIMEOUTS: [&str; 15] = [
 
 pub fn mentions_timeout(text: &str) -> bool {
     let text = truncate::text(text).to_lowercase();
-    // Ignore the values that a failed assertion prints, unless they are errors. Also ignore identifiers such as
-    // `election_timeout`.
+    // Ignore the values that a failed assertion prints, unless they are errors. Also ignore
+    // identifiers such as `election_timeout`.
     let is_value = |line: &&str| {
         ["left: ", "right: "]
             .iter()
@@ -44,8 +44,8 @@ pub fn mentions_timeout(text: &str) -> bool {
     })
 }
 
-/// Whether the phrase `words` from `TIMEOUTS` really describes a time-out, given the text `rest` that follows it. For
-/// example, "after 500ms" does, but "after 2 restarts" does not.
+/// Whether the phrase `words` from `TIMEOUTS` really describes a time-out, given the text `rest`
+/// that follows it. For example, "after 500ms" does, but "after 2 restarts" does not.
 fn completes(words: &str, rest: &str) -> bool {
     let unit = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
     match words {

@@ -1,8 +1,9 @@
 //! Groups log lines that one statement of a program has probably written.
 //!
-//! The method follows Drain (He et al., "Drain: An Online Log Parsing Approach with Fixed Depth Tree", 2017): numbers
-//! and ids are masked, and messages with the same length and the same first word are compared word by word. Unlike in
-//! Drain, similar messages are merged only if there are many of them, so that a rare reason keeps its own group.
+//! The method follows Drain (He et al., "Drain: An Online Log Parsing Approach with Fixed Depth
+//! Tree", 2017): numbers and ids are masked, and messages with the same length and the same first
+//! word are compared word by word. Unlike in Drain, similar messages are merged only if there are
+//! many of them, so that a rare reason keeps its own group.
 
 use std::collections::HashMap;
 
@@ -27,7 +28,8 @@ pub struct Sorted {
 
 /// Returns the level and the group of each line.
 pub fn sort<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Sorted> {
-    // Parsing is slow in the unoptimized build of a test, so it is done once for all lines with the same shape.
+    // Parsing is slow in the unoptimized build of a test, so it is done once for all lines with the
+    // same shape.
     let (mut shapes, mut patterns, mut shape) = (HashMap::new(), HashMap::new(), Vec::new());
     let sorted = |line| {
         write_shape(line, &mut shape);
@@ -59,8 +61,8 @@ pub fn sort<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Sorted> {
     all
 }
 
-/// Writes the line with each decimal or hexadecimal number as a zero. Keeps what may be a level: the first letter, as in
-/// `E1226`, and the number in `"level":50`.
+/// Writes the line with each decimal or hexadecimal number as a zero. Keeps what may be a level:
+/// the first letter, as in `E1226`, and the number in `"level":50`.
 fn write_shape(line: &str, shape: &mut Vec<u8>) {
     let bytes = &line.as_bytes()[..line.len().min(READ)];
     shape.clear();

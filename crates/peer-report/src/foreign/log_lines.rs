@@ -1,6 +1,7 @@
 //! Recognises the lines in which a server reports an error or a warning.
 //!
-//! If a line has a log level, the level decides. Only a line without a clear level is judged by its wording.
+//! If a line has a log level, the level decides. Only a line without a clear level is judged by its
+//! wording.
 //!
 //! | line | counts as |
 //! |---|---|
@@ -44,7 +45,8 @@ pub struct Logged {
     pub level: Level,
     /// The line without its colours, its time and its level.
     pub message: String,
-    /// Whether the line only announces a Rust panic or a Python traceback, whose message a report takes from elsewhere.
+    /// Whether the line only announces a Rust panic or a Python traceback, whose message a report
+    /// takes from elsewhere.
     pub is_heading: bool,
 }
 
@@ -88,8 +90,8 @@ pub fn begins_record(line: &str) -> bool {
     !formats::is_continuation(&line) && LogEntry::of(&line).level.is_some()
 }
 
-/// A key for grouping similar messages. It omits all words that contain a digit, such as times, addresses, ports and
-/// ids.
+/// A key for grouping similar messages. It omits all words that contain a digit, such as times,
+/// addresses, ports and ids.
 pub fn pattern(message: &str) -> String {
     let words = message
         .split(|c: char| !c.is_alphanumeric() && c != '-')

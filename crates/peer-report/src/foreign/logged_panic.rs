@@ -5,8 +5,8 @@ use crate::foreign::fields::{field, quoted};
 /// The end of the first line that `color-eyre` and `color-backtrace` print for a panic.
 pub const COLOR_EYRE: &str = "panicked (crashed).";
 
-/// Extracts the source location of a panic from `line`, which must have no colour codes. Also returns the message,
-/// unless that is in the next line.
+/// Extracts the source location of a panic from `line`, which must have no colour codes. Also
+/// returns the message, unless that is in the next line.
 pub fn logged(line: &str) -> Option<(String, Option<&str>)> {
     if let Some(file) = field(line, "panic.file") {
         let message = field(line, "message").or_else(|| line.split(" panic.file").next());

@@ -1,6 +1,7 @@
 //! Recognises a panic that the standard panic hook has printed.
 
-/// Extracts the source location from the first line of a panic message, as the standard library or a node prints it.
+/// Extracts the source location from the first line of a panic message, as the standard library or
+/// a node prints it.
 pub fn printed_location(line: &str) -> Option<&str> {
     let (_, location) = line.strip_prefix("thread ")?.split_once(" panicked at ")?;
     let location = location.strip_suffix(':')?;
@@ -10,8 +11,8 @@ pub fn printed_location(line: &str) -> Option<&str> {
         .then_some(location)
 }
 
-/// Finds the line in a node's output that announces the panic at `location`, and returns the lines after it. They hold
-/// the panic message, and perhaps a backtrace.
+/// Finds the line in a node's output that announces the panic at `location`, and returns the lines
+/// after it. They hold the panic message, and perhaps a backtrace.
 pub fn lines_behind<'a>(output: impl Iterator<Item = &'a str>, location: &str) -> String {
     const MOST: usize = 200;
     let behind = output.skip_while(|line| !line.contains(location)).skip(1);

@@ -1,19 +1,21 @@
 //! Dates lines by their own timestamps.
 //!
-//! The output of a shared server is read by another process than that of the test's own peers. On a busy machine, an
-//! error of the set-up could therefore seem to come after it, and a cause after its consequence.
+//! The output of a shared server is read by another process than that of the test's own peers. On a
+//! busy machine, an error of the set-up could therefore seem to come after it, and a cause after
+//! its consequence.
 
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime};
 
 use crate::facts::line::Line;
 
-/// The longest delay between a timestamp and the reading of its line. A longer one suggests another clock.
+/// The longest delay between a timestamp and the reading of its line. A longer one suggests another
+/// clock.
 const LONGEST: Duration = Duration::from_secs(1);
 const MINUTE: u128 = 60_000;
 
-/// Moves each line back to the time at which it was written, and keeps the order of each node's lines. Their times count
-/// from `since`.
+/// Moves each line back to the time at which it was written, and keeps the order of each node's
+/// lines. Their times count from `since`.
 pub fn backdate(lines: &mut [Line], since: SystemTime) {
     let mut next = HashMap::new();
     for line in lines.iter_mut().rev() {
@@ -27,8 +29,8 @@ pub fn backdate(lines: &mut [Line], since: SystemTime) {
     }
 }
 
-/// How long a line that begins with `DATE hh:mm:ss.fff` has at least waited. Only the seconds count, so the time zone does
-/// not matter.
+/// How long a line that begins with `DATE hh:mm:ss.fff` has at least waited. Only the seconds
+/// count, so the time zone does not matter.
 pub fn delay(line: &str, read_at: SystemTime) -> Option<Duration> {
     let (seconds, fraction) = line
         .get("2026-12-31 23:59".len()..)?

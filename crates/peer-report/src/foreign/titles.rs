@@ -1,7 +1,7 @@
 //! Reads the title that a server's process gives itself.
 //!
-//! A backend of PostgreSQL has the title `postgres: USER DATABASE HOST(PORT) STATE`. It has `[local]` in place of the
-//! host of a Unix socket.
+//! A backend of PostgreSQL has the title `postgres: USER DATABASE HOST(PORT) STATE`. It has
+//! `[local]` in place of the host of a Unix socket.
 
 /// Returns the part of a title that follows the address of the client.
 pub fn state(title: &str) -> Option<&str> {

@@ -1,6 +1,7 @@
 //! JSON objects for `--format json`. Each object is written on one line.
 //!
-//! [`Object`] is for formats that compute most of their fields, where a derived struct would list each field twice.
+//! [`Object`] is for formats that compute most of their fields, where a derived struct would list
+//! each field twice.
 
 use std::borrow::Cow;
 
@@ -51,7 +52,8 @@ impl<'a> Object<'a> {
     }
 }
 
-/// Serializes `value` as one line. Escapes `##[`, which GitHub's runner would interpret as a command.
+/// Serializes `value` as one line. Escapes `##[`, which GitHub's runner would interpret as a
+/// command.
 pub(crate) fn line(value: &impl Serialize) -> String {
     let mut buffer = vec![0; ROOM];
     loop {

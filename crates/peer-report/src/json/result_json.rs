@@ -14,7 +14,8 @@ pub fn some(texts: &[String]) -> Option<&[String]> {
     (!texts.is_empty()).then_some(texts)
 }
 
-/// The JSON object for a node as it was when its test ended. `of_group` says whether other tests share the node.
+/// The JSON object for a node as it was when its test ended. `of_group` says whether other tests
+/// share the node.
 pub(crate) fn node_then((node, of_group): (&Description, bool)) -> Object<'_> {
     Object::default()
         .with("name", node.node.as_str())

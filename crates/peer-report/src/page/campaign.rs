@@ -1,4 +1,5 @@
-//! The page of a campaign: its findings, its warnings, which faults met which roles and events, and the rare events.
+//! The page of a campaign: its findings, its warnings, which faults met which roles and events, and
+//! the rare events.
 
 use super::html::{FILE, STYLE, escaped};
 use crate::campaign::{
@@ -75,7 +76,8 @@ fn finding(
         ..
     }: &CampaignFinding,
 ) -> String {
-    // The path needs no escaping: the names of bundles contain no characters that are special in a URL.
+    // The path needs no escaping: the names of bundles contain no characters that are special in a
+    // URL.
     let link = |file, text| {
         finding
             .directory()

@@ -63,7 +63,8 @@ impl Cause {
         }
     }
 
-    /// The cause of a plain test's failure. It has no backtrace, because the standard library prints one for the panic.
+    /// The cause of a plain test's failure. It has no backtrace, because the standard library
+    /// prints one for the panic.
     pub(crate) fn of_plain_test(name: &str, problem: &Problem) -> Self {
         let at = problem
             .location()
@@ -73,7 +74,8 @@ impl Cause {
             Problem::Panicked(_) => {
                 Self::new(format!("test `{name}` panicked{at}"), &problem.to_string())
             }
-            // Say that the run fails, not that the test fails, because libtest may have counted the test as passed.
+            // Say that the run fails, not that the test fails, because libtest may have counted the
+            // test as passed.
             Problem::UnnoticedCrash(_) | Problem::Crashed(_) => Self::new(
                 format!("{problem}\ntest `{name}` did not expect this, so the run fails"),
                 "",
@@ -99,7 +101,8 @@ impl Cause {
             Problem::Crashed(report) => {
                 Self::new(format!("`{name}` failed because a node went down"), report)
             }
-            // No test can wait for the exit of a fixture that another process owns, so this hint differs from that of a test.
+            // No test can wait for the exit of a fixture that another process owns, so this hint
+            // differs from that of a test.
             Problem::UnnoticedCrash(exits) => {
                 let what = if exits.iter().all(|it| it.has_hung) {
                     "hung while stopping"
@@ -216,7 +219,8 @@ impl Cause {
             repeated.map_or_else(|| first.to_owned(), |it| first.replacen(&it, " ", 1))
         );
         let rest: Vec<&str> = lines.collect();
-        // Of several labelled parts, such as `arrived:` and `missing:`, the last is the conclusion if it announces a list.
+        // Of several labelled parts, such as `arrived:` and `missing:`, the last is the conclusion
+        // if it announces a list.
         let is_labelled = |line: &&str| {
             line.split_once(':')
                 .is_some_and(|(word, _)| word != "help" && word.chars().all(char::is_alphabetic))
@@ -370,7 +374,8 @@ fn text(problem: Option<&Problem>) -> String {
     problem.map(ToString::to_string).unwrap_or_default()
 }
 
-/// Names a hook that did not pass, with the location of its failure, or else the location of its definition.
+/// Names a hook that did not pass, with the location of its failure, or else the location of its
+/// definition.
 fn hook_subject(report: &Report, name: &str, problem: &Problem) -> String {
     let verb = if problem.is_skip() {
         "skipped"

@@ -1,7 +1,7 @@
 //! Chooses the few lines of output that the terminal shows, whether or not it has shown them live.
 //!
-//! They are the last distinct lines, without their own timestamps, each with the number of similar lines before it on any
-//! node.
+//! They are the last distinct lines, without their own timestamps, each with the number of similar
+//! lines before it on any node.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -19,12 +19,14 @@ use crate::foreign::log_lines::{Level, Logged, begins_record, structured, withou
 const LINES: usize = 8;
 /// How many of the last lines are searched for those.
 const SEARCHED: usize = 4_000;
-/// The most lines that are added to those: the beginning of an error record, or the last faults of a period.
+/// The most lines that are added to those: the beginning of an error record, or the last faults of
+/// a period.
 const ADDED: usize = 4;
 /// How many of the last lines of a node are searched for an error record.
 const LAST_WORDS: usize = 200;
 
-/// Returns the last lines up to the failure, with the last error record of the first `dead` node that has one.
+/// Returns the last lines up to the failure, with the last error record of the first `dead` node
+/// that has one.
 pub(super) fn of_end(all: &[Line], failed_at: Option<Duration>, dead: &[&str]) -> Vec<Line> {
     merged(
         output(all.iter(), failed_at),
@@ -34,7 +36,8 @@ pub(super) fn of_end(all: &[Line], failed_at: Option<Duration>, dead: &[&str]) -
     )
 }
 
-/// Returns the last faults of a period, with its errors and warnings, or else with the last lines up to its end.
+/// Returns the last faults of a period, with its errors and warnings, or else with the last lines
+/// up to its end.
 pub(super) fn of_period(all: &[Line], period: &RangeInclusive<Duration>) -> Vec<Line> {
     let within = Vec::from_iter(all.iter().filter(|line| period.contains(&line.at)));
     let levels = log_groups::sort(within.iter().map(|line| &*line.text));
@@ -74,7 +77,8 @@ fn merged(mut lines: Vec<Line>, mut added: Vec<&Line>) -> Vec<Line> {
     lines
 }
 
-/// Returns the first lines of the last error that a node has logged. A report shows a panic elsewhere.
+/// Returns the first lines of the last error that a node has logged. A report shows a panic
+/// elsewhere.
 fn last_error<'a>(all: &'a [Line], node: &str) -> Option<Vec<&'a Line>> {
     let own = all
         .iter()
@@ -107,7 +111,8 @@ fn readable(text: &str) -> String {
     shortened::line(structured.as_deref().unwrap_or_else(|| without_time(text)))
 }
 
-/// Returns the last distinct lines up to the failure. Each stands for the similar lines before it, and counts them.
+/// Returns the last distinct lines up to the failure. Each stands for the similar lines before it,
+/// and counts them.
 fn output<'a>(all: impl Iterator<Item = &'a Line>, failed_at: Option<Duration>) -> Vec<Line> {
     let mut all: Vec<&Line> = all.collect();
     // A node may have died so early that all of its output was read after the failure.

@@ -1,4 +1,5 @@
-//! Renders the facts about the nodes of a failed test: their limits, their state, their logs and the test's faults.
+//! Renders the facts about the nodes of a failed test: their limits, their state, their logs and
+//! the test's faults.
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sanitize;
@@ -13,7 +14,8 @@ use crate::foreign::titles::Work;
 
 /// The maximum number of resource pressures that get their own line.
 const PRESSURES: usize = 3;
-/// The maximum number of lines about what does not follow a clock. The output of the nodes has them all.
+/// The maximum number of lines about what does not follow a clock. The output of the nodes has them
+/// all.
 const ESCAPES: usize = 3;
 
 /// Renders the facts, the most telling first. Returns no lines if all nodes are healthy.

@@ -32,7 +32,8 @@ pub(crate) fn block(cause: &FirstCause) -> String {
         parts.push(format!("{}{text}", if at == 0 { "" } else { "also, " }));
     }
     for path in &cause.paths {
-        // If the request or call is waiting at a point that a proof already shows, do not repeat the source lines.
+        // If the request or call is waiting at a point that a proof already shows, do not repeat
+        // the source lines.
         let is_shown = |party| {
             cause
                 .proofs
@@ -67,9 +68,9 @@ pub(crate) fn block(cause: &FirstCause) -> String {
     .filter(|(_, all)| !all.is_empty());
     let section =
         |(title, all): (&str, Vec<String>)| format!("{title}:\n{}", indent(&all.join("\n")));
-    // Say that the cause is unknown if there is no finding. Also say so if the first finding is an unanswered request,
-    // because a reader could mistake that request for the cause. A finding that only gives the source location of a
-    // call or of the test needs no such warning.
+    // Say that the cause is unknown if there is no finding. Also say so if the first finding is an
+    // unanswered request, because a reader could mistake that request for the cause. A finding that
+    // only gives the source location of a call or of the test needs no such warning.
     if !begins_with_fact(cause) && matches!(cause.head(), None | Some(Finding::Request(_))) {
         parts.push(match sections.next() {
             Some(first) => format!("{UNKNOWN}; {}", section(first)),
@@ -80,7 +81,8 @@ pub(crate) fn block(cause: &FirstCause) -> String {
     parts.join("\n")
 }
 
-/// Whether the cause is a single exit or panic, so that the report can say how much later the test failed.
+/// Whether the cause is a single exit or panic, so that the report can say how much later the test
+/// failed.
 pub(crate) fn is_one_event(cause: &FirstCause) -> bool {
     cause.before().is_some() && cause.proofs.len() == 1 && cause.paths.is_empty()
 }
@@ -166,7 +168,8 @@ fn has_notable_fact(cause: &FirstCause) -> bool {
     cause.facts.stand_out() || cause.missing.is_some()
 }
 
-/// Whether a fact says more than the first finding, which may show only that the test or a request has waited.
+/// Whether a fact says more than the first finding, which may show only that the test or a request
+/// has waited.
 fn begins_with_fact(cause: &FirstCause) -> bool {
     let is_vague = match cause.head() {
         None | Some(Finding::Test(_)) => true,
@@ -370,8 +373,9 @@ fn missing(
         example,
     }: &Missing,
 ) -> String {
-    // Describe the task by its outermost named function, preferring one other than `main`. If the task is a closure or
-    // an async block, the function that it calls describes it better than the function that spawned it.
+    // Describe the task by its outermost named function, preferring one other than `main`. If the
+    // task is a closure or an async block, the function that it calls describes it better than the
+    // function that spawned it.
     let mut frames = example
         .trace
         .frames

@@ -1,4 +1,5 @@
-//! Renders the part of a failure report that follows the cause: the list of nodes, and their merged output.
+//! Renders the part of a failure report that follows the cause: the list of nodes, and their merged
+//! output.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -13,7 +14,8 @@ use crate::foreign::log_lines::{Level, Logged};
 use crate::problem::Problem;
 use crate::report::Attempt;
 
-/// The maximum number of bands (long-lasting faults) that a text report lists. The newest are shown.
+/// The maximum number of bands (long-lasting faults) that a text report lists. The newest are
+/// shown.
 const BANDS: usize = 30;
 /// The same for a brief report, and the most nodes that it lists one by one.
 const BRIEF_BANDS: usize = 5;
@@ -27,7 +29,8 @@ pub struct Details<'a> {
     pub comments: Vec<String>,
     pub barriers: Vec<String>,
     pub output: &'a [Line],
-    /// Whether a whole report repeats output that was already shown live. Only the report in a bundle does.
+    /// Whether a whole report repeats output that was already shown live. Only the report in a
+    /// bundle does.
     pub repeats: bool,
     /// When the attempt failed, counted from its start.
     pub failed_at: Option<Duration>,
@@ -205,7 +208,8 @@ impl<'a> Details<'a> {
         }
         text.push('\n');
         for node in nodes {
-            // Show the last output of a node that is down, unless the timeline already contains that node's output.
+            // Show the last output of a node that is down, unless the timeline already contains
+            // that node's output.
             let has_lines = self
                 .lines()
                 .any(|line| local(&line.node) == local(&node.node));
@@ -310,7 +314,8 @@ impl<'a> Details<'a> {
     }
 }
 
-/// Lists each node in one line, unless they all only run. Of many nodes, those that only run are counted.
+/// Lists each node in one line, unless they all only run. Of many nodes, those that only run are
+/// counted.
 fn brief_list(nodes: &[Description], names: &ShortNames<'_>, palette: Palette, text: &mut String) {
     let is_notable = |node: &&Description| nodes.len() <= BRIEF_NODES || node.doing() != "running";
     let listed: Vec<_> = nodes.iter().filter(is_notable).take(BRIEF_NODES).collect();

@@ -3,7 +3,8 @@
 //! The report of a failure has these parts, and leaves out those without content:
 //!
 //! 1. what went wrong first on a node, or facts about the nodes
-//! 2. the failure of the test: its source location and its error, and any invalid history that it did not get to check
+//! 2. the failure of the test: its source location and its error, and any invalid history that it
+//!    did not get to check
 //! 3. earlier attempts
 //! 4. the barriers at which the test waits, its comments, and the lasting faults that it injected
 //! 5. its nodes, each with its state and its calls
@@ -87,7 +88,8 @@ impl<'a> Rendered<'a> {
         Self::new(report, false)
     }
 
-    /// Like [`of`](Self::of), but leaves out the details of each attempt that has a bundle, if `may_shorten` is true.
+    /// Like [`of`](Self::of), but leaves out the details of each attempt that has a bundle, if
+    /// `may_shorten` is true.
     pub fn new(report: &'a Report, may_shorten: bool) -> Self {
         let is_brief = |attempt: &Attempt| may_shorten && attempt.bundle.page.is_some();
         let (last, before) = report.attempts.split_last().unwrap_or((&NOT_RUN, &[]));
@@ -155,7 +157,8 @@ impl<'a> Rendered<'a> {
         text
     }
 
-    /// Renders the complete text report of a failure, starting with a heading that names the test or hook.
+    /// Renders the complete text report of a failure, starting with a heading that names the test
+    /// or hook.
     pub fn failure(&self, palette: Palette) -> String {
         let attempt = (self.report.attempt > 1).then(|| format!("attempt {}", self.report.attempt));
         let which: Vec<String> = attempt.into_iter().chain(round(self.report)).collect();
@@ -187,8 +190,8 @@ impl<'a> Rendered<'a> {
         Some(self.last.labels.apply(&fact))
     }
 
-    /// A text that is equal for failures with the same cause: the same source location in a node, or else the same
-    /// failure at the same place.
+    /// A text that is equal for failures with the same cause: the same source location in a node,
+    /// or else the same failure at the same place.
     pub fn cause_key(&self) -> Option<String> {
         let head = self.diagnosis.cause.as_ref().and_then(FirstCause::head);
         let site = head.and_then(|head| Some(head.sites().first()?.1.clone()));
@@ -207,12 +210,14 @@ impl<'a> Rendered<'a> {
         }
     }
 
-    /// The text that nextest should show as the reason for the failure, unless the test's own panic message says it all.
+    /// The text that nextest should show as the reason for the failure, unless the test's own panic
+    /// message says it all.
     pub fn reason_for_nextest(&self) -> Option<String> {
         let attempt = self.report.decisive()?;
         match attempt.problem.as_ref().map(Problem::innermost) {
-            // Nextest shows the last panic message as the failure reason. It includes an `Error:` line only if that
-            // line directly precedes the panic message. So repeat the panic's first line after the headline.
+            // Nextest shows the last panic message as the failure reason. It includes an `Error:`
+            // line only if that line directly precedes the panic message. So repeat the panic's
+            // first line after the headline.
             Some(Problem::Panicked(panic)) => attempt.diagnosis().cause.map(|_| {
                 let location = panic
                     .location
@@ -253,7 +258,8 @@ fn cause(report: &Report, attempt: &Attempt) -> Cause {
         .with_histories(&attempt.invalid_histories)
 }
 
-/// Renders a cause. A brief report shortens it, and adds the code of the first finding, or else that of the failure.
+/// Renders a cause. A brief report shortens it, and adds the code of the first finding, or else
+/// that of the failure.
 fn paragraph(cause: &Cause, attempt: &Attempt, is_brief: bool) -> String {
     if !is_brief {
         return attempt.labels.apply(&cause.to_string());
@@ -312,7 +318,8 @@ fn earlier<'a>(report: &Report, attempt: &'a Attempt, is_brief: bool) -> Earlier
     }
 }
 
-/// Collects the details of the last attempt. Any failures besides the main cause are added as comments.
+/// Collects the details of the last attempt. Any failures besides the main cause are added as
+/// comments.
 fn details<'a>(report: &'a Report, last: &'a Attempt, diagnosis: &Diagnosis) -> Details<'a> {
     let later = last
         .later
@@ -348,8 +355,8 @@ fn details<'a>(report: &'a Report, last: &'a Attempt, diagnosis: &Diagnosis) -> 
     }
 }
 
-/// If a test in a sequence ran without the tests before it, returns a sentence that says so, because that may be why
-/// the test failed. Otherwise returns an empty string.
+/// If a test in a sequence ran without the tests before it, returns a sentence that says so,
+/// because that may be why the test failed. Otherwise returns an empty string.
 fn alone(report: &Report) -> String {
     let which = match report.test().map_or(0, |test| test.left_out) {
         0 => return String::new(),
@@ -400,8 +407,8 @@ pub fn word(verdict: &TestVerdict) -> String {
     }
 }
 
-/// Why a test was skipped. The reason is joined into one line, because a second line could be mistaken for another
-/// test's result.
+/// Why a test was skipped. The reason is joined into one line, because a second line could be
+/// mistaken for another test's result.
 pub fn skip_reason(verdict: &TestVerdict) -> Option<String> {
     let why = match verdict {
         TestVerdict::Ignored(why) => why.clone(),

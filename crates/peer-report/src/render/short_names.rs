@@ -1,4 +1,5 @@
-//! Short node names, for the node column of the output and for the timeline lanes on a bundle's page.
+//! Short node names, for the node column of the output and for the timeline lanes on a bundle's
+//! page.
 
 use super::palette::Palette;
 use crate::facts::labels::Labels;
@@ -37,8 +38,8 @@ impl<'a> ShortNames<'a> {
         number.map_or_else(|| text.to_owned(), |number| palette.node(number, text))
     }
 
-    /// The node's short name, padded to the width of the longest short name and followed by a space. Empty if there is
-    /// only one node.
+    /// The node's short name, padded to the width of the longest short name and followed by a
+    /// space. Empty if there is only one node.
     pub(super) fn column(&self, node: &str, palette: Palette) -> String {
         if self.0.len() == 1 {
             return String::new();

@@ -1,7 +1,7 @@
 //! Shortens the parts of a report that could fill a screen.
 //!
-//! The terminal may leave out only what a bundle has, so an attempt is shortened only if its bundle was written. All
-//! other formats use the whole text.
+//! The terminal may leave out only what a bundle has, so an attempt is shortened only if its bundle
+//! was written. All other formats use the whole text.
 //!
 //! | part | on the terminal | in the whole report |
 //! |---|---|---|
@@ -23,7 +23,8 @@ const MESSAGE: [usize; 2] = [24, 8];
 /// The maximum length of a line of output or of source code, in bytes.
 const LONGEST: usize = 200;
 
-/// Cuts the backtraces in a message to the user's frames, and leaves out the middle of a long message.
+/// Cuts the backtraces in a message to the user's frames, and leaves out the middle of a long
+/// message.
 pub(super) fn message(text: &str) -> String {
     let (text, [first, last]) = (backtraces::cut(text), MESSAGE);
     let lines: Vec<&str> = text

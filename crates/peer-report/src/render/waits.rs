@@ -24,8 +24,8 @@ pub(super) fn chain(chain: &Chain) -> String {
     )
 }
 
-/// Renders the members of a wait chain from index `from` onwards, and then how the chain ends. Each line is preceded by
-/// a newline.
+/// Renders the members of a wait chain from index `from` onwards, and then how the chain ends. Each
+/// line is preceded by a newline.
 pub(super) fn steps(chain: &Chain, from: usize) -> String {
     let mut text = String::new();
     for (at, party) in chain.parties.iter().enumerate().skip(from) {
@@ -87,7 +87,8 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
     text
 }
 
-/// Says what a thread or a task was seen to do. A long computation cannot be told from an endless loop.
+/// Says what a thread or a task was seen to do. A long computation cannot be told from an endless
+/// loop.
 fn does(party: &Party) -> String {
     party.computed.map_or_else(
         || party.state.words().to_owned(),
@@ -206,8 +207,8 @@ fn title(cycle: &Cycle) -> String {
     } else {
         "threads and tasks".into()
     };
-    // Use the cautious wording "may have" if the cycle might not be a deadlock. That is the case if something other
-    // than a timer could end the cycle, and the cycle blocks no known request.
+    // Use the cautious wording "may have" if the cycle might not be a deadlock. That is the case if
+    // something other than a timer could end the cycle, and the cycle blocks no known request.
     let what = if cycle.way_out == Some(WayOut::Other) && !cycle.holds_up_request {
         "may have"
     } else {

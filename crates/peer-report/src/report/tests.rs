@@ -202,7 +202,8 @@ fn the_panic_in_a_forbidden_warning_is_a_reported_one() {
     assert_eq!(report.locations(), [at(8)]);
 }
 
-/// A plain test with this symptom that failed after 100 s. Its node `api` has logged these lines, each at its second.
+/// A plain test with this symptom that failed after 100 s. Its node `api` has logged these lines,
+/// each at its second.
 fn with_log(symptom: Symptom, lines: &[(u64, &str)]) -> Report {
     let (mut report, mut evidence) = (
         failed(),

@@ -1,5 +1,5 @@
-//! Kernel support for test networks. Creates network namespaces, connects them with veth pairs (called *cables* here),
-//! and moves sockets into the namespaces.
+//! Kernel support for test networks. Creates network namespaces, connects them with veth pairs
+//! (called *cables* here), and moves sockets into the namespaces.
 
 mod descriptors;
 mod destination;

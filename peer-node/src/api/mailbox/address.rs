@@ -14,8 +14,8 @@ pub(crate) const ROOT: u64 = 0;
 pub enum Target {
     /// The mailbox of this name at the other end of the connection.
     Name(String),
-    /// A specific mailbox, which may be in any process. `home` is the id of that process, and `table` is the id of the
-    /// mailbox table of one of its scopes.
+    /// A specific mailbox, which may be in any process. `home` is the id of that process, and
+    /// `table` is the id of the mailbox table of one of its scopes.
     Address {
         home: u128,
         table: u64,
@@ -85,7 +85,8 @@ impl<T> From<Address<T>> for Recipient {
     }
 }
 
-/// The address of a [`Mailbox`](crate::Mailbox). Pass it to another process, which can then send to the mailbox.
+/// The address of a [`Mailbox`](crate::Mailbox). Pass it to another process, which can then send to
+/// the mailbox.
 ///
 /// It corresponds to a pid in OTP.
 ///

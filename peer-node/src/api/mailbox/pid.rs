@@ -1,16 +1,18 @@
-//! Lets an Erlang pid be the recipient of a message, and gives mailboxes pids that Erlang code can send to.
+//! Lets an Erlang pid be the recipient of a message, and gives mailboxes pids that Erlang code can
+//! send to.
 
 use peer_base::util::mutex::Mutex;
 
 use super::address::{Address, Destination, Recipient, Target};
 use crate::term::{Atom, Pid, Term};
 
-/// The mailboxes that were given an Erlang pid. The id of each pid is the index of its mailbox in this list.
+/// The mailboxes that were given an Erlang pid. The id of each pid is the index of its mailbox in
+/// this list.
 static PIDS: Mutex<Vec<Target>> = Mutex::new(Vec::new());
 
 impl Target {
-    /// Converts a term from an Erlang node to a recipient. If the term is a pid that was assigned to a mailbox, the
-    /// recipient is that mailbox.
+    /// Converts a term from an Erlang node to a recipient. If the term is a pid that was assigned
+    /// to a mailbox, the recipient is that mailbox.
     pub fn of(term: Term) -> Self {
         match &term {
             Term::Pid(pid) if pid.creation == 0 => PIDS
@@ -24,8 +26,9 @@ impl Target {
 }
 
 impl<T> Address<T> {
-    /// Returns a pid for this mailbox, so that Erlang code can send to it. If the Erlang node was started without
-    /// distribution, it must send through its group leader: `group_leader() ! {message, Pid, Message}`.
+    /// Returns a pid for this mailbox, so that Erlang code can send to it. If the Erlang node was
+    /// started without distribution, it must send through its group leader:
+    /// `group_leader() ! {message, Pid, Message}`.
     ///
     /// Needs the feature `erlang`.
     ///

@@ -21,8 +21,8 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 pub(super) enum Presentation {
     /// Like `Json`, but a key that is a number stays one, unless the type asks for a string.
     Usual,
-    /// As serde_json does: keys are strings, bytes are sequences, and integers have 64 bits, unless the type asks for
-    /// something else. What JSON would lose, such as `Some(None)`, is kept.
+    /// As serde_json does: keys are strings, bytes are sequences, and integers have 64 bits, unless
+    /// the type asks for something else. What JSON would lose, such as `Some(None)`, is kept.
     Json,
     /// Like `Usual`, but `Some(None)` and `Some(())` are `None` inside a tagged or flattened type.
     UsualWithoutSome,
@@ -30,8 +30,8 @@ pub(super) enum Presentation {
     JsonWithoutSome,
     /// As the value was written.
     Exact,
-    /// Like `Exact`, but fields and variants are matched by their positions, as in postcard. This suits a type that
-    /// reads other names than it writes.
+    /// Like `Exact`, but fields and variants are matched by their positions, as in postcard. This
+    /// suits a type that reads other names than it writes.
     ByPosition,
 }
 
@@ -42,7 +42,8 @@ pub(super) struct Doubts {
     pub(super) has_untyped_read: bool,
     /// The type could not identify a field or a variant by its name.
     pub(super) has_unknown_name: bool,
-    /// The names suggest that a position means another field or variant to the reading type than to the writing one.
+    /// The names suggest that a position means another field or variant to the reading type than to
+    /// the writing one.
     pub(super) may_be_shifted: bool,
 }
 
@@ -94,11 +95,12 @@ impl<'de> Reader<'de> {
         }
     }
 
-    /// Returns the reader for another attempt, if an option has got a `Some(None)` whose content it does not read as
-    /// an option.
+    /// Returns the reader for another attempt, if an option has got a `Some(None)` whose content it
+    /// does not read as an option.
     ///
-    /// A field that tells JSON's `null` from a missing field often writes an `Option<Option<T>>`, but reads an
-    /// `Option<T>` and wraps that in `Some`. The next attempt gives `None` to that type of option, and to no other.
+    /// A field that tells JSON's `null` from a missing field often writes an `Option<Option<T>>`,
+    /// but reads an `Option<T>` and wraps that in `Some`. The next attempt gives `None` to that
+    /// type of option, and to no other.
     pub(super) fn retry(&self, bytes: &'de [u8]) -> Option<Self> {
         let refusing = self.refusing_option?;
         let mut flat_options = self.flat_options.clone();

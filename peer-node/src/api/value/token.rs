@@ -17,8 +17,8 @@
 
 use super::error::{Result, ValueError};
 
-/// How many sequences, maps, structs, variants and `Some`s may enclose a value. The limit keeps an unoptimized build
-/// within the 2 MiB of a thread's stack.
+/// How many sequences, maps, structs, variants and `Some`s may enclose a value. The limit keeps an
+/// unoptimized build within the 2 MiB of a thread's stack.
 pub const MAX_DEPTH: usize = 512;
 
 pub(super) fn too_deep() -> ValueError {
@@ -165,7 +165,8 @@ impl<'de> Input<'de> {
             && self.token().is_ok_and(|value| value == Token::Str(name))
     }
 
-    /// Whether JSON would write the next value as `null`: it is `None` or `()`, inside any number of `Some`s.
+    /// Whether JSON would write the next value as `null`: it is `None` or `()`, inside any number
+    /// of `Some`s.
     pub(super) fn is_null(&self) -> bool {
         let mut rest = self.0;
         while let [tag::SOME, inner @ ..] = rest {

@@ -253,8 +253,8 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
     }
 }
 
-/// A sequence, a map or a struct that is being written. Its count is filled in at the end, because a type need not
-/// know it before.
+/// A sequence, a map or a struct that is being written. Its count is filled in at the end, because
+/// a type need not know it before.
 pub(super) struct Compound<'a, 'out> {
     writer: &'a mut Writer<'out>,
     /// The position of the tag, which the count follows.

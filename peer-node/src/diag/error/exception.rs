@@ -50,7 +50,8 @@ impl fmt::Display for Class {
     }
 }
 
-/// An exception that an Erlang function raised. [`Error::exception`](crate::Error::exception) returns it.
+/// An exception that an Erlang function raised. [`Error::exception`](crate::Error::exception)
+/// returns it.
 ///
 /// Needs the feature `erlang`.
 ///

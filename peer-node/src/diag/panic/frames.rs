@@ -7,8 +7,9 @@ use std::sync::Arc;
 use peer_base::diag::backtrace::{parse, text};
 use peer_base::diag::stack_frame::StackFrame;
 
-/// The stack frames of a panic. Capturing them takes microseconds. Function names are resolved only when the text is
-/// read. The first resolution in a process takes up to a second, and blocks all other captures.
+/// The stack frames of a panic. Capturing them takes microseconds. Function names are resolved only
+/// when the text is read. The first resolution in a process takes up to a second, and blocks all
+/// other captures.
 #[derive(Clone, Debug)]
 pub struct Frames(Arc<Backtrace>);
 
@@ -22,13 +23,15 @@ impl Frames {
         text(&self.0.to_string(), false)
     }
 
-    /// Whether the user's code caught the panic, that is, whether it called the innermost `catch_unwind` on the stack.
-    /// Returns false if a library caught the panic, such as one that runs threads, tasks or requests.
+    /// Whether the user's code caught the panic, that is, whether it called the innermost
+    /// `catch_unwind` on the stack. Returns false if a library caught the panic, such as one that
+    /// runs threads, tasks or requests.
     pub(super) fn is_caught(&self) -> bool {
         is_caught(&parse(&self.0.to_string(), ""))
     }
 
-    /// The backtrace in the style that `RUST_BACKTRACE` requests, or `None` if the variable does not request one.
+    /// The backtrace in the style that `RUST_BACKTRACE` requests, or `None` if the variable does
+    /// not request one.
     pub fn asked(&self) -> Option<String> {
         asked().map(|asked| text(&self.0.to_string(), asked == "full"))
     }

@@ -1,4 +1,5 @@
-//! The panic hook. It records every panic of this process, and prints the panic if nothing else prints it.
+//! The panic hook. It records every panic of this process, and prints the panic if nothing else
+//! prints it.
 
 use std::collections::VecDeque;
 use std::io::Write;
@@ -18,8 +19,8 @@ use super::list::{LIST, Listed};
 use super::payload;
 use crate::diag::failure;
 
-/// The maximum number of panic records to keep. Records are needed by calls in progress, and by an origin that may
-/// still request a backtrace.
+/// The maximum number of panic records to keep. Records are needed by calls in progress, and by an
+/// origin that may still request a backtrace.
 const REMEMBERED: usize = 256;
 
 pub(super) const UNKNOWN: &str = "unknown place";
@@ -52,8 +53,9 @@ pub fn have_happened() -> bool {
     HAPPENED.load(Ordering::Relaxed) > 0
 }
 
-/// Among the recorded panics that have this message and are not yet marked as caught, finds the newest one and marks it
-/// as caught. A panic of the calling thread takes precedence over those of other threads.
+/// Among the recorded panics that have this message and are not yet marked as caught, finds the
+/// newest one and marks it as caught. A panic of the calling thread takes precedence over those of
+/// other threads.
 pub(super) fn catch(message: &str) -> Option<Record> {
     let own = thread::current().id();
     let mut records = RECORDS.lock();
@@ -80,8 +82,8 @@ pub fn last() -> Option<String> {
         .map(|record| format!("panicked at {}: {}", record.location, record.message))
 }
 
-/// The backtrace of the panic with this number, or an empty string if newer panics have evicted its record. If `number`
-/// is [`LIST`], returns a list of all recorded panics instead.
+/// The backtrace of the panic with this number, or an empty string if newer panics have evicted its
+/// record. If `number` is [`LIST`], returns a list of all recorded panics instead.
 pub fn backtrace(number: u64) -> String {
     if number == LIST {
         return RECORDS
@@ -113,12 +115,13 @@ pub fn is_caught(location: &str) -> bool {
 pub enum PanicOutput {
     /// On standard error, with the frames that `RUST_BACKTRACE` requests.
     Print,
-    /// Passes the panic to this function. If the function returns true, it has stored the panic, and nothing is
-    /// printed. Otherwise the default hook prints the panic.
+    /// Passes the panic to this function. If the function returns true, it has stored the panic,
+    /// and nothing is printed. Otherwise the default hook prints the panic.
     Capture(fn(&Record) -> bool),
 }
 
-/// Records every panic of this process from now on. Only the `output` of the first call takes effect.
+/// Records every panic of this process from now on. Only the `output` of the first call takes
+/// effect.
 pub fn record_panics(output: PanicOutput) {
     static RECORDING: Once = Once::new();
     RECORDING.call_once(|| RecordingHook::install(output));
@@ -126,15 +129,16 @@ pub fn record_panics(output: PanicOutput) {
 
 static AFTERWARDS: OnceLock<fn()> = OnceLock::new();
 
-/// Sets a function that a panicking thread calls once its panic is printed. Only the first call has an effect.
+/// Sets a function that a panicking thread calls once its panic is printed. Only the first call has
+/// an effect.
 pub fn after_printing(act: fn()) {
     AFTERWARDS.get_or_init(|| act);
 }
 
 /// The panic hook that records panics. It wraps the previous hook.
 ///
-/// If the user's code sets another hook, this value is dropped. Its `Drop` then installs a new `RecordingHook` that
-/// wraps the user's hook.
+/// If the user's code sets another hook, this value is dropped. Its `Drop` then installs a new
+/// `RecordingHook` that wraps the user's hook.
 struct RecordingHook {
     output: PanicOutput,
     previous: Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>,
@@ -145,8 +149,8 @@ struct RecordingHook {
 impl RecordingHook {
     fn install(output: PanicOutput) {
         let previous = take_hook();
-        // The `take_hook` above has restored the default hook, so a second `take_hook` returns the default hook for
-        // comparison.
+        // The `take_hook` above has restored the default hook, so a second `take_hook` returns the
+        // default hook for comparison.
         let is_default = std::ptr::eq(&raw const *previous, &raw const *take_hook());
         let hook = Self {
             output,
@@ -157,8 +161,8 @@ impl RecordingHook {
     }
 
     fn panicked(&self, info: &PanicHookInfo<'_>) {
-        // Call the callback of `failure::observe` first, so that it sees the state at the time of the panic. Capturing
-        // the backtrace may block, and the state could change meanwhile.
+        // Call the callback of `failure::observe` first, so that it sees the state at the time of
+        // the panic. Capturing the backtrace may block, and the state could change meanwhile.
         failure::met();
         let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, true_time());
         let location = info
@@ -168,8 +172,8 @@ impl RecordingHook {
         let is_printed = self.is_default && matches!(self.output, PanicOutput::Print);
         let has_backtrace = is_printed && frames::asked().is_some();
         if has_backtrace {
-            // Increment `PRINTING` before printing the panic message. Another process may react to the message by
-            // making this process exit, and the exit must wait for the backtrace.
+            // Increment `PRINTING` before printing the panic message. Another process may react to
+            // the message by making this process exit, and the exit must wait for the backtrace.
             *PRINTING.lock() += 1;
         }
         if is_printed {
@@ -190,7 +194,8 @@ impl RecordingHook {
             frames,
             is_caught: false,
         };
-        // In these cases the process aborts right after this hook, so no failure report can show the panic.
+        // In these cases the process aborts right after this hook, so no failure report can show
+        // the panic.
         let aborts = cfg!(panic = "abort") || ABORTING.contains(&&*record.message);
         let is_kept = matches!(self.output, PanicOutput::Capture(keep) if !aborts && keep(&record));
         if aborts && !is_printed {
@@ -226,11 +231,13 @@ fn remember(record: Record) {
     records.push_back(record);
 }
 
-/// Prints the earlier uncaught panics of a thread that is about to abort the process. No failure report will show them.
+/// Prints the earlier uncaught panics of a thread that is about to abort the process. No failure
+/// report will show them.
 fn print_panics_before(last: &Record) {
     let of_thread = |panic: &&Record| panic.thread == last.thread && !panic.is_caught;
     let text = |panic: &Record| format!("panicked at {}:\n{}\n", panic.location, panic.message);
-    // Unlock `RECORDS` before printing. Another thread may hold the standard error lock while it waits for `RECORDS`.
+    // Unlock `RECORDS` before printing. Another thread may hold the standard error lock while it
+    // waits for `RECORDS`.
     let text: String = RECORDS.lock().iter().filter(of_thread).map(text).collect();
     print(&text);
 }
@@ -240,15 +247,16 @@ fn print(text: &str) {
     let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 
-/// The prefix of the first line of a printed backtrace. The panic's source location and a colon follow it.
+/// The prefix of the first line of a printed backtrace. The panic's source location and a colon
+/// follow it.
 pub const BACKTRACE_OF: &str = "backtrace of the panic at ";
 
 /// How many backtraces are being printed.
 static PRINTING: Mutex<usize> = Mutex::new(0);
 static PRINTED: Condvar = Condvar::new();
 
-/// Prints a backtrace, and then decrements [`PRINTING`]. Unless the process is about to abort, a separate thread does
-/// the printing, so that the panicking thread can continue.
+/// Prints a backtrace, and then decrements [`PRINTING`]. Unless the process is about to abort, a
+/// separate thread does the printing, so that the panicking thread can continue.
 fn print_backtrace(location: String, frames: Frames, aborts: bool) {
     let run = move || {
         print(&format!(

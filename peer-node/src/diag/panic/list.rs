@@ -1,13 +1,13 @@
-//! The list of panics that a node sends to its origin. The list is complete even if the server's own panic hook prints
-//! nothing.
+//! The list of panics that a node sends to its origin. The list is complete even if the server's
+//! own panic hook prints nothing.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peer_base::os::true_time;
 use peer_base::util::truncate;
 
-/// A reserved panic number. A backtrace request for this number returns the list of all panics. A node with an older
-/// version of this library returns an empty reply.
+/// A reserved panic number. A backtrace request for this number returns the list of all panics. A
+/// node with an older version of this library returns an empty reply.
 pub const LIST: u64 = 0;
 
 /// The maximum length of a message in the list, in bytes.
@@ -43,8 +43,9 @@ impl<'a> Listed<'a> {
             Duration::from_micros(number()?),
             Duration::from_micros(number()?),
         );
-        // `written` is the time at which the node wrote this line. It comes from the node's clock, which may differ
-        // from the local clock. So clamp it to the period between the request and now.
+        // `written` is the time at which the node wrote this line. It comes from the node's clock,
+        // which may differ from the local clock. So clamp it to the period between the request and
+        // now.
         let since = UNIX_EPOCH
             .checked_add(written)?
             .max(asked)

@@ -3,8 +3,8 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Calls `drops`, a closure that drops a value after a panic. If the value's destructor panics too, that panic is
-/// ignored.
+/// Calls `drops`, a closure that drops a value after a panic. If the value's destructor panics too,
+/// that panic is ignored.
 pub(crate) fn quietly(drops: impl FnOnce()) {
     if let Err(payload) = catch_unwind(AssertUnwindSafe(drops)) {
         std::mem::forget(payload);

@@ -15,8 +15,8 @@ use super::payload::{message, quietly};
 /// The line before the backtrace in the text of a remote panic.
 pub const REMOTE_BACKTRACE: &str = "remote backtrace:";
 
-/// A panic in a remote function: its message, location and backtrace. In OTP, a remote exception is instead raised
-/// again in the caller.
+/// A panic in a remote function: its message, location and backtrace. In OTP, a remote exception is
+/// instead raised again in the caller.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -66,9 +66,10 @@ impl RemotePanic {
 
     /// The remote backtrace as text, without the frames of this crate.
     ///
-    /// The first call of this method fetches the backtrace from the node, which may take a second. If `Peer::stop` or
-    /// the end of the scope stops the node earlier, the backtrace is fetched before the stop. If the node goes down in
-    /// any other way before the backtrace is fetched, the text is empty.
+    /// The first call of this method fetches the backtrace from the node, which may take a second.
+    /// If `Peer::stop` or the end of the scope stops the node earlier, the backtrace is fetched
+    /// before the stop. If the node goes down in any other way before the backtrace is fetched, the
+    /// text is empty.
     pub fn backtrace(&self) -> &str {
         self.backtrace.as_deref().map_or("", |text| text.as_str())
     }
@@ -84,7 +85,8 @@ impl RemotePanic {
         }
     }
 
-    /// Makes the backtrace lazy: the first read calls `fetch` with the number of the panic's record in the node.
+    /// Makes the backtrace lazy: the first read calls `fetch` with the number of the panic's record
+    /// in the node.
     #[doc(hidden)]
     pub fn fetch_with(
         &mut self,
@@ -119,8 +121,8 @@ impl fmt::Display for RemotePanic {
     }
 }
 
-/// Converts a caught panic payload to a `RemotePanic`. The source location comes from the newest record with the same
-/// message.
+/// Converts a caught panic payload to a `RemotePanic`. The source location comes from the newest
+/// record with the same message.
 pub fn caught(payload: Box<dyn Any + Send>) -> RemotePanic {
     caught_at(payload).0
 }

@@ -1,7 +1,7 @@
 //! The two threads that read a connection to another node.
 //!
-//! The thread that reads a call request also runs the function, which avoids waking another thread. Only one of the two
-//! threads runs a function at a time, so the other thread can always read.
+//! The thread that reads a call request also runs the function, which avoids waking another thread.
+//! Only one of the two threads runs a function at a time, so the other thread can always read.
 
 use std::cell::Cell;
 use std::io::{self, Read};
@@ -18,8 +18,8 @@ use crate::diag::panic;
 /// How many bytes are read at once.
 const CHUNK: usize = 64 << 10;
 
-/// A callback that consumes received bytes. If it returns an error, the connection is closed with that text as the
-/// reason.
+/// A callback that consumes received bytes. If it returns an error, the connection is closed with
+/// that text as the reason.
 pub(crate) type Consumer = Box<dyn FnMut(&[u8]) -> Result<(), String> + Send>;
 
 thread_local! {
@@ -32,8 +32,8 @@ pub(crate) fn may_defer() -> bool {
     MAY_DEFER.get()
 }
 
-/// Schedules `call` to run on this thread, after the thread has handled all the data that it has read. [`may_defer`]
-/// must be true.
+/// Schedules `call` to run on this thread, after the thread has handled all the data that it has
+/// read. [`may_defer`] must be true.
 pub(crate) fn defer(call: Box<dyn FnOnce()>) {
     MAY_DEFER.set(false);
     DEFERRED.set(Some(call));
@@ -42,7 +42,8 @@ pub(crate) fn defer(call: Box<dyn FnOnce()>) {
 struct Readers {
     stream: Arc<TcpStream>,
     arrivals: Arrivals,
-    /// The consumer, and the channel that reports why the connection ended. `None` after the connection has ended.
+    /// The consumer, and the channel that reports why the connection ended. `None` after the
+    /// connection has ended.
     consumer: Mutex<Option<(Consumer, oneshot::Sender<String>)>>,
     /// A lock that a reader thread holds while it runs a function.
     busy: Mutex<()>,
@@ -87,8 +88,8 @@ impl Readers {
         }
     }
 
-    /// Reads once, and passes the bytes to the consumer. Returns the number of bytes, or `None` if the connection has
-    /// ended.
+    /// Reads once, and passes the bytes to the consumer. Returns the number of bytes, or `None` if
+    /// the connection has ended.
     fn consume(&self, chunk: &mut [u8]) -> Option<usize> {
         let mut state = self.consumer.lock();
         let (consumer, _) = state.as_mut()?;

@@ -1,7 +1,8 @@
-//! An EPMD server inside this process, so that test runs neither use the machine's EPMD nor leave a daemon behind.
+//! An EPMD server inside this process, so that test runs neither use the machine's EPMD nor leave a
+//! daemon behind.
 //!
-//! This library never starts the EPMD daemon, which would outlive the test and listen on all interfaces. Unlike `erl`,
-//! the Rust peer of an Erlang origin does not start it either.
+//! This library never starts the EPMD daemon, which would outlive the test and listen on all
+//! interfaces. Unlike `erl`, the Rust peer of an Erlang origin does not start it either.
 
 use std::collections::HashMap;
 use std::io;
@@ -30,8 +31,8 @@ pub(crate) struct Server {
 #[derive(Debug)]
 struct RegisteredNode {
     port: u16,
-    /// The rest of the registration: node type, protocol, versions, name and extra data. Lookups return these bytes
-    /// unchanged.
+    /// The rest of the registration: node type, protocol, versions, name and extra data. Lookups
+    /// return these bytes unchanged.
     rest: Vec<u8>,
 }
 
@@ -39,8 +40,8 @@ type Names = Arc<Mutex<HashMap<Vec<u8>, RegisteredNode>>>;
 
 static SHARED: Mutex<Weak<Server>> = Mutex::new(Weak::new());
 
-/// Makes the shared EPMD also listen on `ip`, because Erlang looks for a node's EPMD at the address of the node's host.
-/// Does nothing if `port` is not the port of the shared EPMD.
+/// Makes the shared EPMD also listen on `ip`, because Erlang looks for a node's EPMD at the address
+/// of the node's host. Does nothing if `port` is not the port of the shared EPMD.
 pub(crate) async fn extend(port: u16, ip: IpAddr) -> io::Result<()> {
     let Some(server) = SHARED.lock().upgrade().filter(|server| server.port == port) else {
         return Ok(());
@@ -53,7 +54,8 @@ pub(crate) async fn extend(port: u16, ip: IpAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the EPMD that all nodes of this process share, and starts it if necessary. Must be called on the I/O thread.
+/// Returns the EPMD that all nodes of this process share, and starts it if necessary. Must be
+/// called on the I/O thread.
 pub(crate) async fn shared() -> io::Result<Arc<Server>> {
     if let Some(server) = SHARED.lock().upgrade() {
         return Ok(server);
@@ -95,7 +97,8 @@ fn accept(server: &Server, listener: TcpListener) {
                 accepted = listener.accept() => accepted,
             };
             let Ok((stream, _)) = accepted else {
-                // `accept` most likely failed because this process is out of file descriptors, so wait before retrying.
+                // `accept` most likely failed because this process is out of file descriptors, so
+                // wait before retrying.
                 Deadline::after(ACCEPT_AGAIN).passed().await;
                 continue;
             };

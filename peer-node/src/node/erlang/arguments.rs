@@ -1,4 +1,5 @@
-//! Parses the command line with which OTP starts a peer. It mixes `erl` flags with the program's own arguments.
+//! Parses the command line with which OTP starts a peer. It mixes `erl` flags with the program's
+//! own arguments.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -16,8 +17,8 @@ pub(super) struct CommandLine {
     /// The flags of `erl`.
     pub(super) flags: Vec<Flag>,
     pub(super) connect: Connect,
-    /// The pid of the controlling Erlang process in the origin. Set only if the control connection uses Erlang
-    /// distribution as its transport.
+    /// The pid of the controlling Erlang process in the origin. Set only if the control connection
+    /// uses Erlang distribution as its transport.
     pub(super) control: Option<Pid>,
     /// The arguments that are meant for this executable, not for `erl`.
     pub(super) args: Vec<OsString>,
@@ -25,8 +26,8 @@ pub(super) struct CommandLine {
     pub(super) consumed: Vec<usize>,
 }
 
-/// The known flags of `erl` that take a fixed number of values, each with that number. Unknown flags are passed on to
-/// main.
+/// The known flags of `erl` that take a fixed number of values, each with that number. Unknown
+/// flags are passed on to main.
 const FIXED: [(&str, usize); 18] = [
     ("-detached", 0),
     ("-hidden", 0),
@@ -69,7 +70,8 @@ impl CommandLine {
             let flag = text(at).unwrap_or_default();
             let values = match flag {
                 "-user" if at == user => 1,
-                // `-setcookie` can also have two values: a node name, and a cookie that applies only to that node.
+                // `-setcookie` can also have two values: a node name, and a cookie that applies
+                // only to that node.
                 "-setcookie" if text(at + 1).is_some_and(|node| node.contains('@')) => {
                     words_from(at + 1).count().clamp(1, 2)
                 }
@@ -132,8 +134,8 @@ fn pid(text: &str) -> Option<Pid> {
         .ok()
 }
 
-/// Parses the origin's comma-separated list of IP addresses, and adds `port` to each. Entries that are not valid IP
-/// addresses are skipped.
+/// Parses the origin's comma-separated list of IP addresses, and adds `port` to each. Entries that
+/// are not valid IP addresses are skipped.
 fn addresses(list: &str, port: u16) -> Vec<SocketAddr> {
     let ips = list.split(',').filter_map(|ip| ip.parse::<IpAddr>().ok());
     ips.map(|ip| SocketAddr::new(ip, port)).collect()

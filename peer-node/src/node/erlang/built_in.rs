@@ -1,4 +1,5 @@
-//! Emulates the Erlang functions that OTP, Common Test and `erpc` call in every node, and a few that tests use.
+//! Emulates the Erlang functions that OTP, Common Test and `erpc` call in every node, and a few
+//! that tests use.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
@@ -164,8 +165,8 @@ pub(super) fn built_in(
             }
         }
         ("sys", "get_state", _) => atom("ok"),
-        // Send the format string and the values in the I/O request, as an Erlang node does. The origin then formats the
-        // text.
+        // Send the format string and the values in the I/O request, as an Erlang node does. The
+        // origin then formats the text.
         ("io", "format" | "fwrite", [format]) => {
             return Some(Ok(print(node, format.clone(), Term::List(Vec::new()))));
         }
@@ -226,8 +227,8 @@ fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
     Term::decode(&answer).unwrap_or_else(|_| atom("ok"))
 }
 
-/// Ends the node, either at once or after running its stop hooks. The hooks run on another thread, so that this thread
-/// can still send the reply to the Erlang caller.
+/// Ends the node, either at once or after running its stop hooks. The hooks run on another thread,
+/// so that this thread can still send the reply to the Erlang caller.
 fn end(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
     if at_once || threads::spawn("peer-stop", move || halt::shut_down(node, status)).is_err() {
         halt::halt(status);
@@ -238,8 +239,8 @@ fn end(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
 /// A module, a function and encoded arguments.
 type Applied = (String, String, Vec<u8>);
 
-/// Resolves a call to `erlang:apply` into the function to call and its arguments. Returns a `badfun` exception for a
-/// fun that only Erlang can run.
+/// Resolves a call to `erlang:apply` into the function to call and its arguments. Returns a
+/// `badfun` exception for a fun that only Erlang can run.
 pub(super) fn applied(
     function: &Function<'_>,
     arguments: &[u8],
@@ -273,8 +274,8 @@ pub(super) fn applied(
     Some(Ok((module, name, arguments)))
 }
 
-/// The module and the name of an external fun, `fun M:F/A`. Returns `None` for other funs, whose code only Erlang can
-/// run.
+/// The module and the name of an external fun, `fun M:F/A`. Returns `None` for other funs, whose
+/// code only Erlang can run.
 fn exported(fun: &[u8]) -> Option<(String, String)> {
     let mut reader = Reader::new(fun.strip_prefix(&[tag::EXPORT])?);
     Some((

@@ -27,7 +27,8 @@ const MARGIN: usize = 64;
 /// The encoded result of a function, or its exception.
 pub(in crate::node) type ResultOrException = Result<Vec<u8>, Raised>;
 
-/// Runs a function for the origin, and queues its reply. Returns false if the reply must be sent at once.
+/// Runs a function for the origin, and queues its reply. Returns false if the reply must be sent at
+/// once.
 pub(in crate::node) fn run(
     node: &'static NodeRuntime,
     seq: Option<u64>,
@@ -70,12 +71,13 @@ pub(super) struct Served;
 
 impl Functions for Served {
     fn run(&self, invocation: Invocation, done: Done) {
-        // If the runtime cannot start, return without a reply. The caller then sees the call as killed.
+        // If the runtime cannot start, return without a reply. The caller then sees the call as
+        // killed.
         let Ok(runtime) = async_runtime::get() else {
             return;
         };
-        // Install the hook that records the source locations of panics. This does nothing in a node or a test process,
-        // which already has the hook.
+        // Install the hook that records the source locations of panics. This does nothing in a node
+        // or a test process, which already has the hook.
         panic::record_panics(PanicOutput::Print);
         let run = move || {
             let _entered = runtime.enter();
@@ -114,7 +116,8 @@ impl Functions for Served {
     }
 }
 
-/// Converts an exception to a distribution outcome, splitting the encoded `{Reason, Stack}` into two terms.
+/// Converts an exception to a distribution outcome, splitting the encoded `{Reason, Stack}` into
+/// two terms.
 fn raised(class: &str, exception: &[u8]) -> distribution::Outcome {
     let mut parts = Reader::new(exception);
     let class = Class::of(class);
@@ -128,8 +131,8 @@ fn raised(class: &str, exception: &[u8]) -> distribution::Outcome {
     }
 }
 
-/// Calls a Rust function or, if this process is a peer, an emulated Erlang function. Passes the outcome to `done`,
-/// which may run on another thread.
+/// Calls a Rust function or, if this process is a peer, an emulated Erlang function. Passes the
+/// outcome to `done`, which may run on another thread.
 pub(super) fn call(
     node: Option<&'static NodeRuntime>,
     function: &Function<'_>,
@@ -160,7 +163,8 @@ pub(super) fn call(
         }));
     }
     let refuse = |refusal: Refusal, text: &str| {
-        // Erlang's `badarg` and `undef` exceptions cannot carry a message, so print the explanation as a note.
+        // Erlang's `badarg` and `undef` exceptions cannot carry a message, so print the explanation
+        // as a note.
         if matches!(refusal, Refusal::BadArg | Refusal::Undef) {
             let note = format!("call to `{function}`: {text}");
             match node {
@@ -236,8 +240,8 @@ pub(super) fn call(
     }
 }
 
-/// Wraps `future`. If the future raises an Erlang exception, the wrapper stores the exception in `raised` and
-/// completes. Ordinary panics propagate.
+/// Wraps `future`. If the future raises an Erlang exception, the wrapper stores the exception in
+/// `raised` and completes. Ordinary panics propagate.
 fn until_raise(
     mut future: async_call::Future,
     raised: Arc<Mutex<Option<Raise>>>,

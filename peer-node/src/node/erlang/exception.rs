@@ -1,5 +1,5 @@
-//! Builds the exceptions that an Erlang caller receives: for a panic, for an undefined function, or because the
-//! function raised one explicitly.
+//! Builds the exceptions that an Erlang caller receives: for a panic, for an undefined function, or
+//! because the function raised one explicitly.
 
 use serde::Serialize;
 
@@ -17,7 +17,8 @@ pub(super) struct Raise {
     reason: Term,
 }
 
-/// Raises an exception in the Erlang caller of the current remote function, as Erlang's `throw`, `error` and `exit` do.
+/// Raises an exception in the Erlang caller of the current remote function, as Erlang's `throw`,
+/// `error` and `exit` do.
 ///
 /// Needs the feature `erlang`.
 ///
@@ -35,8 +36,8 @@ pub(super) struct Raise {
 pub fn raise(class: Class, reason: &impl Serialize) -> ! {
     let reason =
         Term::new(reason).unwrap_or_else(|error| Term::Binary(error.to_string().into_bytes()));
-    // Use `resume_unwind`, which skips the panic hook. This is not a panic to report, because the Erlang caller handles
-    // the exception.
+    // Use `resume_unwind`, which skips the panic hook. This is not a panic to report, because the
+    // Erlang caller handles the exception.
     std::panic::resume_unwind(Box::new(Raise { class, reason }))
 }
 
@@ -53,7 +54,8 @@ fn atom(name: impl Into<String>) -> Term {
     Term::Atom(Atom::new(name.into()))
 }
 
-/// Builds an Erlang stack frame: the module, the function, its arity or arguments, and the source location.
+/// Builds an Erlang stack frame: the module, the function, its arity or arguments, and the source
+/// location.
 fn frame(function: &Function<'_>, arguments: Term, place: Vec<Term>) -> Term {
     let [module, name] = function.module_and_name();
     Term::Tuple(vec![atom(module), atom(name), arguments, Term::List(place)])
@@ -82,7 +84,8 @@ impl Raise {
     }
 }
 
-/// Builds the exception for a Rust panic: `{rust_panic, Message}`, with the panic's source location in the stack.
+/// Builds the exception for a Rust panic: `{rust_panic, Message}`, with the panic's source location
+/// in the stack.
 pub(super) fn panicked(panic: &RemotePanic, function: &Function<'_>, arguments: &[u8]) -> Raised {
     let place = match Location::parse(panic.location()) {
         Some(Location { file, line, .. }) => {
@@ -132,8 +135,8 @@ pub(super) fn error(reason: Term, function: &Function<'_>, arguments: &[u8]) -> 
     )
 }
 
-/// Builds the exception for a refused call. The reason is `undef` or `badarg` as in Erlang, or `{peer, Text}` for any
-/// other refusal.
+/// Builds the exception for a refused call. The reason is `undef` or `badarg` as in Erlang, or
+/// `{peer, Text}` for any other refusal.
 pub(super) fn refused(
     refusal: Refusal,
     text: &str,

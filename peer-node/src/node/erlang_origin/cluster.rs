@@ -1,5 +1,5 @@
-//! Makes this node join the cluster of its Erlang origin. This module can also relay the control connection through
-//! Erlang distribution.
+//! Makes this node join the cluster of its Erlang origin. This module can also relay the control
+//! connection through Erlang distribution.
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -25,7 +25,8 @@ pub(in crate::node) fn join(
         .map_err(JoinError::Start)
 }
 
-/// Relays the control connection between this node and the Erlang process `origin`. Calls `lost` when either side ends.
+/// Relays the control connection between this node and the Erlang process `origin`. Calls `lost`
+/// when either side ends.
 pub(in crate::node) fn carry(
     node: Arc<distribution::Node>,
     origin: Pid,
@@ -33,8 +34,8 @@ pub(in crate::node) fn carry(
     lost: fn() -> !,
 ) {
     io_thread::spawn(async move {
-        // Ignore the result. Once the relay has ended, with or without an error, the origin is unreachable and this
-        // node must exit.
+        // Ignore the result. Once the relay has ended, with or without an error, the origin is
+        // unreachable and this node must exit.
         let _ = relay(&node, &origin, socket).await;
         lost()
     });
@@ -78,8 +79,8 @@ async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> R
     }
 }
 
-/// Forwards a term from the node: a `started` notice, an I/O request, or a message. As in Erlang, the term is lost if
-/// the destination node cannot be reached.
+/// Forwards a term from the node: a `started` notice, an I/O request, or a message. As in Erlang,
+/// the term is lost if the destination node cannot be reached.
 async fn forward(member: &Member, process: &Process, origin: &Pid, leader: &Pid, term: &[u8]) {
     let Ok(Term::Tuple(mut parts)) = Term::decode(term) else {
         return;
@@ -107,8 +108,8 @@ async fn forward(member: &Member, process: &Process, origin: &Pid, leader: &Pid,
     }
 }
 
-/// Converts `{io_reply, ReplyAs, Reply}` to the form that the node expects, which has an extra element for the
-/// requesting process.
+/// Converts `{io_reply, ReplyAs, Reply}` to the form that the node expects, which has an extra
+/// element for the requesting process.
 fn io_reply(message: &[u8]) -> Option<Vec<u8>> {
     let mut parts = Reader::new(message);
     if parts.tuple().ok()? != 3 || parts.atom().ok()? != "io_reply" {

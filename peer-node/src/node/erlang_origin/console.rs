@@ -1,4 +1,5 @@
-//! The console of a node with an Erlang origin. The node reads its own output, and asks the origin to print it.
+//! The console of a node with an Erlang origin. The node reads its own output, and asks the origin
+//! to print it.
 
 use std::collections::HashMap;
 use std::ffi::CString;
@@ -21,13 +22,14 @@ use crate::protocol::wire::message::{self, ToOrigin};
 use crate::term::reader::Reader;
 use crate::term::{Atom, Term, writer};
 
-/// The environment variable that holds the path of the crash dump. Common Test adds that file to the log of the test.
+/// The environment variable that holds the path of the crash dump. Common Test adds that file to
+/// the log of the test.
 pub(in crate::node) const DUMP: &str = "ERL_CRASH_DUMP";
 
 /// The maximum number of output bytes that are read for one print request.
 const CHUNK: usize = 16 << 10;
-/// The capacity of a pipe, in bytes. One call of `print` or `taken` reads at most this much, because the process may
-/// never stop writing.
+/// The capacity of a pipe, in bytes. One call of `print` or `taken` reads at most this much,
+/// because the process may never stop writing.
 const PIPE: usize = 64 << 10;
 
 pub(in crate::node) struct Console {
@@ -68,8 +70,8 @@ impl Console {
     /// Starts a thread that sends all output to the origin for printing, until the process ends.
     pub(in crate::node) fn relay(&'static self, out: &'static Outgoing) {
         if std::env::var_os(DUMP).is_some() {
-            // Install the crash handlers only now, after the standard library has installed its own handlers. It would
-            // not install them if other handlers already existed.
+            // Install the crash handlers only now, after the standard library has installed its own
+            // handlers. It would not install them if other handlers already existed.
             os::catch_crashes();
         }
         let relay = move || {
@@ -83,8 +85,9 @@ impl Console {
                 }
                 let printed = self.print(out);
                 out.flush();
-                // Wait for the origin's answer before sending more, so that the node cannot send output faster than the
-                // origin prints it. If the origin does not answer in time, continue anyway.
+                // Wait for the origin's answer before sending more, so that the node cannot send
+                // output faster than the origin prints it. If the origin does not answer in time,
+                // continue anyway.
                 if let Some(printed) = printed {
                     let _ = threads::block_on(io_thread::within(Deadline::after(CALL), printed));
                 }
@@ -100,11 +103,12 @@ impl Console {
         }
     }
 
-    /// Queues print requests for all output written so far, ahead of anything that the node sends next. Returns a
-    /// receiver for the answer to the last request.
+    /// Queues print requests for all output written so far, ahead of anything that the node sends
+    /// next. Returns a receiver for the answer to the last request.
     pub(in crate::node) fn print(&self, out: &Outgoing) -> Option<oneshot::Receiver<Vec<u8>>> {
         let mut output = self.output.lock();
-        // Leave the buffer uninitialised, because this runs before each reply and usually reads nothing.
+        // Leave the buffer uninitialised, because this runs before each reply and usually reads
+        // nothing.
         let mut buffer = [MaybeUninit::uninit(); CHUNK];
         let mut answer = None;
         for _ in 0..PIPE / CHUNK {
@@ -148,7 +152,8 @@ impl Console {
         let (answer, receiver) = oneshot::channel();
         self.waiting.lock().insert(number, answer);
         let mut payload = Vec::new();
-        // The pid and the number identify the request. OTP's origin returns both unchanged in its reply.
+        // The pid and the number identify the request. OTP's origin returns both unchanged in its
+        // reply.
         writer::pid(&mut payload, "nonode@nohost", [1, 0, 0]);
         writer::integer(&mut payload, number.into());
         request.append(&mut payload);
@@ -165,8 +170,8 @@ impl Console {
         drop(self.request(out, &put_chars(&format!("[peer] {text}\n"))));
     }
 
-    /// Handles the origin's answer to an I/O request. `payload` holds two terms that identify the request, followed by
-    /// the answer.
+    /// Handles the origin's answer to an I/O request. `payload` holds two terms that identify the
+    /// request, followed by the answer.
     pub(in crate::node) fn answered(&self, payload: &[u8]) {
         let mut reader = Reader::new(payload);
         if reader.skip().is_ok()

@@ -53,7 +53,8 @@ pub(in crate::node) struct Settings {
 }
 
 impl Settings {
-    /// Combines the command line flags with the flags from environment variables and argument files.
+    /// Combines the command line flags with the flags from environment variables and argument
+    /// files.
     pub(in crate::node) fn read(given: Vec<Flag>) -> Result<Self, FlagsError> {
         let variable = |name| flags::parse(&std::env::var(name).unwrap_or_default(), name);
         let [before, after, last] = flags::VARIABLES.map(variable);
@@ -75,8 +76,9 @@ impl Settings {
         self.all(name).next().is_some()
     }
 
-    /// Returns the value of a flag or a kernel parameter. If it occurs several times, the first value wins, as in
-    /// `erl`. The exception is `net_ticktime`: it has a default in `erl`, so its last value wins.
+    /// Returns the value of a flag or a kernel parameter. If it occurs several times, the first
+    /// value wins, as in `erl`. The exception is `net_ticktime`: it has a default in `erl`, so its
+    /// last value wins.
     fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, JoinError> {
         let parameters = self.all("-kernel").flat_map(|values| values.as_chunks().0);
         let parameters = parameters
@@ -97,8 +99,8 @@ impl Settings {
             .transpose()
     }
 
-    /// Returns the full name of the node, or `None` if the node starts without distribution. `origin` is the name of
-    /// the origin, if it is known.
+    /// Returns the full name of the node, or `None` if the node starts without distribution.
+    /// `origin` is the name of the origin, if it is known.
     pub(in crate::node) fn name(&self, origin: Option<&str>) -> Result<Option<String>, JoinError> {
         let flag = self
             .given
@@ -234,8 +236,8 @@ fn qualified_host(origin: Option<&str>) -> Option<String> {
             .get(1)
             .cloned()
     };
-    // If the origin runs on this machine, prefer the host part of its name. The origin may have found the domain
-    // through DNS.
+    // If the origin runs on this machine, prefer the host part of its name. The origin may have
+    // found the domain through DNS.
     let of_origin = origin
         .and_then(|node| node.split_once('@'))
         .map(|(_, host)| host.to_owned());
@@ -251,7 +253,8 @@ fn qualified_host(origin: Option<&str>) -> Option<String> {
         .find(|host| host.contains('.'))
 }
 
-/// Reads the user's default Erlang cookie from `.erlang.cookie`. Creates the file if it does not exist yet.
+/// Reads the user's default Erlang cookie from `.erlang.cookie`. Creates the file if it does not
+/// exist yet.
 fn cookie_of_user() -> Result<String, JoinError> {
     let directory = |name| {
         std::env::var_os(name)
@@ -273,8 +276,8 @@ fn cookie_of_user() -> Result<String, JoinError> {
         .first()
         .filter(|_| !files.iter().any(|file| file.exists()))
     {
-        // Creating the file fails if another node created it first, or if the home directory is read-only. If no file
-        // exists afterwards, only this node knows the random cookie.
+        // Creating the file fails if another node created it first, or if the home directory is
+        // read-only. If no file exists afterwards, only this node knows the random cookie.
         let _ = create_whole(file, &random);
     }
     let Some(file) = files.iter().find(|file| file.exists()) else {
@@ -285,7 +288,8 @@ fn cookie_of_user() -> Result<String, JoinError> {
     Ok(cookie.trim().to_owned())
 }
 
-/// Atomically creates a file that only its owner can read, so that no other node sees it half written.
+/// Atomically creates a file that only its owner can read, so that no other node sees it half
+/// written.
 fn create_whole(file: &Path, text: &str) -> io::Result<()> {
     let draft = file.with_extension(name::random_name("cookie"));
     let mut opened = fs::OpenOptions::new()

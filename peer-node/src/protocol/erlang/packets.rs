@@ -1,5 +1,5 @@
-//! Sends and receives length-prefixed terms over an in-process socket. The socket is the local end of a control
-//! connection that uses Erlang distribution as its transport.
+//! Sends and receives length-prefixed terms over an in-process socket. The socket is the local end
+//! of a control connection that uses Erlang distribution as its transport.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -16,8 +16,8 @@ pub struct Packets {
 }
 
 impl Packets {
-    /// Creates a socket pair. The node or the origin uses the first socket as its control connection. Pass the second
-    /// socket to `Packets::new`.
+    /// Creates a socket pair. The node or the origin uses the first socket as its control
+    /// connection. Pass the second socket to `Packets::new`.
     pub fn pair() -> io::Result<(OwnedFd, Blocking)> {
         let (other, own) = Blocking::pair()?;
         own.set_nonblocking(true)?;
@@ -32,8 +32,8 @@ impl Packets {
         })
     }
 
-    /// Waits for the next term, and returns it without the version byte. Returns `None` at the end of the stream. This
-    /// method is cancel safe.
+    /// Waits for the next term, and returns it without the version byte. Returns `None` at the end
+    /// of the stream. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Vec<u8>> {
         loop {
             if let Some((length, rest)) = self.received.split_first_chunk::<4>() {
@@ -50,7 +50,8 @@ impl Packets {
                 Ok(0) => return None,
                 Ok(bytes) => {
                     self.received.extend_from_slice(&buffer[..bytes]);
-                    // Yield after a full buffer, so that a sender that never pauses cannot monopolise the I/O thread.
+                    // Yield after a full buffer, so that a sender that never pauses cannot
+                    // monopolise the I/O thread.
                     if bytes == buffer.len() {
                         tokio::task::yield_now().await;
                     }

@@ -1,8 +1,8 @@
-//! Tunnels the frames of a Rust node through Erlang distribution. An Erlang process on each side sends the bytes to its
-//! counterpart as binaries. An empty binary closes one direction.
+//! Tunnels the frames of a Rust node through Erlang distribution. An Erlang process on each side
+//! sends the bytes to its counterpart as binaries. An empty binary closes one direction.
 //!
-//! The frames are this crate's own, so typed calls, barriers and stack reports work as on any other connection. The
-//! node is still a member of the Erlang cluster.
+//! The frames are this crate's own, so typed calls, barriers and stack reports work as on any other
+//! connection. The node is still a member of the Erlang cluster.
 
 use std::io;
 use std::os::unix::net::UnixStream as Blocking;
@@ -19,8 +19,8 @@ use crate::term::{Pid, writer};
 /// The maximum number of bytes in one message.
 const CHUNK: usize = 64 << 10;
 
-/// Forwards the bytes from `socket` to the process `to`. When the socket reaches end of file, closes this direction of
-/// the tunnel.
+/// Forwards the bytes from `socket` to the process `to`. When the socket reaches end of file,
+/// closes this direction of the tunnel.
 pub async fn send(socket: Blocking, member: &Member, to: &Pid) -> io::Result<()> {
     let (socket, mut buffer) = (Reader::new(socket.into())?, vec![0; CHUNK]);
     while let bytes @ 1.. = socket.read(&mut buffer).await? {
@@ -38,8 +38,8 @@ async fn send_binary(bytes: &[u8], member: &Member, to: &Pid) {
     member.send_and_flush(to, message).await;
 }
 
-/// Writes the binaries that `process` receives to `socket`, until the other side closes this direction of the tunnel.
-/// Fails if the remote process that `process` monitors goes down.
+/// Writes the binaries that `process` receives to `socket`, until the other side closes this
+/// direction of the tunnel. Fails if the remote process that `process` monitors goes down.
 pub async fn receive(socket: &Blocking, process: &mut Process) -> io::Result<()> {
     let socket = UnixStream::from_std(socket.try_clone()?)?;
     while let Some(Event::Message(message)) = process.next(Deadline::at(None), |_| true).await {

@@ -1,10 +1,12 @@
-//! The wire protocol of OTP's `peer` module. It lets an Erlang node be the other end of a control connection.
+//! The wire protocol of OTP's `peer` module. It lets an Erlang node be the other end of a control
+//! connection.
 //!
-//! Messages are translated to and from that protocol where they leave and enter this process. So all other code handles
-//! only this crate's messages. Messages that have no Erlang equivalent are dropped.
+//! Messages are translated to and from that protocol where they leave and enter this process. So
+//! all other code handles only this crate's messages. Messages that have no Erlang equivalent are
+//! dropped.
 //!
-//! The arguments of an incoming call remain an Erlang term until the function has been looked up, because only the
-//! function's signature says which Rust types they have.
+//! The arguments of an incoming call remain an Erlang term until the function has been looked up,
+//! because only the function's signature says which Rust types they have.
 
 use peer_base::util::buffers;
 
@@ -114,7 +116,8 @@ fn write_message(to: &Target, content: &[u8], out: &mut Vec<u8>) {
     buffers::extend(out, content);
 }
 
-/// Reads the recipient of a message: a name, a pid, or a mailbox address that was passed to Erlang in a call.
+/// Reads the recipient of a message: a name, a pid, or a mailbox address that was passed to Erlang
+/// in a call.
 fn read_target(to: &[u8]) -> Result<Target, Problem> {
     #[derive(serde::Deserialize)]
     struct Address {
@@ -254,8 +257,8 @@ pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Handles a term from a peer that exceeds the frame limit. Appends a small substitute message to `out`, so that only
-/// the affected operation fails.
+/// Handles a term from a peer that exceeds the frame limit. Appends a small substitute message to
+/// `out`, so that only the affected operation fails.
 pub fn too_large(
     head: &[u8],
     length: usize,
@@ -284,7 +287,8 @@ pub fn too_large(
             },
             out,
         ),
-        // The sender of an I/O request waits for an answer, so replace the request instead of dropping it.
+        // The sender of an I/O request waits for an answer, so replace the request instead of
+        // dropping it.
         ("io_request", 4) => {
             message::header(&ToOrigin::IoRequest, out);
             out.extend([reader.skip()?, reader.skip()?].concat());
@@ -299,8 +303,8 @@ pub fn too_large(
 /// The type name that error messages show for a message from an Erlang node.
 const TERM: &str = "Erlang term";
 
-/// Checks the version byte, and returns a reader for the rest of the term. The parts of the term are validated as they
-/// are read.
+/// Checks the version byte, and returns a reader for the rest of the term. The parts of the term
+/// are validated as they are read.
 fn begun(term: &[u8]) -> Result<Reader<'_>, Problem> {
     let term = term
         .strip_prefix(&[tag::VERSION])

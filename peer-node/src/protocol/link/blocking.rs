@@ -1,5 +1,5 @@
-//! The node's end of a control connection. It reads and writes on threads of its own, so that the node can always
-//! answer.
+//! The node's end of a control connection. It reads and writes on threads of its own, so that the
+//! node can always answer.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -27,7 +27,8 @@ pub(crate) struct Incoming {
 }
 
 impl Incoming {
-    /// Reads more bytes, and returns how many were read. Returns 0 at the end of the connection or after an error.
+    /// Reads more bytes, and returns how many were read. Returns 0 at the end of the connection or
+    /// after an error.
     pub(crate) fn fill(&mut self) -> usize {
         loop {
             match rustix::io::read(&self.fd, self.stream.spare()) {
@@ -41,16 +42,17 @@ impl Incoming {
         }
     }
 
-    /// Sends a TCP acknowledgement at once, if the origin uses Nagle's algorithm. Such an origin delays its next
-    /// message until the previous message is acknowledged. This is needed only for messages that get no reply, because
-    /// a reply carries the acknowledgement.
+    /// Sends a TCP acknowledgement at once, if the origin uses Nagle's algorithm. Such an origin
+    /// delays its next message until the previous message is acknowledged. This is needed only for
+    /// messages that get no reply, because a reply carries the acknowledgement.
     pub(crate) fn acknowledge(&self) {
         if self.stream.is_delayed() {
             os::acknowledge(&self.fd);
         }
     }
 
-    /// Waits for the next frame. Returns `None` at the end of the connection, and after bytes that are not a frame.
+    /// Waits for the next frame. Returns `None` at the end of the connection, and after bytes that
+    /// are not a frame.
     pub(crate) fn frame(&mut self) -> Option<Vec<u8>> {
         loop {
             match self.stream.next() {
@@ -65,8 +67,8 @@ impl Incoming {
     }
 }
 
-/// The node's sending end of the connection. If several threads send at the same time, the first thread writes the data
-/// of all of them.
+/// The node's sending end of the connection. If several threads send at the same time, the first
+/// thread writes the data of all of them.
 #[derive(Debug)]
 pub struct Outgoing {
     fd: OwnedFd,
@@ -75,8 +77,8 @@ pub struct Outgoing {
     idle: Condvar,
     /// Called when the connection is lost.
     lost: fn() -> !,
-    /// The encoder for outgoing frames. Set only if the origin uses another protocol, such as that of OTP's `peer`
-    /// module.
+    /// The encoder for outgoing frames. Set only if the origin uses another protocol, such as that
+    /// of OTP's `peer` module.
     dialect: OnceLock<Box<dyn Encode>>,
 }
 
@@ -107,8 +109,8 @@ impl Outgoing {
         let _ = self.dialect.set(Box::new(encoder));
     }
 
-    /// Queues the bytes that `write` appends, for the next [`flush`](Self::flush) to send. Returns false if the queue
-    /// is now so long that it should be flushed at once.
+    /// Queues the bytes that `write` appends, for the next [`flush`](Self::flush) to send. Returns
+    /// false if the queue is now so long that it should be flushed at once.
     pub(crate) fn hold(&self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
         let mut state = self.state.lock();
         if !state.finished {
@@ -121,8 +123,9 @@ impl Outgoing {
         self.state.lock().queue.is_empty()
     }
 
-    /// Sends the queued bytes, unless another thread is already sending and will send them. Blocks while the queue is
-    /// too long, which slows down a thread that sends faster than the origin reads.
+    /// Sends the queued bytes, unless another thread is already sending and will send them. Blocks
+    /// while the queue is too long, which slows down a thread that sends faster than the origin
+    /// reads.
     pub fn flush(&self) {
         let mut state = self.state.lock();
         while state.sending && state.queue.len() > HELD {
@@ -131,14 +134,15 @@ impl Outgoing {
         self.send_all(state);
     }
 
-    /// Sends the queue, unless another thread is sending. Unlike [`flush`](Self::flush), it never waits for another
-    /// thread.
+    /// Sends the queue, unless another thread is sending. Unlike [`flush`](Self::flush), it never
+    /// waits for another thread.
     pub(crate) fn flush_if_idle(&self) {
         self.send_all(self.state.lock());
     }
 
-    /// Like [`flush_if_idle`](Self::flush_if_idle), but safe to call on the thread that must read next. If the origin
-    /// cannot read while it writes (a half-duplex connection), this method does not block.
+    /// Like [`flush_if_idle`](Self::flush_if_idle), but safe to call on the thread that must read
+    /// next. If the origin cannot read while it writes (a half-duplex connection), this method does
+    /// not block.
     pub(crate) fn flush_before_read(&'static self) {
         if let Some(encoder) = self
             .dialect
@@ -150,8 +154,9 @@ impl Outgoing {
         self.flush_if_idle();
     }
 
-    /// Sends as much as the socket accepts at once, and leaves the rest to a new thread. An OTP origin does not read
-    /// while its own write blocks, so a blocking write here could deadlock both sides.
+    /// Sends as much as the socket accepts at once, and leaves the rest to a new thread. An OTP
+    /// origin does not read while its own write blocks, so a blocking write here could deadlock
+    /// both sides.
     fn flush_without_blocking(&'static self, encoder: &dyn Encode) {
         let mut state = self.state.lock();
         if state.sending || state.finished || state.queue.is_empty() {
@@ -159,7 +164,8 @@ impl Outgoing {
         }
         let bytes = encoder.encode(&state.queue);
         buffers::clear(&mut state.queue);
-        // Treat an error as 0 bytes sent. The thread that sends the rest then detects the lost connection.
+        // Treat an error as 0 bytes sent. The thread that sends the rest then detects the lost
+        // connection.
         let sent =
             rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
         if sent == bytes.len() {
@@ -178,8 +184,8 @@ impl Outgoing {
         }
     }
 
-    /// Sends the queue followed by `last`, and drops all later messages. Waits only until `deadline`, because the
-    /// origin may have stopped reading.
+    /// Sends the queue followed by `last`, and drops all later messages. Waits only until
+    /// `deadline`, because the origin may have stopped reading.
     pub fn finish(&'static self, last: &[u8], deadline: Deadline) {
         let mut state = self.state.lock();
         if !state.finished {
@@ -187,16 +193,16 @@ impl Outgoing {
             state.finished = true;
         }
         drop(state);
-        // A write may block for ever, so write on a new thread. If no thread can be started, write on the calling
-        // thread.
+        // A write may block for ever, so write on a new thread. If no thread can be started, write
+        // on the calling thread.
         if threads::spawn("peer-last", || self.drain()).is_err() {
             self.drain();
         }
         let is_busy = |state: &mut SendQueue| state.sending || !state.queue.is_empty();
         self.idle
             .wait_while_for(self.state.lock(), deadline.left(), is_busy);
-        // Wait until the kernel has sent everything. If a process exits with unread input, the kernel resets the TCP
-        // connection and discards unsent data.
+        // Wait until the kernel has sent everything. If a process exits with unread input, the
+        // kernel resets the TCP connection and discards unsent data.
         if os::be_writable_when_sent(&self.fd) {
             let left = Timespec::try_from(deadline.left()).ok();
             let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref()); // The node ends in any case.
@@ -224,8 +230,8 @@ impl Outgoing {
         state
     }
 
-    /// Sends until the queue is empty, or until a waiting thread can take over. Does nothing if another thread is
-    /// already sending.
+    /// Sends until the queue is empty, or until a waiting thread can take over. Does nothing if
+    /// another thread is already sending.
     fn send_all<'a>(&'a self, mut state: MutexGuard<'a, SendQueue>) {
         if state.sending || state.queue.is_empty() {
             return;
@@ -247,8 +253,8 @@ impl Outgoing {
             }
         }
         state.sending = false;
-        // Notify only if a thread waits, because each notification is a system call. `finish` also waits, but is not
-        // counted in `waiting`.
+        // Notify only if a thread waits, because each notification is a system call. `finish` also
+        // waits, but is not counted in `waiting`.
         let is_awaited = state.waiting > 0 || state.finished;
         drop(state);
         if is_awaited {
@@ -256,8 +262,8 @@ impl Outgoing {
         }
     }
 
-    /// Writes all bytes. Any error counts as a lost connection, because the origin cannot read anything after a partial
-    /// frame.
+    /// Writes all bytes. Any error counts as a lost connection, because the origin cannot read
+    /// anything after a partial frame.
     fn write_all(&self, bytes: &[u8]) {
         if let Some(encoder) = self.dialect.get() {
             let bytes = encoder.encode(bytes);
@@ -278,8 +284,8 @@ impl Outgoing {
     }
 }
 
-/// Connects to the first address that answers before `deadline`. If `silence` is set, the connection counts as closed
-/// once a read or a write has been blocked for that long.
+/// Connects to the first address that answers before `deadline`. If `silence` is set, the
+/// connection counts as closed once a read or a write has been blocked for that long.
 pub fn connect(
     addresses: &[SocketAddr],
     deadline: Deadline,
@@ -287,7 +293,8 @@ pub fn connect(
 ) -> io::Result<(OwnedFd, OwnedFd)> {
     let mut failed = io::Error::other("the origin sent no address");
     for (index, address) in addresses.iter().enumerate() {
-        // Divide the remaining time among the remaining addresses, so that an unreachable address cannot use all of it.
+        // Divide the remaining time among the remaining addresses, so that an unreachable address
+        // cannot use all of it.
         let others = u32::try_from(addresses.len() - index).unwrap_or(1);
         match TcpStream::connect_timeout(address, deadline.left() / others) {
             Ok(stream) => {

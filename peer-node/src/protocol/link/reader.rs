@@ -34,9 +34,10 @@ impl Reader {
             match ready.try_io(|fd| Ok(rustix::io::read(fd, &mut *buffer)?)) {
                 Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
                 Ok(Ok(bytes)) => {
-                    // A short read has drained the descriptor, so clear its readiness. The next read then waits for a
-                    // new event, which is queued after the events of other descriptors. As a result, the origin reads
-                    // what a remote function has printed before it reads the function's reply.
+                    // A short read has drained the descriptor, so clear its readiness. The next
+                    // read then waits for a new event, which is queued after the events of other
+                    // descriptors. As a result, the origin reads what a remote function has printed
+                    // before it reads the function's reply.
                     if (1..buffer.len()).contains(&bytes) {
                         ready.clear_ready();
                     }

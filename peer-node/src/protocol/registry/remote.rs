@@ -1,5 +1,5 @@
-//! The traits for the functions that `call` accepts, and the code with which a node runs such a function on encoded
-//! arguments.
+//! The traits for the functions that `call` accepts, and the code with which a node runs such a
+//! function on encoded arguments.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -13,11 +13,12 @@ use crate::diag::failure::Failure;
 use crate::protocol::wire::message::Refusal;
 use crate::term;
 
-/// A function that can be called remotely with the argument tuple `A`. `M` is a marker type that the compiler infers.
-/// It encodes whether the function is async, and whether it returns a `peer::Result`.
+/// A function that can be called remotely with the argument tuple `A`. `M` is a marker type that
+/// the compiler infers. It encodes whether the function is async, and whether it returns a
+/// `peer::Result`.
 ///
-/// The trait is implemented for functions with up to 12 arguments, if the arguments and the result can be sent to
-/// another process.
+/// The trait is implemented for functions with up to 12 arguments, if the arguments and the result
+/// can be sent to another process.
 ///
 /// ```
 /// use peer::{Peer, RemoteFn};
@@ -40,7 +41,8 @@ use crate::term;
 /// # peer.stop().await?; Ok(()) }
 /// ```
 pub trait RemoteFn<A, M> {
-    /// What a call returns: the function's result, or the `T` of a [`peer::Result<T>`](crate::Result).
+    /// What a call returns: the function's result, or the `T` of a
+    /// [`peer::Result<T>`](crate::Result).
     type Output: Serialize + DeserializeOwned + 'static;
     #[doc(hidden)]
     fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), ValueError>;
@@ -86,8 +88,8 @@ pub struct Sync;
 #[derive(Debug)]
 pub struct Async;
 
-/// A type that a remote function may return. The marker `M` selects whether the caller receives the whole value, or
-/// only the `T` of a `peer::Result<T>`.
+/// A type that a remote function may return. The marker `M` selects whether the caller receives the
+/// whole value, or only the `T` of a `peer::Result<T>`.
 #[diagnostic::on_unimplemented(
     message = "a call cannot send `{Self}` to another process",
     label = "this type cannot be sent",
@@ -158,8 +160,8 @@ pub struct EncodedCall<'a> {
     pub out: Vec<u8>,
 }
 
-/// On success, the request's `out` buffer with the encoded result appended. On failure, the reason why the call has no
-/// result.
+/// On success, the request's `out` buffer with the encoded result appended. On failure, the reason
+/// why the call has no result.
 pub(crate) type CallResult = Result<Vec<u8>, (Refusal, String)>;
 pub(crate) type AsyncCallResult =
     Result<Pin<Box<dyn Future<Output = CallResult> + Send>>, (Refusal, String)>;
@@ -182,8 +184,8 @@ where
 {
     let arguments: A = decode(&request)?;
     let EncodedCall { encoding, out, .. } = request;
-    // Call the function inside the future. A panic before the function's first `await` is then also reported as a panic
-    // of the remote call.
+    // Call the function inside the future. A panic before the function's first `await` is then also
+    // reported as a panic of the remote call.
     Ok(Box::pin(async move {
         encode(encoding, out, function.run(arguments).await)
     }))
@@ -231,10 +233,10 @@ pub trait Sendable {}
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned + Send + 'static> Sendable for T {}
 
-/// Checks at compile time that `T` can be sent. Generated code calls this for each argument of a remote function, so
-/// that the compiler's error names the offending type.
+/// Checks at compile time that `T` can be sent. Generated code calls this for each argument of a
+/// remote function, so that the compiler's error names the offending type.
 pub fn assert_sendable<T: Sendable>() {}
 
-/// Checks at compile time that a remote function may return `T`. Generated code calls this for the return type, so that
-/// the compiler's error names the offending type.
+/// Checks at compile time that a remote function may return `T`. Generated code calls this for the
+/// return type, so that the compiler's error names the offending type.
 pub fn assert_returnable<T: RemoteResult<M>, M>() {}

@@ -1,5 +1,5 @@
-//! Translates a foreign wire format (a dialect) at the point where bytes enter and leave this process. The only dialect
-//! is Erlang's.
+//! Translates a foreign wire format (a dialect) at the point where bytes enter and leave this
+//! process. The only dialect is Erlang's.
 //!
 //! Control connections know only the traits of this module, and no Erlang code.
 
@@ -15,7 +15,8 @@ pub trait Decode: Debug + Send + Sync {
     /// Whether the decoder's buffer is empty, which means that no item is partly decoded.
     fn is_empty(&self) -> bool;
 
-    /// Decodes the next item from `bytes`. Returns the number of bytes consumed, and the item if it is complete.
+    /// Decodes the next item from `bytes`. Returns the number of bytes consumed, and the item if it
+    /// is complete.
     fn next<'a>(
         &'a mut self,
         bytes: &'a [u8],

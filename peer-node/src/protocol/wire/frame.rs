@@ -98,9 +98,9 @@ impl Stream {
         &mut self.buffer[self.end..]
     }
 
-    /// Returns the size to which a full buffer grows. If the length prefix of the current frame announces more bytes
-    /// than the buffer holds, the result is the size of that frame, but at most 8 times the current buffer size.
-    /// Otherwise the buffer doubles.
+    /// Returns the size to which a full buffer grows. If the length prefix of the current frame
+    /// announces more bytes than the buffer holds, the result is the size of that frame, but at
+    /// most 8 times the current buffer size. Otherwise the buffer doubles.
     fn larger(&self) -> usize {
         let has = self.buffer.len();
         let promised = match self.buffer[self.start..self.end].first_chunk::<PREFIX>() {
@@ -144,7 +144,8 @@ impl Stream {
         }))
     }
 
-    /// Whether the other end delays messages until earlier ones are acknowledged, as Erlang does over TCP.
+    /// Whether the other end delays messages until earlier ones are acknowledged, as Erlang does
+    /// over TCP.
     pub fn is_delayed(&self) -> bool {
         self.dialect.is_some() && self.carries == Carries::Frames
     }
@@ -188,8 +189,8 @@ impl Stream {
         Ok((rest.len() >= length).then_some((start, start + length)))
     }
 
-    /// Consumes console text up to the magic bytes. If the magic bytes have arrived, consumes them too. Returns the
-    /// range of the text in the buffer.
+    /// Consumes console text up to the magic bytes. If the magic bytes have arrived, consumes them
+    /// too. Returns the range of the text in the buffer.
     fn text_range(&mut self) -> Option<(usize, usize)> {
         let bytes = &self.buffer[self.start..self.end];
         let from = self.start;
@@ -224,7 +225,8 @@ impl Stream {
         self.buffer.len()
     }
 
-    /// Returns the console text that remains at the end of the stream. An incomplete frame is discarded.
+    /// Returns the console text that remains at the end of the stream. An incomplete frame is
+    /// discarded.
     pub fn rest(&mut self) -> &[u8] {
         let start = std::mem::replace(&mut self.start, self.end);
         if self.carries == Carries::Frames {
@@ -246,8 +248,8 @@ pub fn split(frames: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(u32::from_be_bytes(*prefix) as usize)
 }
 
-/// Appends a frame to `out`, calling `write` to append its content. If the frame is longer than `limit`, returns its
-/// length as the error and leaves `out` unchanged.
+/// Appends a frame to `out`, calling `write` to append its content. If the frame is longer than
+/// `limit`, returns its length as the error and leaves `out` unchanged.
 pub fn append(
     out: &mut Vec<u8>,
     limit: usize,
@@ -268,7 +270,8 @@ pub fn begin(out: &mut Vec<u8>) {
     out.extend_from_slice(&[0; PREFIX]);
 }
 
-/// Fills in the length prefix of `frame`. If the frame is longer than `limit`, returns its length as the error.
+/// Fills in the length prefix of `frame`. If the frame is longer than `limit`, returns its length
+/// as the error.
 pub(crate) fn finish(frame: &mut [u8], limit: usize) -> Result<(), usize> {
     let length = frame.len() - PREFIX;
     match u32::try_from(length) {

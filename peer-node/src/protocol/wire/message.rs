@@ -30,15 +30,17 @@ pub struct BootSpec {
     pub connect: Connect,
     pub build: u128,
     pub frame_limit: u32,
-    /// The pid of the process whose terminal the node keeps using, or `None` if the origin relays the console.
+    /// The pid of the process whose terminal the node keeps using, or `None` if the origin relays
+    /// the console.
     pub terminal: Option<u32>,
     pub input: bool,
-    /// Whether the node notifies the origin of a crash, so that the origin can inspect the node before it exits.
+    /// Whether the node notifies the origin of a crash, so that the origin can inspect the node
+    /// before it exits.
     pub is_watched: bool,
     /// Whether the console shows the steps of the boot.
     pub debug: bool,
-    /// The path of the node's directory, inside the directory of its scope. The node creates the directory when it
-    /// first needs it.
+    /// The path of the node's directory, inside the directory of its scope. The node creates the
+    /// directory when it first needs it.
     pub directory: Option<OsString>,
 }
 
@@ -56,7 +58,8 @@ impl fmt::Debug for BootSpec {
 pub enum Connect {
     /// Over standard input and output.
     StandardIo,
-    /// Over TCP, to the first address that answers. `heartbeat` is set if the connection can become half-open.
+    /// Over TCP, to the first address that answers. `heartbeat` is set if the connection can become
+    /// half-open.
     Tcp {
         addresses: Vec<SocketAddr>,
         heartbeat: bool,
@@ -74,7 +77,8 @@ pub enum Connect {
 pub enum Function<'a> {
     /// Identifies the function by its type name. Used between identical builds.
     Typed(&'a str),
-    /// Identifies the function by module and name. `signature` is the signature that the caller expects.
+    /// Identifies the function by module and name. `signature` is the signature that the caller
+    /// expects.
     Named {
         module: &'a str,
         name: &'a str,
@@ -141,23 +145,28 @@ pub enum ToPeer<'a> {
     EndOfInput,
     /// Answered with `Pong`.
     Ping,
-    /// Tells the node the outcome of its wait at a barrier. Answers the `Arrive` message with the same `id`.
+    /// Tells the node the outcome of its wait at a barrier. Answers the `Arrive` message with the
+    /// same `id`.
     Barrier { id: u64, verdict: BarrierOutcome },
-    /// Asks for the backtrace of the panic with the number `panic`. The reply's payload is the backtrace as text.
+    /// Asks for the backtrace of the panic with the number `panic`. The reply's payload is the
+    /// backtrace as text.
     Backtrace { seq: u64, panic: u64 },
-    /// Asks where async functions are waiting. The reply's payload holds the name and source location of each function.
+    /// Asks where async functions are waiting. The reply's payload holds the name and source
+    /// location of each function.
     Places { seq: u64 },
-    /// Asks whether the node's code caught the most recent panic at `location`. The reply's payload is non-empty if the
-    /// panic was caught.
+    /// Asks whether the node's code caught the most recent panic at `location`. The reply's payload
+    /// is non-empty if the panic was caught.
     IsCaught { seq: u64, location: &'a str },
-    /// Tells a crashing node that the origin has copied the stack of the crashing thread, so the node may exit.
+    /// Tells a crashing node that the origin has copied the stack of the crashing thread, so the
+    /// node may exit.
     Seen,
     /// Asks for the stacks of all threads. The reply's payload holds the stacks.
     Stacks { seq: u64 },
-    /// The origin's answer to a [`ToOrigin::IoRequest`], a request in Erlang's I/O protocol. The payload is two terms
-    /// that identify the request, followed by the reply.
+    /// The origin's answer to a [`ToOrigin::IoRequest`], a request in Erlang's I/O protocol. The
+    /// payload is two terms that identify the request, followed by the reply.
     IoReply,
-    /// Like `Call`, for a function by name whose arguments and result have the encoding [`Encoding::Value`].
+    /// Like `Call`, for a function by name whose arguments and result have the encoding
+    /// [`Encoding::Value`].
     Apply {
         seq: u64,
         #[serde(borrow)]
@@ -223,8 +232,8 @@ pub enum ToOrigin<'a> {
     Withdraw { id: u64 },
     /// An Erlang function raised an exception. The payload is the reason and the stack trace.
     Raised { seq: u64, class: &'a str },
-    /// A request in Erlang's I/O protocol, such as a request to print text. The payload is two terms that identify the
-    /// request, followed by the request itself.
+    /// A request in Erlang's I/O protocol, such as a request to print text. The payload is two
+    /// terms that identify the request, followed by the request itself.
     IoRequest,
     /// An error that no caller receives: a cast has failed, or a message is lost.
     Lost { text: &'a str },
@@ -246,8 +255,8 @@ pub fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a [u8]), 
     })
 }
 
-/// Appends a frame with `message` and `payload` to `out`. If the frame is longer than `limit`, returns its length as
-/// the error.
+/// Appends a frame with `message` and `payload` to `out`. If the frame is longer than `limit`,
+/// returns its length as the error.
 pub fn append<M: Serialize>(
     out: &mut Vec<u8>,
     limit: usize,
@@ -266,8 +275,8 @@ pub fn header<M: Serialize>(message: &M, out: &mut Vec<u8>) {
     codec::to_postcard(message, out).unwrap_or_else(|error| unreachable!("a header: {error}"));
 }
 
-/// Encodes a message that has no payload, and returns the frame. The frame limit is not checked, so the message must
-/// fit within the smallest allowed limit.
+/// Encodes a message that has no payload, and returns the frame. The frame limit is not checked, so
+/// the message must fit within the smallest allowed limit.
 pub fn small<M: Serialize>(message: &M) -> Vec<u8> {
     let mut out = Vec::new();
     match append(&mut out, u32::MAX as usize, message, &[]) {

@@ -1,5 +1,5 @@
-//! Tests for the errors and the memory use of streams. The tests in `fuzz` check that streams decode correctly, and
-//! that no input causes a panic.
+//! Tests for the errors and the memory use of streams. The tests in `fuzz` check that streams
+//! decode correctly, and that no input causes a panic.
 
 use super::FRAME_LIMIT;
 use super::frame::{self, Item, Stream};

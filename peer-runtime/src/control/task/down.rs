@@ -22,8 +22,8 @@ use crate::verdicts::verdict::{self, Bond, Traits};
 /// An exit within this time of the readiness probe may follow from that probe.
 const AFTER_PROBE: Duration = Duration::from_millis(250);
 
-/// Returns how the end of the peer reaches its scope. `is_starting` is true if the caller that started the peer learns
-/// of the end as a failed start.
+/// Returns how the end of the peer reaches its scope. `is_starting` is true if the caller that
+/// started the peer learns of the end as a failed start.
 pub(crate) fn bond(
     peer: &Incarnation,
     ending: &Ending,
@@ -72,8 +72,8 @@ pub(crate) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
         .add(ActivityKind::End, reason.to_string().into(), at);
     peer.life.publish(PeerState::Down(reason.clone()), is_kept);
     peer.console.printed.notify_waiters();
-    // Report the crash before failing the calls in flight. The test then fails with the linked peer's crash as the
-    // cause, and not with a failed call.
+    // Report the crash before failing the calls in flight. The test then fails with the linked
+    // peer's crash as the cause, and not with a failed call.
     if exit.is_some_and(|exit| incidents.is_fatal(&exit)) {
         let explanation = last_words::suffix(peer.explanation(reason).as_ref());
         peer.event(PeerEvent::Crashed(

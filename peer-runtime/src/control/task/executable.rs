@@ -12,16 +12,17 @@ use peer_node::protocol::wire::MAIN;
 use crate::os::processes;
 use crate::state::incarnation::Incarnation;
 
-/// How long the origin waits after spawning an executable before it checks whether the executable can become a node.
+/// How long the origin waits after spawning an executable before it checks whether the executable
+/// can become a node.
 const SILENCE: Duration = Duration::from_secs(1);
 
 const BLOCK: usize = 1 << 20;
 
-/// Completes if the peer cannot become a node: it has not sent its hello message after `SILENCE`, and the executable in
-/// the option `exec` does not contain this crate.
+/// Completes if the peer cannot become a node: it has not sent its hello message after `SILENCE`,
+/// and the executable in the option `exec` does not contain this crate.
 ///
-/// Never completes for a script or for a command prefix such as `ssh`. These can start a node even though they do not
-/// contain this crate.
+/// Never completes for a script or for a command prefix such as `ssh`. These can start a node even
+/// though they do not contain this crate.
 pub(super) async fn is_no_node(peer: &Incarnation) {
     let Some(exec) = peer
         .identity
@@ -43,7 +44,8 @@ pub(super) async fn is_no_node(peer: &Incarnation) {
     }
 }
 
-/// Whether the process executes `program` directly, as opposed to an interpreter that runs `program` as a script.
+/// Whether the process executes `program` directly, as opposed to an interpreter that runs
+/// `program` as a script.
 fn runs(pid: u32, program: &Path) -> bool {
     processes::arguments(pid)
         .first()

@@ -11,16 +11,18 @@ use crate::options::kind::PeerKind;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::incident::Incident;
 
-/// Helper processes that an Erlang node starts for itself. They detect the node's exit on their own, so they are not
-/// leaks.
+/// Helper processes that an Erlang node starts for itself. They detect the node's exit on their
+/// own, so they are not leaks.
 const HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
 
-/// Waits until all descendants of the process have exited, and reports the leaked ones. Returns whether it named any.
+/// Waits until all descendants of the process have exited, and reports the leaked ones. Returns
+/// whether it named any.
 ///
-/// A peer that was killed by a signal (`orderly` is false) had no time to stop its children, so fewer descendants count
-/// as leaks. For a killed node, only the descendants outside its process group count. For a killed peer that is not a
-/// node, no descendants count, because such a program may put each child in a separate process group. A process that
-/// survived SIGKILL is always reported.
+/// A peer that was killed by a signal (`orderly` is false) had no time to stop its children, so
+/// fewer descendants count as leaks. For a killed node, only the descendants outside its process
+/// group count. For a killed peer that is not a node, no descendants count, because such a program
+/// may put each child in a separate process group. A process that survived SIGKILL is always
+/// reported.
 pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool {
     if !peer.process.has_ended() {
         return false;

@@ -20,13 +20,15 @@ const CLOSED: &str = "the process kept running; if the server makes the `exec` s
 const UNHANDLED: &str = "no crash handler ran, which can happen after a stack overflow in a C library's thread; run \
     with PEER_TRACE=1 to see the source line of the crash";
 
-/// Determines why a peer has exited, and stores the result in `peer.crash_site`. Call this once the peer is gone.
-/// `is_watched` is true if the peer has a crash handler that reports crashes to the origin.
+/// Determines why a peer has exited, and stores the result in `peer.crash_site`. Call this once the
+/// peer is gone. `is_watched` is true if the peer has a crash handler that reports crashes to the
+/// origin.
 pub(crate) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: bool) {
     let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
     mention_probe(peer);
     site.wait(BACKTRACE).await;
-    // The exit status of a command-line tool is a normal result, so do not spend time reading debug information for it.
+    // The exit status of a command-line tool is a normal result, so do not spend time reading debug
+    // information for it.
     let is_result = kind == PeerKind::Tool && exit.is_own_status();
     let is_overdue = ending
         .requests
@@ -56,7 +58,8 @@ pub(crate) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
     }
 }
 
-/// Notes the empty connection of the readiness probe, if the server's first error may be its reaction to that.
+/// Notes the empty connection of the readiness probe, if the server's first error may be its
+/// reaction to that.
 fn mention_probe(peer: &Incarnation) {
     let probe = match peer
         .identity
@@ -79,11 +82,11 @@ fn mention_probe(peer: &Incarnation) {
     }
 }
 
-/// Records where the main thread of a server is stuck after its boot has timed out. Call this before the server is
-/// killed.
+/// Records where the main thread of a server is stuck after its boot has timed out. Call this
+/// before the server is killed.
 pub(super) async fn find_hang(peer: &Incarnation) {
-    // Skip a process that is not traced with ptrace. Such a process either runs none of the user's code, or does not
-    // allow its stack to be sampled.
+    // Skip a process that is not traced with ptrace. Such a process either runs none of the user's
+    // code, or does not allow its stack to be sampled.
     if !peer.process.is_traced() {
         return;
     }
@@ -95,7 +98,8 @@ pub(super) async fn find_hang(peer: &Incarnation) {
     }
 }
 
-/// Records the threads and tasks of a Rust process whose stop has timed out. Call this just before it is killed.
+/// Records the threads and tasks of a Rust process whose stop has timed out. Call this just before
+/// it is killed.
 pub(super) async fn find_hung_stop(peer: &Incarnation) {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust) || peer.process.is_traced();
     let Some(pid) = address::local_pid(peer).filter(|_| stacks::CAN_INSPECT && is_rust) else {
@@ -103,8 +107,8 @@ pub(super) async fn find_hung_stop(peer: &Incarnation) {
     };
     let nodes = vec![(peer.identity.id(), Some(pid))];
     let look = async {
-        // The time for the stop is over. Reading the tasks takes time, in which a running process could still finish
-        // and so change the verdict.
+        // The time for the stop is over. Reading the tasks takes time, in which a running process
+        // could still finish and so change the verdict.
         peer.process.pause().await.ok()?;
         let sampled = move || {
             let all = stacks::Stacks::of(nodes, |_| None);

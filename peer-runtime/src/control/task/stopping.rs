@@ -35,7 +35,8 @@ pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
     habits.chain(of_shutdown.into_iter().flatten()).collect()
 }
 
-/// Whether this part of a command line is the path of `program`, or a script that has this path as a word.
+/// Whether this part of a command line is the path of `program`, or a script that has this path as
+/// a word.
 fn names(text: &str, program: &str) -> bool {
     text.split([' ', '\n', '"', '\''])
         .any(|word| !word.starts_with('-') && word.rsplit('/').next() == Some(program))

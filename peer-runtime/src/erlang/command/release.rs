@@ -1,7 +1,7 @@
 //! Reads a release built by `mix` or `rebar3`, in the same way as the release's start script does.
 //!
-//! The node is started without that script, which would choose the node's name and start EPMD. `erlang/setup.rs`
-//! gives each node its own copies of the configuration files.
+//! The node is started without that script, which would choose the node's name and start EPMD.
+//! `erlang/setup.rs` gives each node its own copies of the configuration files.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -15,8 +15,8 @@ use super::variables::variable;
 use crate::erlang::error::SetupError;
 use crate::options::EnvValue;
 
-/// The `erl` flags that are removed from a release's configuration, because the test itself names, connects and
-/// supervises the node.
+/// The `erl` flags that are removed from a release's configuration, because the test itself names,
+/// connects and supervises the node.
 const REPLACED: [&str; 15] = [
     "-name",
     "-sname",
@@ -35,8 +35,8 @@ const REPLACED: [&str; 15] = [
     "-user",
 ];
 
-/// The kernel parameters and environment variables that are dropped from `vm.args` and `env.sh`, because the test
-/// itself names, connects and supervises the node.
+/// The kernel parameters and environment variables that are dropped from `vm.args` and `env.sh`,
+/// because the test itself names, connects and supervises the node.
 pub(crate) const REPLACED_KEYS: [&str; 6] = [
     "inet_dist_listen_min",
     "inet_dist_listen_max",
@@ -97,8 +97,8 @@ impl Release {
                 self.root.join("lib").into(),
             ]);
         }
-        // In a rebar3 boot script, `$ROOT` means the release directory, but an installed `erl` resolves it to the OTP
-        // installation. So add the release's code paths explicitly.
+        // In a rebar3 boot script, `$ROOT` means the release directory, but an installed `erl`
+        // resolves it to the OTP installation. So add the release's code paths explicitly.
         let paths = self
             .steps
             .iter()
@@ -134,8 +134,8 @@ impl Release {
             .contains("reboot_system_after_config=>true")
     }
 
-    /// Returns the environment variables that the release's start script would set. `directory` is the directory of the
-    /// node `name`.
+    /// Returns the environment variables that the release's start script would set. `directory` is
+    /// the directory of the node `name`.
     pub(crate) fn variables(&self, name: &str, directory: &Path) -> [(&'static str, OsString); 8] {
         [
             ("RELEASE_ROOT", (&self.root).into()),
@@ -163,9 +163,10 @@ impl Release {
         )
     }
 
-    /// Builds the content of the node's `vm.args`. The content begins with the flags from `env.sh`, which the caller
-    /// passes in `all`, and continues with the release's own `vm.args`. Omits the [`REPLACED`] flags, and any
-    /// application parameter that the user's flags in `given` already set.
+    /// Builds the content of the node's `vm.args`. The content begins with the flags from `env.sh`,
+    /// which the caller passes in `all`, and continues with the release's own `vm.args`. Omits the
+    /// [`REPLACED`] flags, and any application parameter that the user's flags in `given` already
+    /// set.
     pub(crate) fn vm_args(
         &self,
         mut all: Vec<Flag>,
@@ -189,8 +190,8 @@ impl Release {
                 .is_some_and(|key| REPLACED_KEYS.contains(&&**key))
         };
         all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));
-        // Drop the release's value of each application parameter that the user has also set. If a parameter appears
-        // twice, `erl` may use the first value instead of the user's.
+        // Drop the release's value of each application parameter that the user has also set. If a
+        // parameter appears twice, `erl` may use the first value instead of the user's.
         let applications = self.applications();
         for Flag { name, values } in &mut all {
             if applications
@@ -214,8 +215,8 @@ impl Release {
         Ok(flags::write(&all))
     }
 
-    /// Reads the release's file `name`, or the path `chosen` if the user has set one. A rebar3 template (`.src`) of
-    /// that file takes precedence.
+    /// Reads the release's file `name`, or the path `chosen` if the user has set one. A rebar3
+    /// template (`.src`) of that file takes precedence.
     fn content(
         &self,
         name: &str,

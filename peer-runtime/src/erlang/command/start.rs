@@ -1,7 +1,7 @@
 //! The values that differ for each start of an Erlang node, and the command line built from them.
 //!
-//! The user's `post_process_args` runs only once, before these values are known. The per-start flags are therefore
-//! inserted afterwards, into the arguments that `post_process_args` returned.
+//! The user's `post_process_args` runs only once, before these values are known. The per-start
+//! flags are therefore inserted afterwards, into the arguments that `post_process_args` returned.
 //!
 //! Only this file defines the order of the per-start flags. `erlang` collects their values as data.
 
@@ -13,7 +13,8 @@ use std::path::PathBuf;
 use crate::options::EnvValue;
 use crate::process::client::SpawnRequest;
 
-/// The per-start flags are inserted after these arguments. They thus precede the user's flags, which can override them.
+/// The per-start flags are inserted after these arguments. They thus precede the user's flags,
+/// which can override them.
 pub(super) const ANCHOR: [&str; 2] = ["-user", "peer"];
 
 /// The paths and settings that the origin has prepared for one start of an Erlang node.
@@ -59,9 +60,9 @@ pub(crate) struct Name {
     /// The node name, as `name` or `name@host`.
     pub(crate) text: String,
     pub(crate) is_long: bool,
-    /// Whether to add an `erl` flag that binds the node to loopback, unless the user's flags choose an interface. This
-    /// is for a node on another machine, which cannot read the configuration file that local nodes use for this
-    /// setting.
+    /// Whether to add an `erl` flag that binds the node to loopback, unless the user's flags choose
+    /// an interface. This is for a node on another machine, which cannot read the configuration
+    /// file that local nodes use for this setting.
     pub(crate) needs_loopback_flag: bool,
 }
 
@@ -102,8 +103,8 @@ impl StartFlags {
             all.extend(words.iter().map(|word| word.as_ref().to_owned()))
         };
         let (cluster, release) = (self.cluster.as_ref(), &self.release);
-        // `erl` is started with `HOME` set to the directory of the cookie file. Restore the user's `HOME` with `-env`,
-        // which takes effect only after `erl` has read the cookie.
+        // `erl` is started with `HOME` set to the directory of the cookie file. Restore the user's
+        // `HOME` with `-env`, which takes effect only after `erl` has read the cookie.
         if let Some(home) = cluster.and_then(|cluster| cluster.home.as_ref()) {
             add(&[&"-env", &"HOME", home]);
         }
@@ -116,7 +117,8 @@ impl StartFlags {
         }
         if let Some(cluster) = cluster {
             add(&[&"-start_epmd", &"false"]);
-            // Pass this as the first configuration file, so that all of the user's configuration overrides it.
+            // Pass this as the first configuration file, so that all of the user's configuration
+            // overrides it.
             cluster
                 .interface
                 .iter()
@@ -153,7 +155,8 @@ impl StartFlags {
         all
     }
 
-    /// Returns the changes to the node's environment. If a variable appears twice, the later value wins.
+    /// Returns the changes to the node's environment. If a variable appears twice, the later value
+    /// wins.
     fn variables(&self, given: &[(OsString, EnvValue)]) -> Vec<(OsString, EnvValue)> {
         let set = |name: &str, value: &dyn AsRef<OsStr>| {
             (name.into(), EnvValue::Set(value.as_ref().to_owned()))
@@ -188,13 +191,15 @@ impl StartFlags {
     }
 }
 
-/// Returns `args` with `flags` inserted after [`ANCHOR`], or appended if `post_process_args` has removed the anchor.
+/// Returns `args` with `flags` inserted after [`ANCHOR`], or appended if `post_process_args` has
+/// removed the anchor.
 fn inserted(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
     if let Some(at) = args.windows(ANCHOR.len()).position(|words| words == ANCHOR) {
         let (before, after) = args.split_at(at + ANCHOR.len());
         return [before, &flags, after].concat();
     }
-    // `post_process_args` may have joined the arguments into one shell command, so also search inside each argument.
+    // `post_process_args` may have joined the arguments into one shell command, so also search
+    // inside each argument.
     let (mut args, joined) = (args.to_vec(), ANCHOR.join(" "));
     for line in &mut args {
         if let Some(at) = line
@@ -214,8 +219,8 @@ fn inserted(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
     [args, flags].concat()
 }
 
-/// Quotes `word` as a single shell word. A word with a NUL byte is returned unchanged, because spawning rejects it
-/// later.
+/// Quotes `word` as a single shell word. A word with a NUL byte is returned unchanged, because
+/// spawning rejects it later.
 pub(super) fn quoted(word: &OsStr) -> OsString {
     shlex::bytes::try_quote(word.as_bytes())
         .map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())

@@ -1,4 +1,5 @@
-//! The environment of an Erlang node, which is this process's environment with the configured changes applied.
+//! The environment of an Erlang node, which is this process's environment with the configured
+//! changes applied.
 
 use std::ffi::OsString;
 

@@ -1,7 +1,7 @@
 //! The arguments of `docker run` and `podman run`.
 //!
-//! By default, containers stay in the engine's default network and reach each other by IP address, so no network is
-//! created that could leak.
+//! By default, containers stay in the engine's default network and reach each other by IP address,
+//! so no network is created that could leak.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -27,7 +27,8 @@ pub(super) fn check(host: &Host) -> Result<(), Error> {
     )
 }
 
-/// Builds the arguments of the `run` command. `folder` contains the portable copy of this executable.
+/// Builds the arguments of the `run` command. `folder` contains the portable copy of this
+/// executable.
 pub(super) fn args(
     host: &Host,
     image: &OsStr,
@@ -42,14 +43,14 @@ pub(super) fn args(
         format!("--label=peer={peer}").into(),
         format!("--name={name}").into(),
     ]);
-    // Do not set a host name if the container shares its network or host name with another container, because Docker or
-    // Podman would reject it.
+    // Do not set a host name if the container shares its network or host name with another
+    // container, because Docker or Podman would reject it.
     let joins = flags::values(host, &["--network", "--net"])
         .iter()
         .any(|network| network.starts_with("container:"));
     if !joins && !flags::has(host, &["--uts", "--pod"]) {
-        // Use the container's name as its host name, since container networks resolve container names. A host name is
-        // limited to 63 bytes.
+        // Use the container's name as its host name, since container networks resolve container
+        // names. A host name is limited to 63 bytes.
         let chosen = flags::values(host, &["--name"])
             .pop()
             .filter(|chosen| chosen.len() < 64);
@@ -64,8 +65,8 @@ pub(super) fn args(
     if os::libraries().is_empty() {
         args.extend([format!("--entrypoint={executable}").into(), image.into()]);
     } else {
-        // Pass the library path to the loader as an argument, because `--env` would overwrite the image's own library
-        // path.
+        // Pass the library path to the loader as an argument, because `--env` would overwrite the
+        // image's own library path.
         args.extend([
             format!("--entrypoint={PORTABLE}/{LOADER}").into(),
             image.into(),
@@ -80,8 +81,9 @@ fn mount(folder: &Path, has_selinux: bool) -> OsString {
     let (before, after) = match has_selinux {
         // Use `--volume`, because Docker relabels files for SELinux only with that flag.
         true => ("--volume=".to_owned(), format!(":{PORTABLE}:ro,z")),
-        // Without SELinux, use `--mount`, which gives a clear error if the daemon cannot see the folder. The path is
-        // quoted because it may contain commas, which separate the fields of this flag.
+        // Without SELinux, use `--mount`, which gives a clear error if the daemon cannot see the
+        // folder. The path is quoted because it may contain commas, which separate the fields of
+        // this flag.
         false => (
             format!("--mount=type=bind,readonly,target={PORTABLE},\"source="),
             "\"".to_owned(),

@@ -4,8 +4,8 @@ use peer_node::diag::error::Error;
 
 use crate::options::Host;
 
-/// Returns the values of the flags with any of these names, in the forms `--name=V`, `--name V`, `-nV` and `-n V`. For
-/// a flag that takes no value, the next argument is returned as its value.
+/// Returns the values of the flags with any of these names, in the forms `--name=V`, `--name V`,
+/// `-nV` and `-n V`. For a flag that takes no value, the next argument is returned as its value.
 pub(super) fn values<'a>(host: &'a Host, names: &[&str]) -> Vec<&'a str> {
     let word = |at: usize| {
         host.args

@@ -7,8 +7,8 @@ use peer_node::diag::error::Error;
 use super::flags;
 use crate::options::Host;
 
-/// The variables to unset for `srun`. They would alter or redirect the standard streams, which carry the connection to
-/// the job.
+/// The variables to unset for `srun`. They would alter or redirect the standard streams, which
+/// carry the connection to the job.
 pub(super) const UNSET: [&str; 4] = [
     "SLURM_LABELIO",
     "SLURM_STDINMODE",
@@ -48,8 +48,8 @@ pub(super) fn args(host: &Host, name: &str, script: &str) -> Vec<OsString> {
     ]
     .map(Into::into)
     .into();
-    // Without `--overlap`, the first job step in an allocation would take all CPUs. `srun` rejects `--overlap` together
-    // with `--exclusive`.
+    // Without `--overlap`, the first job step in an allocation would take all CPUs. `srun` rejects
+    // `--overlap` together with `--exclusive`.
     if !flags::has(host, &["--exclusive"]) && std::env::var_os("SLURM_EXCLUSIVE").is_none() {
         args.push("--overlap".into());
     }

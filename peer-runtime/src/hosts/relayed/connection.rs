@@ -36,7 +36,8 @@ use crate::os::process_tag::ProcessTag;
 use crate::process::client::{Output, Process, ProcessKeeper, SpawnRequest, Spawned, Stdin};
 use crate::util::files::{self, CopiedFile, FetchedFile, Placed};
 
-/// The origin's environment variables with these prefixes are passed on to processes on other hosts.
+/// The origin's environment variables with these prefixes are passed on to processes on other
+/// hosts.
 const PASSED_ON: [&str; 2] = ["RUST_", "PEER_"];
 
 /// A process on the host that has been requested or is running.
@@ -107,7 +108,8 @@ impl HostConnection {
         Ok(connection)
     }
 
-    /// Handles incoming messages until the connection is lost, and then reports all processes on the host as lost.
+    /// Handles incoming messages until the connection is lost, and then reports all processes on
+    /// the host as lost.
     async fn serve(self: Arc<Self>, output: Reader, mut stream: Stream) {
         let upkeep = self.trunk.begin_upkeep();
         let end = self
@@ -121,8 +123,8 @@ impl HostConnection {
         io_thread::abort(&upkeep.abort_handle());
         let ended = match end {
             TrunkEnd::Silent => None,
-            // Give the launcher time to exit. If the host was created for a single peer, the launcher is a guard
-            // process, which exits only after it has removed the host.
+            // Give the launcher time to exit. If the host was created for a single peer, the
+            // launcher is a guard process, which exits only after it has removed the host.
             TrunkEnd::Closed => {
                 self.launcher
                     .ended_within(if self.host.is_per_peer() {
@@ -200,7 +202,8 @@ impl HostConnection {
         )
     }
 
-    /// Returns a node's directory on the host. `here` is the directory that the node would have on this machine.
+    /// Returns a node's directory on the host. `here` is the directory that the node would have on
+    /// this machine.
     pub(crate) fn directory_for(&self, here: &Path) -> PathBuf {
         let of_scope = here.parent().and_then(Path::file_name).unwrap_or_default();
         Path::new(&self.hello.directory)
@@ -275,8 +278,8 @@ impl HostConnection {
         files
     }
 
-    /// Removes a test's directory on the host, or marks it to be kept if `keeps` is true. `here` is the test's
-    /// directory on this machine. Returns the path on the host.
+    /// Removes a test's directory on the host, or marks it to be kept if `keeps` is true. `here` is
+    /// the test's directory on this machine. Returns the path on the host.
     pub(super) fn clear(&self, here: &Path, keeps: bool) -> PathBuf {
         let directory = here.file_name().unwrap_or_default().to_owned();
         let path = Path::new(&self.hello.directory).join(&directory);
@@ -284,16 +287,16 @@ impl HostConnection {
         path
     }
 
-    /// Tells the relay to exit and to end all its descendants. Returns the pid of the local launcher, which exits with
-    /// the relay.
+    /// Tells the relay to exit and to end all its descendants. Returns the pid of the local
+    /// launcher, which exits with the relay.
     pub(super) fn begin_to_finish(&self) -> u32 {
         self.trunk.control(ToRelay::End);
         self.trunk.outbox.finish();
         self.launcher.pid()
     }
 
-    /// Shuts down the relay and all its descendants. Fails with the reason if the host's container, pod or job could
-    /// not be removed.
+    /// Shuts down the relay and all its descendants. Fails with the reason if the host's container,
+    /// pod or job could not be removed.
     pub(super) async fn finish(&self) -> Result<(), String> {
         self.is_finishing.store(true, Ordering::Release);
         self.begin_to_finish();
@@ -302,8 +305,8 @@ impl HostConnection {
         self.launcher.failed_removal().map_or(Ok(()), Err)
     }
 
-    /// Shuts down the relay like [`finish`](Self::finish), but a failure to remove the host is printed on standard
-    /// error instead of being returned.
+    /// Shuts down the relay like [`finish`](Self::finish), but a failure to remove the host is
+    /// printed on standard error instead of being returned.
     pub(super) async fn abandon(&self) {
         self.begin_to_finish();
         self.launcher.ended_within(KILLED).await;
@@ -312,9 +315,9 @@ impl HostConnection {
         self.launcher.ended_within(GONE).await;
     }
 
-    /// Spawns a process on the host, with pipes to this process. If cargo built the program on this machine, copies it
-    /// to the host first. `name` is the peer's name, if the process is a peer. `makes_dir` asks the relay to create the
-    /// working directory.
+    /// Spawns a process on the host, with pipes to this process. If cargo built the program on this
+    /// machine, copies it to the host first. `name` is the peer's name, if the process is a peer.
+    /// `makes_dir` asks the relay to create the working directory.
     pub(crate) async fn spawn(
         self: &Arc<Self>,
         mut request: SpawnRequest,
@@ -343,7 +346,8 @@ impl HostConnection {
         let frames = {
             let mut entries = self.entries.lock();
             let entries = entries.as_mut().ok_or_else(|| self.lost())?;
-            // Set up the output pipes before sending the request, because output may arrive together with the answer.
+            // Set up the output pipes before sending the request, because output may arrive
+            // together with the answer.
             let mut outputs = vec![self.trunk.fill(id(Pipe::Console), console_end)];
             let frames = frames.map(|(frames, end)| {
                 outputs.push(self.trunk.fill(id(Pipe::Frames), end));
@@ -403,7 +407,8 @@ impl HostConnection {
                 if let HostProcessState::Requested(answer) = requested
                     && let Err(Ok(process)) = answer.send(Ok(process))
                 {
-                    // The caller has stopped waiting for the spawn, so nothing owns the new process.
+                    // The caller has stopped waiting for the spawn, so nothing owns the new
+                    // process.
                     process.kill();
                 }
             }

@@ -18,11 +18,11 @@ use crate::hosts::wire::SPARE_DIRECTORY;
 use crate::os::{self, secure_dir};
 use crate::resources;
 
-/// How often a relay marks its cached executable as in use. `hosts/command/start.sh` keeps an unused build for ten times
-/// this interval.
+/// How often a relay marks its cached executable as in use. `hosts/command/start.sh` keeps an
+/// unused build for ten times this interval.
 const BUILD_TOUCHED: Duration = Duration::from_secs(60);
-/// How old the directory of a dead relay must be before another relay removes it. Until then, a user may still need the
-/// files to investigate a failure.
+/// How old the directory of a dead relay must be before another relay removes it. Until then, a
+/// user may still need the files to investigate a failure.
 const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The prefix of a relay directory's name.
@@ -35,7 +35,8 @@ pub(super) struct Directory {
     path: PathBuf,
     /// The names of the subdirectories that must not be removed.
     kept: HashSet<OsString>,
-    /// Whether the origin has shut down cleanly. If not, the files are kept, because they may help to find the cause.
+    /// Whether the origin has shut down cleanly. If not, the files are kept, because they may help
+    /// to find the cause.
     in_order: bool,
     /// A separate directory for copied programs, used if this directory is on a `noexec` mount.
     programs: Option<Box<Self>>,
@@ -67,7 +68,8 @@ impl Directory {
         let path = loop {
             let path = temporary.join(name::random_name(PREFIX.trim_end_matches('-')));
             match secure_dir::create(&path) {
-                // A process with the same pid in another container has already created this path, so try another name.
+                // A process with the same pid in another container has already created this path,
+                // so try another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(error) => return Err(not_made(&path, &error)),
                 Ok(()) => break path,
@@ -93,8 +95,8 @@ impl Directory {
         self.programs.as_deref().unwrap_or(self).path()
     }
 
-    /// Handles the subdirectory of a test that has ended. If `keeps` is true, marks it to be kept permanently.
-    /// Otherwise returns its path for the caller to remove.
+    /// Handles the subdirectory of a test that has ended. If `keeps` is true, marks it to be kept
+    /// permanently. Otherwise returns its path for the caller to remove.
     pub(super) fn clear(&mut self, name: OsString, keeps: bool) -> Option<PathBuf> {
         if keeps {
             self.kept.insert(name);
@@ -107,8 +109,8 @@ impl Directory {
         self.in_order = true;
     }
 
-    /// Removes everything that is not marked to be kept. After a lost connection, the files are left for a later relay
-    /// to remove.
+    /// Removes everything that is not marked to be kept. After a lost connection, the files are
+    /// left for a later relay to remove.
     pub(super) fn end(self) -> io::Result<()> {
         if let Some(programs) = &self.programs {
             resources::remove(&programs.path)?;
@@ -135,7 +137,8 @@ impl Directory {
     }
 }
 
-/// Returns the folder of this executable in the host's build cache. Returns `None` in a container, which has no cache.
+/// Returns the folder of this executable in the host's build cache. Returns `None` in a container,
+/// which has no cache.
 fn cached_build() -> Option<PathBuf> {
     let build = format!("{:032x}", os::build_id());
     name::own_path()
@@ -144,7 +147,8 @@ fn cached_build() -> Option<PathBuf> {
         .map(Path::to_owned)
 }
 
-/// Periodically marks this executable as in use, so that no machine that shares the cache removes it.
+/// Periodically marks this executable as in use, so that no machine that shares the cache removes
+/// it.
 pub(super) async fn keep_build_cached() {
     while let Some(build) = cached_build() {
         Deadline::after(BUILD_TOUCHED).passed().await;
@@ -156,8 +160,8 @@ pub(super) async fn keep_build_cached() {
             last_access: now,
             last_modification: now,
         };
-        // Update the timestamp off the I/O thread, because a file server may be slow. After an error, the next
-        // iteration tries again.
+        // Update the timestamp off the I/O thread, because a file server may be slow. After an
+        // error, the next iteration tries again.
         let _ =
             tokio::task::spawn_blocking(move || utimensat(CWD, build, &times, AtFlags::empty()))
                 .await;

@@ -1,5 +1,5 @@
-//! Reads the files in a node's directory on a remote host. They go into the bundle of diagnostic files that a failed
-//! test leaves.
+//! Reads the files in a node's directory on a remote host. They go into the bundle of diagnostic
+//! files that a failed test leaves.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 
 use crate::util::files::{FetchedFile, is_log};
 
-/// The size limits for one file and for a whole directory. All files travel in a single message, which blocks other
-/// messages while it is sent.
+/// The size limits for one file and for a whole directory. All files travel in a single message,
+/// which blocks other messages while it is sent.
 const FILE_BYTES: u64 = 1 << 20;
 const ALL_BYTES: u64 = 4 << 20;
 /// The maximum number of directory entries to list.
 const LISTED: usize = 1_000;
 
-/// Reads the files in `directory`: logs first, and small files before large ones. Does not follow symbolic links inside
-/// `directory`.
+/// Reads the files in `directory`: logs first, and small files before large ones. Does not follow
+/// symbolic links inside `directory`.
 pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
     let (mut folders, mut found, mut files, mut listed) =
         (VecDeque::from([PathBuf::new()]), Vec::new(), Vec::new(), 0);
@@ -63,8 +63,8 @@ pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
     files
 }
 
-/// Reads the whole file if it fits into `limit` bytes. Otherwise reads the last `limit` bytes of a log, and fails for
-/// any other file.
+/// Reads the whole file if it fits into `limit` bytes. Otherwise reads the last `limit` bytes of a
+/// log, and fails for any other file.
 fn tail(path: &Path, size: u64, limit: u64) -> io::Result<Vec<u8>> {
     if size > limit && (limit == 0 || !is_log(path)) {
         return Err(io::Error::other(format!(

@@ -18,8 +18,8 @@ type Written = Result<Placed, String>;
 pub(super) struct Files(Mutex<HashMap<u64, oneshot::Sender<Written>>>);
 
 impl Files {
-    /// Starts a transfer. All its files share one flow-control window, so that even many small files cannot delay calls
-    /// to nodes.
+    /// Starts a transfer. All its files share one flow-control window, so that even many small
+    /// files cannot delay calls to nodes.
     pub(super) fn begin<'a>(&'a self, trunk: &'a Trunk) -> Transfer<'a> {
         Transfer {
             files: self,
@@ -50,8 +50,9 @@ pub(super) struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    /// Sends a file to the path `to` on the host. `number` is an unused id for the file. If `mode` is `None`, the relay
-    /// only compares the content with the existing file, and writes nothing. The content of a link is its target.
+    /// Sends a file to the path `to` on the host. `number` is an unused id for the file. If `mode`
+    /// is `None`, the relay only compares the content with the existing file, and writes nothing.
+    /// The content of a link is its target.
     pub(super) async fn add(
         &mut self,
         number: u64,

@@ -25,12 +25,13 @@ use crate::hosts::wire::{FromRelay, LIMIT, RelayHello, Relayed};
 use crate::options::Host;
 use crate::os;
 
-/// How long a host may take to become ready for nodes, measured from the start of a launcher such as `ssh`. The
-/// launcher may have to copy the executable, pull an image or wait in a queue. The limit is below a test's default time
-/// limit, so that the report can include the launcher's output.
+/// How long a host may take to become ready for nodes, measured from the start of a launcher such
+/// as `ssh`. The launcher may have to copy the executable, pull an image or wait in a queue. The
+/// limit is below a test's default time limit, so that the report can include the launcher's
+/// output.
 const HOST_WAIT: Duration = Duration::from_secs(50);
-/// The initial and the maximum delay before `ssh` tries to connect again. Each actual delay varies randomly around the
-/// current value.
+/// The initial and the maximum delay before `ssh` tries to connect again. Each actual delay varies
+/// randomly around the current value.
 const SSH_RETRY: std::ops::RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(3);
 
@@ -44,7 +45,8 @@ pub(super) struct Greeted {
     pub(super) stream: Stream,
 }
 
-/// Starts a relay on `host`. If the host is created for a single peer, it is labelled with the name `peer`.
+/// Starts a relay on `host`. If the host is created for a single peer, it is labelled with the name
+/// `peer`.
 pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailure> {
     let limit = host.chosen_timeout().unwrap_or(HOST_WAIT);
     let deadline = Deadline::after(limit);
@@ -54,8 +56,8 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
             Ok(greeted) => return Ok(greeted),
             Err(failure) => failure,
         };
-        // Randomize the delay, so that test processes that were refused at the same time do not all retry at the same
-        // time.
+        // Randomize the delay, so that test processes that were refused at the same time do not all
+        // retry at the same time.
         let pause = backoff.mul_f64(UnwrapErr(SysRng).random_range(0.5..1.5));
         if retries >= failure.retries() || pause >= deadline.left() {
             return Err(failure);
@@ -168,7 +170,8 @@ async fn hear(
                     }
                     line = rest;
                 }
-                // Treat an overlong line as plain output, since a request for a file is never this long.
+                // Treat an overlong line as plain output, since a request for a file is never this
+                // long.
                 if line.len() > KEPT {
                     said.add(&std::mem::take(&mut line));
                 }

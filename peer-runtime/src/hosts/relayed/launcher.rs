@@ -1,9 +1,11 @@
-//! The launcher, which is the local process that connects to a host. It is either a command such as `ssh`, or a
-//! *guard*. A guard is a script that creates a container, pod or job, and removes it on SIGTERM.
+//! The launcher, which is the local process that connects to a host. It is either a command such as
+//! `ssh`, or a *guard*. A guard is a script that creates a container, pod or job, and removes it on
+//! SIGTERM.
 //!
-//! A container engine finishes creating a container even if its client is killed. So the client runs as the child of
-//! the guard (`hosts/command/guard.sh`), which waits until the creation has finished, removes the result, and reports it
-//! if the removal fails. The keeper waits for its guards even after the origin has died.
+//! A container engine finishes creating a container even if its client is killed. So the client
+//! runs as the child of the guard (`hosts/command/guard.sh`), which waits until the creation has
+//! finished, removes the result, and reports it if the removal fails. The keeper waits for its
+//! guards even after the origin has died.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -88,8 +90,8 @@ impl LauncherProcess {
         io_thread::within(Deadline::after(limit), self.process.ended()).await
     }
 
-    /// Ends the launcher. Then waits up to `limit` until its descendants have exited and its remaining output has been
-    /// read.
+    /// Ends the launcher. Then waits up to `limit` until its descendants have exited and its
+    /// remaining output has been read.
     pub(super) async fn finish(&self, limit: Duration) {
         self.end();
         let gone = async {
@@ -100,13 +102,14 @@ impl LauncherProcess {
         self.stop_listening();
     }
 
-    /// Stops reading the launcher's standard error. If a guard later fails to remove its host, it prints the error on
-    /// this process's standard error instead.
+    /// Stops reading the launcher's standard error. If a guard later fails to remove its host, it
+    /// prints the error on this process's standard error instead.
     pub(super) fn stop_listening(&self) {
         io_thread::abort(&self.listening.abort_handle());
     }
 
-    /// Returns the error message if the guard could not remove its host. Call it after [`finish`](Self::finish).
+    /// Returns the error message if the guard could not remove its host. Call it after
+    /// [`finish`](Self::finish).
     pub(super) fn failed_removal(&self) -> Option<String> {
         if !self.process.has_ended() {
             return Some(

@@ -13,7 +13,8 @@ use crate::os;
 
 /// Describes the network of this process.
 pub(super) fn describe() -> io::Result<Network> {
-    // `SSH_CONNECTION` holds the client address, client port, server address and server port. Take the server address.
+    // `SSH_CONNECTION` holds the client address, client port, server address and server port. Take
+    // the server address.
     let ssh = env::var("SSH_CONNECTION")
         .ok()
         .and_then(|ends| ends.split(' ').nth(2)?.parse().ok());
@@ -29,8 +30,8 @@ pub(super) fn describe() -> io::Result<Network> {
     })
 }
 
-/// If `reached` is an IPv6 address, returns an IPv4 address of the same interface if it has one, because many servers
-/// listen only on IPv4.
+/// If `reached` is an IPv6 address, returns an IPv4 address of the same interface if it has one,
+/// because many servers listen only on IPv4.
 fn prefer_ipv4(interfaces: &[(String, IpAddr)], reached: IpAddr) -> IpAddr {
     let own = interfaces
         .iter()
@@ -42,8 +43,8 @@ fn prefer_ipv4(interfaces: &[(String, IpAddr)], reached: IpAddr) -> IpAddr {
         .map_or(reached, |(_, ip)| *ip)
 }
 
-/// Returns the address that other machines can most likely reach, which is the address of the interface with the
-/// default route.
+/// Returns the address that other machines can most likely reach, which is the address of the
+/// interface with the default route.
 fn outward(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr {
     let others = interfaces.iter().filter(|(_, ip)| !ip.is_loopback());
     others
@@ -54,9 +55,11 @@ fn outward(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr {
 pub(super) fn address(host: &Host, there: &Network) -> HostAddress {
     let has_own_loopback = there.namespace != os::network_identity();
     let found = match (&host.launcher, there.ssh) {
-        // Use the address that `ssh` connected to, unless it is a loopback address, which indicates a tunnel.
+        // Use the address that `ssh` connected to, unless it is a loopback address, which indicates
+        // a tunnel.
         (Launcher::Ssh(_), Some(reached)) if !reached.is_loopback() => reached,
-        // Always use the external address for Slurm, because the next job may run on another machine.
+        // Always use the external address for Slurm, because the next job may run on another
+        // machine.
         (Launcher::Srun, _) => there.outward,
         _ if has_own_loopback => there.outward,
         _ => ip::own(),

@@ -14,16 +14,16 @@ use crate::util::files::{self, Modes};
 pub(super) struct NewFile {
     pub(super) number: u64,
     pub(super) path: PathBuf,
-    /// The permissions of the new file. `None` means that the content is only compared with an existing file, and is
-    /// not written.
+    /// The permissions of the new file. `None` means that the content is only compared with an
+    /// existing file, and is not written.
     pub(super) mode: Option<u32>,
     pub(super) is_link: bool,
     pub(super) content: mpsc::UnboundedReceiver<Vec<u8>>,
 }
 
 impl NewFile {
-    /// Writes the file unless it already exists, and reports the outcome to the origin. Blocks until the whole content
-    /// has arrived.
+    /// Writes the file unless it already exists, and reports the outcome to the origin. Blocks
+    /// until the whole content has arrived.
     pub(super) fn write(self, trunk: &Trunk) {
         let Self {
             number,
@@ -55,14 +55,16 @@ impl NewFile {
                 directories: secure_dir::MODE,
             }),
         );
-        // Discard any unread content, because the origin always sends the whole file. This copy cannot fail.
+        // Discard any unread content, because the origin always sends the whole file. This copy
+        // cannot fail.
         let _ = io::copy(&mut content, &mut io::sink());
         let outcome = placed.map_err(|error| format!("cannot write `{}`: {error}", path.display()));
         trunk.control(FromRelay::Written { number, outcome });
     }
 }
 
-/// A reader for the incoming content of a file. It acknowledges each piece, so that the origin can send more.
+/// A reader for the incoming content of a file. It acknowledges each piece, so that the origin can
+/// send more.
 struct Arriving<'a> {
     trunk: &'a Trunk,
     pipe: PipeId,

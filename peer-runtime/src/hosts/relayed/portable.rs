@@ -1,8 +1,9 @@
-//! A portable copy of this executable: one folder with the executable, its loader and all its libraries.
+//! A portable copy of this executable: one folder with the executable, its loader and all its
+//! libraries.
 //!
-//! A container always mounts this folder. Any other host first tries the plain executable, and asks for the copy if
-//! that does not run (`hosts/command/start.sh`). So an old C library on the host causes no error, and no code has to
-//! compare library versions.
+//! A container always mounts this folder. Any other host first tries the plain executable, and asks
+//! for the copy if that does not run (`hosts/command/start.sh`). So an old C library on the host
+//! causes no error, and no code has to compare library versions.
 //!
 //! The copy keeps its debug sections, because a node symbolizes the backtraces of its own panics.
 
@@ -23,17 +24,19 @@ use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE};
 use crate::os::{self, processes, secure_dir};
 use crate::resources;
 
-/// How long a portable copy is kept after its last use. It cannot be removed at once, because a container of another
-/// test may still be running it.
+/// How long a portable copy is kept after its last use. It cannot be removed at once, because a
+/// container of another test may still be running it.
 const COPY_KEPT: Duration = Duration::from_secs(60 * 60);
 
-/// The permissions of the copy. It is readable and executable for everyone, because a container may run as any user.
+/// The permissions of the copy. It is readable and executable for everyone, because a container may
+/// run as any user.
 const MODE: u32 = 0o755;
 
-/// Creates the portable copy that containers mount, unless an earlier run of the same build has created it. Returns its
-/// folder.
+/// Creates the portable copy that containers mount, unless an earlier run of the same build has
+/// created it. Returns its folder.
 pub(super) fn copy() -> io::Result<PathBuf> {
-    // The base directory is private to this user, so that no other user can replace the code that a container runs.
+    // The base directory is private to this user, so that no other user can replace the code that a
+    // container runs.
     let base = resources::base().join(format!(
         "peer-copies-{}",
         rustix::process::geteuid().as_raw()
@@ -79,7 +82,8 @@ fn fill(folder: &Path) -> io::Result<()> {
     fs::set_permissions(folder, Permissions::from_mode(MODE))
 }
 
-/// Returns the name and content of each file in a portable copy that will run from `folder`. The executable comes last.
+/// Returns the name and content of each file in a portable copy that will run from `folder`. The
+/// executable comes last.
 pub(super) fn files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
     let mut executable = fs::read(processes::own_executable())?;
     let mut files = Vec::new();
@@ -96,8 +100,8 @@ pub(super) fn files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
     Ok(files)
 }
 
-/// Patches a 64-bit ELF executable to use the dynamic loader in `folder`. Returns the path of the previous loader, or
-/// `None` if the executable has no loader.
+/// Patches a 64-bit ELF executable to use the dynamic loader in `folder`. Returns the path of the
+/// previous loader, or `None` if the executable has no loader.
 pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
     let file = FileHeader64::<Endianness>::parse(&**elf).ok()?;
     let endian = file.endian().ok()?;

@@ -1,4 +1,5 @@
-//! Copies the programs that cargo built on this machine to a host, and remembers which were already copied.
+//! Copies the programs that cargo built on this machine to a host, and remembers which were already
+//! copied.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -27,8 +28,8 @@ struct CopiedProgram {
 }
 
 impl Programs {
-    /// Copies the executable of `request` into the relay's directory, unless it was copied before. Then changes
-    /// `request` to run the copy. `number` is an unused id for the file transfer.
+    /// Copies the executable of `request` into the relay's directory, unless it was copied before.
+    /// Then changes `request` to run the copy. `number` is an unused id for the file transfer.
     pub(super) async fn copy(
         &self,
         request: &mut SpawnRequest,
@@ -36,8 +37,8 @@ impl Programs {
         number: u64,
         relay: &RelayHello,
     ) -> io::Result<()> {
-        // Copy only programs that were built on this machine, since the host cannot have them. Any other program must
-        // already be installed on the host.
+        // Copy only programs that were built on this machine, since the host cannot have them. Any
+        // other program must already be installed on the host.
         let is_release = request.program.iter().any(|folder| folder == RELEASES);
         if !cargo::is_built(&request.program) && !is_release {
             return Ok(());
@@ -87,9 +88,10 @@ impl Programs {
     }
 }
 
-/// Makes the new process load its shared libraries from `folder`. For a node, this sets `LD_LIBRARY_PATH`, and the node
-/// itself hides that setting from its children. Any other executable would pass the variable on to its children, so it
-/// is started through the dynamic loader with `--library-path` instead.
+/// Makes the new process load its shared libraries from `folder`. For a node, this sets
+/// `LD_LIBRARY_PATH`, and the node itself hides that setting from its children. Any other
+/// executable would pass the variable on to its children, so it is started through the dynamic
+/// loader with `--library-path` instead.
 fn use_own_loader(request: &mut SpawnRequest, folder: &str, of_host: Option<OsString>) {
     let path = loader::library_path(folder, request.variable(LIBRARY_PATH, of_host));
     if request.args.iter().any(|arg| arg == MAIN) {

@@ -1,5 +1,5 @@
-//! This process's connections to other hosts. Peers on the same host share a connection, unless the launcher creates a
-//! separate host for each peer.
+//! This process's connections to other hosts. Peers on the same host share a connection, unless the
+//! launcher creates a separate host for each peer.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,8 @@ const DISCONNECT: Duration = Duration::from_secs(2);
 
 type Connected = Result<Arc<HostConnection>, HostFailure>;
 
-/// Identifies a connection by its host, plus the peer's serial number if each peer gets a separate host.
+/// Identifies a connection by its host, plus the peer's serial number if each peer gets a separate
+/// host.
 #[derive(Clone, Debug, PartialEq)]
 struct Key {
     host: Host,
@@ -44,8 +45,8 @@ static HOSTS: Mutex<Vec<(Key, Arc<OnceCell<Connected>>)>> = Mutex::new(Vec::new(
 /// The pid of the process that owns the connections in `HOSTS`.
 static OWNER: AtomicU32 = AtomicU32::new(0);
 
-/// Returns the connection to the host of the peer `name`, and connects first if necessary. Returns `None` if the peer
-/// runs on this machine. Call it on the I/O thread.
+/// Returns the connection to the host of the peer `name`, and connects first if necessary. Returns
+/// `None` if the peer runs on this machine. Call it on the I/O thread.
 pub(crate) async fn connect(
     name: &str,
     options: &Resolved,
@@ -80,7 +81,8 @@ async fn start(host: &Host, peer: &str) -> Connected {
     if host.launcher != Launcher::Srun {
         return HostConnection::start(host, peer).await;
     }
-    // Slurm jobs usually share a file system. Let the first job copy the executable before the other jobs start.
+    // Slurm jobs usually share a file system. Let the first job copy the executable before the
+    // other jobs start.
     static IS_COPIED: tokio::sync::Mutex<bool> = tokio::sync::Mutex::const_new(false);
     let mut is_copied = IS_COPIED.lock().await;
     if *is_copied {
@@ -112,8 +114,8 @@ pub(crate) async fn spawn_beside(options: &Resolved, request: SpawnRequest) -> i
     }
 }
 
-/// Closes all connections cleanly, which makes the relays remove their directories. Waits a limited time for the
-/// launchers to exit. Runs when this process exits.
+/// Closes all connections cleanly, which makes the relays remove their directories. Waits a limited
+/// time for the launchers to exit. Runs when this process exits.
 pub extern "C" fn leave_all() {
     // Do nothing in a forked child, because the connections belong to its parent.
     if OWNER.load(Ordering::Relaxed) != std::process::id() {
@@ -140,8 +142,8 @@ pub extern "C" fn leave_all() {
     }
 }
 
-/// Records that a peer uses another host, so that the host can be cleaned up. The lease lasts from the peer's start
-/// until its test ends.
+/// Records that a peer uses another host, so that the host can be cleaned up. The lease lasts from
+/// the peer's start until its test ends.
 #[derive(Clone, Debug)]
 pub struct HostLease {
     key: Key,
@@ -149,7 +151,8 @@ pub struct HostLease {
 }
 
 impl HostLease {
-    /// Returns the `HostLease` of the peer with these options, or `None` if the peer runs on this machine.
+    /// Returns the `HostLease` of the peer with these options, or `None` if the peer runs on this
+    /// machine.
     pub(crate) fn of(options: &Resolved) -> Option<Self> {
         Some(Self {
             key: Key::of(options)?,
@@ -157,7 +160,8 @@ impl HostLease {
         })
     }
 
-    /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is lost.
+    /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is
+    /// lost.
     pub async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
         existing(&self.key)
             .filter(|connection| !connection.is_lost())?
@@ -166,7 +170,8 @@ impl HostLease {
             .ok()
     }
 
-    /// Like `try_leave`, but prints a failure on standard error. Used for peers that appear in no report.
+    /// Like `try_leave`, but prints a failure on standard error. Used for peers that appear in no
+    /// report.
     pub(crate) async fn leave(self) {
         if let Some(connection) = self.take_own_host() {
             connection.abandon().await;
@@ -195,8 +200,8 @@ impl HostLease {
         }
     }
 
-    /// Removes the test's directory from the host. If `keeps` is true, keeps it instead and returns its location, such
-    /// as `ssh:db1:/tmp/...`. `here` is the test's directory on this machine.
+    /// Removes the test's directory from the host. If `keeps` is true, keeps it instead and returns
+    /// its location, such as `ssh:db1:/tmp/...`. `here` is the test's directory on this machine.
     pub(crate) fn clear(&self, here: &Path, keeps: bool) -> Option<PathBuf> {
         let path = existing(&self.key)?.clear(here, keeps);
         keeps.then(|| PathBuf::from(format!("{}:{}", self.key.host, path.display())))

@@ -1,5 +1,6 @@
-//! The relay, which is the remote end of a connection to a host. It spawns processes through its own keeper, and
-//! forwards their pipes. When the relay exits for any reason, its keeper kills all processes that the relay spawned.
+//! The relay, which is the remote end of a connection to a host. It spawns processes through its
+//! own keeper, and forwards their pipes. When the relay exits for any reason, its keeper kills all
+//! processes that the relay spawned.
 //!
 //! The relay exits when its standard input closes, or when the origin's heartbeats stop.
 
@@ -48,8 +49,8 @@ struct Relay {
     directory: Mutex<Option<Directory>>,
 }
 
-/// Runs this process as a relay if its arguments request that. The relay serves the origin over standard input and
-/// output, and exits when the origin disconnects.
+/// Runs this process as a relay if its arguments request that. The relay serves the origin over
+/// standard input and output, and exits when the origin disconnects.
 pub(crate) fn serve_if_asked(args: &[OsString]) {
     let served = match args {
         [_, flag] if flag == RELAY => {
@@ -123,15 +124,16 @@ async fn run() -> io::Result<()> {
     directory.map_or(Ok(()), Directory::end)
 }
 
-/// Moves the connection from standard input and output to new descriptors, and redirects both streams to `/dev/null`.
+/// Moves the connection from standard input and output to new descriptors, and redirects both
+/// streams to `/dev/null`.
 fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
     if io::stdin().is_terminal() {
         return Err(io::Error::other(
             "standard input is a terminal, which would corrupt binary data",
         ));
     }
-    // `srun --unbuffered` connects standard output, but not standard input, to a terminal. Switch that terminal to raw
-    // mode, so that it does not alter the bytes.
+    // `srun --unbuffered` connects standard output, but not standard input, to a terminal. Switch
+    // that terminal to raw mode, so that it does not alter the bytes.
     if let Ok(mut terminal) = termios::tcgetattr(stdio::stdout()) {
         terminal.make_raw();
         termios::tcsetattr(stdio::stdout(), OptionalActions::Now, &terminal)?;
@@ -181,8 +183,8 @@ impl Relay {
                     .as_mut()
                     .and_then(|own| own.clear(directory, keeps));
                 if let Some(removed) = removed {
-                    // The removal fails if a process is still writing to the directory. The relay tries again when it
-                    // exits.
+                    // The removal fails if a process is still writing to the directory. The relay
+                    // tries again when it exits.
                     drop(tokio::task::spawn_blocking(move || {
                         resources::remove(&removed)
                     }));
@@ -209,8 +211,8 @@ impl Relay {
                     return;
                 };
                 match request {
-                    // Ignore this request. If a process was stopped at its spawn for tracing, the relay resumes it
-                    // without being asked.
+                    // Ignore this request. If a process was stopped at its spawn for tracing, the
+                    // relay resumes it without being asked.
                     ProcessRequest::Release => {}
                     ProcessRequest::Examine(look) => {
                         let (condition, tracing_remark) =
@@ -244,7 +246,8 @@ impl Relay {
     ) {
         let relay = Arc::clone(self);
         io_thread::spawn(async move {
-            // An error without an errno means that the keeper did not answer. In that case the origin times out too.
+            // An error without an errno means that the keeper did not answer. In that case the
+            // origin times out too.
             let errno = change
                 .await
                 .err()
@@ -257,7 +260,8 @@ impl Relay {
         self.trunk.control(FromRelay::Process { process, event });
     }
 
-    /// Spawns a process, and reports its events to the origin until the process and all its descendants have exited.
+    /// Spawns a process, and reports its events to the origin until the process and all its
+    /// descendants have exited.
     async fn spawn(self: Arc<Self>, id: u64, spawn: FarSpawn) {
         let name = spawn.name.clone();
         let spawned = match request(spawn) {
@@ -316,8 +320,8 @@ impl Relay {
             .into_iter()
             .for_each(|child| self.report(id, ProcessEvent::ChildCrashed(child)));
         self.processes.lock().remove(&id);
-        // Tell the forwarding tasks to send the remaining output, which must precede the `Gone` event. This send fails
-        // if those tasks have already finished.
+        // Tell the forwarding tasks to send the remaining output, which must precede the `Gone`
+        // event. This send fails if those tasks have already finished.
         let _ = ended.send(true);
         for output in outputs.into_iter().flatten() {
             let _ = output.await; // A task that panicked has nothing more to send.

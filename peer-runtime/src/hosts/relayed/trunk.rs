@@ -1,6 +1,8 @@
-//! Multiplexes the pipes of many processes over one stream between an origin and a relay. Both sides use the same code.
+//! Multiplexes the pipes of many processes over one stream between an origin and a relay. Both
+//! sides use the same code.
 //!
-//! Each pipe of a process has its own flow-control window, so an unread console does not block the other pipes.
+//! Each pipe of a process has its own flow-control window, so an unread console does not block the
+//! other pipes.
 
 use std::collections::HashMap;
 use std::io;
@@ -39,7 +41,8 @@ pub(super) struct Trunk {
     pub(super) outbox: Outbox,
     /// For each pipe, the channel that receives its incoming data.
     sinks: Mutex<HashMap<PipeId, mpsc::UnboundedSender<Vec<u8>>>>,
-    /// The flow-control window of each pipe: how many more bytes may be sent. `None` once the connection is lost.
+    /// The flow-control window of each pipe: how many more bytes may be sent. `None` once the
+    /// connection is lost.
     windows: Mutex<Option<HashMap<PipeId, Arc<Semaphore>>>>,
 }
 
@@ -59,10 +62,11 @@ impl Trunk {
 
     fn send<M: Serialize>(&self, message: &Relayed<M>, payload: &[u8]) {
         let mut frame = Vec::new();
-        // An oversized frame is dropped. This can happen only for a spawn request whose arguments the kernel would
-        // reject anyway. Pipe data is sent in chunks that always fit.
+        // An oversized frame is dropped. This can happen only for a spawn request whose arguments
+        // the kernel would reject anyway. Pipe data is sent in chunks that always fit.
         if message::append(&mut frame, LIMIT, message, payload).is_ok() {
-            // If the connection is closed, the frame is dropped here and `receive` reports the loss.
+            // If the connection is closed, the frame is dropped here and `receive` reports the
+            // loss.
             self.outbox.send(&frame);
         }
     }
@@ -74,15 +78,16 @@ impl Trunk {
         io_thread::spawn(async move { trunk.write(pipe, fd, data).await })
     }
 
-    /// Returns a channel with the incoming data of `pipe`. The caller must acknowledge consumed bytes with
-    /// [`taken`](Self::taken).
+    /// Returns a channel with the incoming data of `pipe`. The caller must acknowledge consumed
+    /// bytes with [`taken`](Self::taken).
     pub(super) fn arriving(&self, pipe: PipeId) -> mpsc::UnboundedReceiver<Vec<u8>> {
         let (sink, data) = mpsc::unbounded_channel();
         self.sinks.lock().insert(pipe, sink);
         data
     }
 
-    /// Acknowledges that this side has consumed `bytes` bytes of `pipe`. The other side may then send that many more.
+    /// Acknowledges that this side has consumed `bytes` bytes of `pipe`. The other side may then
+    /// send that many more.
     pub(super) fn taken(&self, pipe: PipeId, bytes: usize) {
         let taken = u32::try_from(bytes).unwrap_or(u32::MAX); // At most `CHUNK`.
         self.send(&Relayed::<()>::Taken(pipe, taken), &[]);
@@ -94,15 +99,15 @@ impl Trunk {
         };
         let mut is_open = true;
         while let Some(bytes) = data.recv().await {
-            // If the pipe has no reader, discard the remaining data but still acknowledge it, so that the sender does
-            // not block.
+            // If the pipe has no reader, discard the remaining data but still acknowledge it, so
+            // that the sender does not block.
             is_open = is_open && write_all(&sink, &bytes).await.is_ok();
             self.taken(pipe, bytes.len());
         }
     }
 
-    /// Starts a task that sends the data from `fd`, which must be non-blocking, to the other side. The task stops at
-    /// end of file, or when `ending` is true and no more data is available.
+    /// Starts a task that sends the data from `fd`, which must be non-blocking, to the other side.
+    /// The task stops at end of file, or when `ending` is true and no more data is available.
     pub(super) fn drain(
         self: &Arc<Self>,
         pipe: PipeId,
@@ -119,8 +124,9 @@ impl Trunk {
         })
     }
 
-    /// Sends `bytes` as the complete content of `pipe`. Several pipes can share one flow-control window, which stays
-    /// registered until [`close_window`](Self::close_window). Returns false if the connection is lost.
+    /// Sends `bytes` as the complete content of `pipe`. Several pipes can share one flow-control
+    /// window, which stays registered until [`close_window`](Self::close_window). Returns false if
+    /// the connection is lost.
     pub(super) async fn send_bytes(
         &self,
         pipe: PipeId,
@@ -157,7 +163,8 @@ impl Trunk {
             .map(|windows| windows.remove(&pipe));
     }
 
-    /// Sends at most [`CHUNK`] bytes, as soon as the other side has room. Returns false when the connection is lost.
+    /// Sends at most [`CHUNK`] bytes, as soon as the other side has room. Returns false when the
+    /// connection is lost.
     async fn send_piece(&self, pipe: PipeId, window: &Semaphore, piece: &[u8]) -> bool {
         let Ok(room) = window
             .acquire_many(u32::try_from(piece.len()).unwrap_or(u32::MAX))
@@ -226,7 +233,8 @@ impl Trunk {
                 let frame = match stream.next() {
                     Ok(Some(Item::Frame(frame))) => frame,
                     Ok(_) => break,
-                    // The frame is invalid, so something between the two sides has corrupted the stream.
+                    // The frame is invalid, so something between the two sides has corrupted the
+                    // stream.
                     Err(_) => return TrunkEnd::Closed,
                 };
                 match message::decode::<Relayed<M>>(frame) {
@@ -256,7 +264,8 @@ impl Trunk {
             }
             stream.filled(bytes);
             self.outbox.heard();
-            // Yield after a full read, so that a host that sends continuously cannot monopolize the I/O thread.
+            // Yield after a full read, so that a host that sends continuously cannot monopolize the
+            // I/O thread.
             if bytes == room {
                 tokio::task::yield_now().await;
             }
@@ -266,10 +275,12 @@ impl Trunk {
     fn arrived(&self, pipe: PipeId, data: &[u8]) {
         let mut sinks = self.sinks.lock();
         if data.is_empty() {
-            // Empty data marks the end of the pipe. The pipe closes once all earlier data has been written.
+            // Empty data marks the end of the pipe. The pipe closes once all earlier data has been
+            // written.
             sinks.remove(&pipe);
         } else if let Some(sink) = sinks.get(&pipe) {
-            // Sending fails if the writer task has exited because it could not register its descriptor.
+            // Sending fails if the writer task has exited because it could not register its
+            // descriptor.
             let _ = sink.send(data.to_vec());
         }
     }

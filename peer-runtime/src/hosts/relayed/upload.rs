@@ -1,4 +1,5 @@
-//! Sends this executable to a host that has no relay yet. The script `hosts/command/start.sh` asks for one file at a time.
+//! Sends this executable to a host that has no relay yet. The script `hosts/command/start.sh` asks
+//! for one file at a time.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -31,8 +32,8 @@ pub(super) struct Upload {
 }
 
 impl Upload {
-    /// Sends the next file. `request` is the host's request line, which names its CPU architecture, its decompression
-    /// program, and the destination folder.
+    /// Sends the next file. `request` is the host's request line, which names its CPU architecture,
+    /// its decompression program, and the destination folder.
     pub(super) async fn answer(
         &mut self,
         request: &str,
@@ -90,15 +91,16 @@ impl Upload {
             trunk::write_all(input, sent).await
         };
         match send.await {
-            // The launcher has exited. Ignore the broken pipe, because the launcher's exit status is more informative.
+            // The launcher has exited. Ignore the broken pipe, because the launcher's exit status
+            // is more informative.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
             written => written,
         }
     }
 }
 
-/// Compresses `content` with the `zstd` program, or returns `None` if this machine lacks it. The zstd library is not
-/// used because it would add a C compilation to every build.
+/// Compresses `content` with the `zstd` program, or returns `None` if this machine lacks it. The
+/// zstd library is not used because it would add a C compilation to every build.
 async fn compress(content: &[u8]) -> Option<Vec<u8>> {
     let request = launch::beside(&("zstd", ["-1"]).into(), &Resolved::default());
     let spawned = client::spawn(

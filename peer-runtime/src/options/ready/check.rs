@@ -11,14 +11,14 @@ use peer_base::util::{io_thread, threads};
 use crate::options::answer::attempt;
 use crate::options::look::Look;
 
-/// The future of one call to the closure. If the closure reports "not ready", the error holds its result as text.
-/// Otherwise the future describes the result if it is unclear.
+/// The future of one call to the closure. If the closure reports "not ready", the error holds its
+/// result as text. Otherwise the future describes the result if it is unclear.
 type CheckFn = Pin<Box<dyn Future<Output = Result<Option<String>, String>>>>;
 
 struct Closure(Option<Box<dyn Fn(IpAddr) -> CheckFn + Send + Sync>>);
 
-/// Dropping the closure's captured values may block or panic, so the I/O thread hands the closure to another thread to
-/// drop.
+/// Dropping the closure's captured values may block or panic, so the I/O thread hands the closure
+/// to another thread to drop.
 impl Drop for Closure {
     fn drop(&mut self) {
         if std::thread::current().name() == Some(io_thread::NAME) {
@@ -31,8 +31,8 @@ impl Drop for Closure {
 
 #[derive(Clone)]
 pub(crate) struct Check {
-    /// The user's closure. `AssertUnwindSafe` is sound here: a panic in the closure fails the start, so no code sees
-    /// the state that the panic leaves behind.
+    /// The user's closure. `AssertUnwindSafe` is sound here: a panic in the closure fails the
+    /// start, so no code sees the state that the panic leaves behind.
     closure: Arc<AssertUnwindSafe<Closure>>,
     written_at: &'static Location<'static>,
     /// The address of the peer, which the closure receives.

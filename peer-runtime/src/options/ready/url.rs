@@ -39,7 +39,8 @@ pub(crate) enum Server {
 }
 
 impl Server {
-    /// Whether this host part of a URL means the peer's own address, even if the peer runs on another machine.
+    /// Whether this host part of a URL means the peer's own address, even if the peer runs on
+    /// another machine.
     pub(crate) fn is_peer(&self) -> bool {
         *self == Self::Localhost || *self == Self::Ip(Ipv4Addr::LOCALHOST.into())
     }
@@ -109,8 +110,8 @@ fn server(host: &str) -> Option<Server> {
     if host.is_empty() || host.eq_ignore_ascii_case("localhost") {
         return Some(Server::Localhost);
     }
-    // Treat the unspecified address as loopback: a server that listens on all addresses often prints `0.0.0.0` or
-    // `[::]` in its URL.
+    // Treat the unspecified address as loopback: a server that listens on all addresses often
+    // prints `0.0.0.0` or `[::]` in its URL.
     if let Some(inner) = host.strip_prefix('[') {
         let ip: Ipv6Addr = inner.strip_suffix(']')?.parse().ok()?;
         return Some(if ip.is_unspecified() {

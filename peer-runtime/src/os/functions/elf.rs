@@ -1,6 +1,7 @@
 //! Reads the symbol table and the constants of this ELF executable.
 //!
-//! Users build this crate without optimization, so the tables are searched by the C library, and not by a loop.
+//! Users build this crate without optimization, so the tables are searched by the C library, and
+//! not by a loop.
 
 use std::collections::BTreeMap;
 use std::mem::offset_of;
@@ -39,8 +40,8 @@ impl SymbolTable {
     fn of_executable() -> Option<Self> {
         let file = Proc::Own.executable().ok()?;
         let size = usize::try_from(file.metadata().ok()?.len()).ok()?;
-        // SAFETY: this creates a new read-only mapping of the running executable, which is never removed. The kernel
-        // forbids writes to that file, so the bytes cannot change.
+        // SAFETY: this creates a new read-only mapping of the running executable, which is never
+        // removed. The kernel forbids writes to that file, so the bytes cannot change.
         let image: &'static [u8] = unsafe {
             let start = libc::mmap(
                 std::ptr::null_mut(),
@@ -102,9 +103,11 @@ impl SymbolTable {
     }
 }
 
-/// A search for bytes would be many times slower, because the table and the word both have many zeros.
+/// A search for bytes would be many times slower, because the table and the word both have many
+/// zeros.
 fn find_word(words: &[u32], word: u32) -> Option<usize> {
-    // SAFETY: on Linux, a `wchar_t` has the size and the alignment of a `u32`. The function reads only the slice.
+    // SAFETY: on Linux, a `wchar_t` has the size and the alignment of a `u32`. The function reads
+    // only the slice.
     let found = unsafe { libc::wmemchr(words.as_ptr().cast(), word as libc::wchar_t, words.len()) };
     (!found.is_null()).then(|| (found.addr() - words.as_ptr().addr()) / size_of::<u32>())
 }

@@ -4,7 +4,8 @@ use std::ffi::CStr;
 
 use crate::os::find;
 
-/// Whether `text` is among the constants of this executable. Its debug information is in other files.
+/// Whether `text` is among the constants of this executable. Its debug information is in other
+/// files.
 pub fn has_constant(text: &str) -> bool {
     std::env::current_exe()
         .and_then(std::fs::read)
@@ -13,8 +14,8 @@ pub fn has_constant(text: &str) -> bool {
 
 /// Whether the mangled name of one of these functions contains one of `parts`.
 pub fn name_contains(functions: &[usize], parts: &'static [&'static str]) -> bool {
-    // SAFETY: `dladdr` never dereferences the address. The name that it returns is either null or a C string inside a
-    // loaded executable or library.
+    // SAFETY: `dladdr` never dereferences the address. The name that it returns is either null or a
+    // C string inside a loaded executable or library.
     functions.iter().any(|address| unsafe {
         let mut info: libc::Dl_info = std::mem::zeroed();
         libc::dladdr(std::ptr::without_provenance(*address), &raw mut info) != 0

@@ -11,8 +11,8 @@ use crate::os::procfs::Proc;
 /// The flags for opening a directory only to change into it. They require no read permission.
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
 
-/// Lists the descriptors that a process has open for writing. Each entry has the descriptor number, the file's path,
-/// and a `/proc` path that still works after the file is deleted.
+/// Lists the descriptors that a process has open for writing. Each entry has the descriptor number,
+/// the file's path, and a `/proc` path that still works after the file is deleted.
 pub fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     let written = |fd| {
         let link = Proc::Id(pid).descriptor(fd);

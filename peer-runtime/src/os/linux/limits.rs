@@ -1,4 +1,5 @@
-//! Reads the resource usage and limits of processes from `/proc` and `/sys`, without affecting the processes.
+//! Reads the resource usage and limits of processes from `/proc` and `/sys`, without affecting the
+//! processes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,11 +20,12 @@ const UNLIMITED: u64 = 1 << 62;
 /// The listening sockets of each network namespace, keyed by inode number.
 type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 
-/// Reads the limits of each process together with its descendants, since a script or a supervisor may have started the
-/// actual server. Values that cannot be read are omitted.
+/// Reads the limits of each process together with its descendants, since a script or a supervisor
+/// may have started the actual server. Values that cannot be read are omitted.
 ///
-/// Every connection spends a moment in the queue of its listener, including the connection of a readiness probe. So if
-/// a queue is not empty, the server first gets its turn on a CPU, and then its listeners are read again.
+/// Every connection spends a moment in the queue of its listener, including the connection of a
+/// readiness probe. So if a queue is not empty, the server first gets its turn on a CPU, and then
+/// its listeners are read again.
 pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
     let trees: Vec<Vec<u32>> = pids.iter().map(|pid| tree(*pid, PROCESSES)).collect();
     let mut namespaces = Namespaces::new();
@@ -108,8 +110,9 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
     }
 }
 
-/// Returns the ports of all TCP listeners and UDP sockets in the network namespace of a process. A daemon or a
-/// container's proxy may own the socket of a node. Returns `None` if the process has exited, or belongs to another user.
+/// Returns the ports of all TCP listeners and UDP sockets in the network namespace of a process. A
+/// daemon or a container's proxy may own the socket of a node. Returns `None` if the process has
+/// exited, or belongs to another user.
 pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
     let process = Proc::Id(pid);
     let listeners = process
@@ -146,8 +149,8 @@ impl MeasuredProcess {
         }
     }
 
-    /// Returns the number of open descriptors and the limit `RLIMIT_NOFILE`. The kernel applies the limit to descriptor
-    /// numbers, so only descriptors numbered below the limit are counted.
+    /// Returns the number of open descriptors and the limit `RLIMIT_NOFILE`. The kernel applies the
+    /// limit to descriptor numbers, so only descriptors numbered below the limit are counted.
     fn descriptors(&self) -> Option<Usage> {
         let limit = self
             .limits
@@ -208,8 +211,8 @@ impl MeasuredProcess {
     }
 }
 
-/// Returns the memory usage of the control group that is closest to its limit, among the groups in `membership` and
-/// their ancestors.
+/// Returns the memory usage of the control group that is closest to its limit, among the groups in
+/// `membership` and their ancestors.
 fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
     let of_line = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;

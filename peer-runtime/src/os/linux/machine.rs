@@ -4,8 +4,9 @@ use crate::os::procfs::{self, Proc, RunState};
 
 /// Returns how many bytes of memory are available to new processes.
 pub(crate) fn available_memory() -> Option<u64> {
-    // In a container, `/proc/meminfo` shows the memory of the whole machine. This file has the container's own limit,
-    // or `max`. The used part of the limit is not subtracted: most of it is cache, which the kernel can free.
+    // In a container, `/proc/meminfo` shows the memory of the whole machine. This file has the
+    // container's own limit, or `max`. The used part of the limit is not subtracted: most of it is
+    // cache, which the kernel can free.
     let limit = std::fs::read_to_string("/sys/fs/cgroup/memory.max")
         .unwrap_or_default()
         .trim()
@@ -30,16 +31,16 @@ pub fn core_pattern() -> Option<String> {
     procfs::sysctl("kernel/core_pattern").ok()
 }
 
-/// Whether the kernel is writing a core file for the process. The kernel marks the process as exiting only after the
-/// core file is written.
+/// Whether the kernel is writing a core file for the process. The kernel marks the process as
+/// exiting only after the core file is written.
 pub(crate) fn is_dumping_core(pid: u32) -> bool {
     Proc::Id(pid)
         .status()
         .is_ok_and(|status| status.number("CoreDumping") == Some(1))
 }
 
-/// Whether a crash signal is pending for the process, or its main thread is in a ptrace stop that the tracer has not
-/// yet handled.
+/// Whether a crash signal is pending for the process, or its main thread is in a ptrace stop that
+/// the tracer has not yet handled.
 pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
     let status = Proc::Id(pid).status().unwrap_or_default();
     let pending = (status.signals("SigPnd") | status.signals("ShdPnd")) & !status.signals("SigBlk");

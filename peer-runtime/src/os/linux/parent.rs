@@ -8,8 +8,8 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open}
 
 use crate::os::procfs::Proc;
 
-/// Opens the standard error of the parent process. Returns `None` if it is the same file as the standard error of this
-/// process.
+/// Opens the standard error of the parent process. Returns `None` if it is the same file as the
+/// standard error of this process.
 pub fn stderr_of_parent() -> Option<File> {
     let parent = std::os::unix::process::parent_id();
     let identity = |process: Proc| {
@@ -30,8 +30,9 @@ fn open(pid: u32, flags: OFlags) -> Option<File> {
         Proc::Id(pid).descriptor(2),
         Pid::from_raw(pid.try_into().ok()?)?,
     );
-    // Reopen the file if possible, and otherwise duplicate its descriptor. A socket cannot be reopened. A regular file
-    // must not be reopened: it would get a separate offset, and its owner would overwrite what this process writes.
+    // Reopen the file if possible, and otherwise duplicate its descriptor. A socket cannot be
+    // reopened. A regular file must not be reopened: it would get a separate offset, and its owner
+    // would overwrite what this process writes.
     let reopen = || {
         let file = OpenOptions::new()
             .append(true)

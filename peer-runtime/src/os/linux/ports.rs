@@ -59,8 +59,8 @@ fn default_route(routes: &str) -> Option<&str> {
     })
 }
 
-/// Returns a string that identifies the network namespace. Processes that share a loopback interface get the same
-/// string.
+/// Returns a string that identifies the network namespace. Processes that share a loopback
+/// interface get the same string.
 #[cfg(hosts)]
 pub(crate) fn network_identity() -> String {
     let kernel = sysctl("kernel/random/boot_id").unwrap_or_else(|_| name::full_host());

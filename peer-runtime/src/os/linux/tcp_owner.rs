@@ -55,7 +55,8 @@ mod tests {
         let ours = OwnedFd::from(listener.accept().unwrap().0);
         let is_found = std::thread::scope(|scope| {
             let launch = || {
-                // The `Command` is dropped after the spawn, so that only the child keeps the socket open.
+                // The `Command` is dropped after the spawn, so that only the child keeps the socket
+                // open.
                 let mut child = Command::new("cat")
                     .stdin(theirs)
                     .stdout(Stdio::null())

@@ -8,7 +8,8 @@ use peer_report::facts::process::Process;
 use super::limits::tree;
 use crate::os::procfs::{Proc, TcpState};
 
-/// The maximum number of processes that are read per tree. A database may have one for each connection.
+/// The maximum number of processes that are read per tree. A database may have one for each
+/// connection.
 const PROCESSES: usize = 1_000;
 
 /// Reads each process, followed by its descendants.
@@ -38,7 +39,8 @@ pub fn read_processes(pids: &[u32]) -> Vec<Vec<Process>> {
         .collect()
 }
 
-/// The connections in the network namespace of a process. An IPv6 socket reports IPv4 addresses in a mapped form.
+/// The connections in the network namespace of a process. An IPv6 socket reports IPv4 addresses in
+/// a mapped form.
 fn by_inode(process: Proc) -> HashMap<u64, [SocketAddr; 2]> {
     let canonical =
         |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());

@@ -1,5 +1,5 @@
-//! Waits until processes have had their turn on a CPU, so that a process on a busy machine is not mistaken for one that
-//! neglects its work.
+//! Waits until processes have had their turn on a CPU, so that a process on a busy machine is not
+//! mistaken for one that neglects its work.
 
 use std::time::Duration;
 
@@ -42,8 +42,9 @@ impl Turn {
         }
     }
 
-    /// Records a new reading, and returns whether the process has had its turn. One idle reading is not enough: the
-    /// threads are read one after another, so a reading can miss work that one thread hands to another.
+    /// Records a new reading, and returns whether the process has had its turn. One idle reading is
+    /// not enough: the threads are read one after another, so a reading can miss work that one
+    /// thread hands to another.
     fn is_over(&mut self, now: Activity) -> bool {
         let before = std::mem::replace(&mut self.latest, now);
         !(before.is_runnable || now.is_runnable)
@@ -55,7 +56,8 @@ impl Turn {
 mod tests {
     use super::*;
 
-    /// Returns the index of the reading that ends the turn. A reading has the CPU time in milliseconds.
+    /// Returns the index of the reading that ends the turn. A reading has the CPU time in
+    /// milliseconds.
     fn end(readings: &[(bool, u64)]) -> Option<usize> {
         let activity = |&(is_runnable, millis): &_| Activity {
             is_runnable,

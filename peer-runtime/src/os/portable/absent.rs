@@ -1,18 +1,23 @@
-//! Stubs for the features that POSIX does not provide. The book's page on platforms lists the consequences.
+//! Stubs for the features that POSIX does not provide. The book's page on platforms lists the
+//! consequences.
 //!
 //! Beyond what the book lists, the portable back end differs in these points:
-//! - A report does not name a lack of memory, a core file, or a stack overflow in a node of the test executable.
+//! - A report does not name a lack of memory, a core file, or a stack overflow in a node of the
+//!   test executable.
 //! - A bundle has files outside a node's directory only if the node's options name them.
-//! - A plain test keeps its directory after a panic or an error of `peer::Result`, but not after another error.
+//! - A plain test keeps its directory after a panic or an error of `peer::Result`, but not after
+//!   another error.
 //! - A leased port may be busy for UDP while other threads spawn processes.
 //! - A failure of a shared `end` hook after nextest's exit is not printed.
-//! - An executable with a `#[peer_test]` warns of a thread that has not entered the scope of its test.
+//! - An executable with a `#[peer_test]` warns of a thread that has not entered the scope of its
+//!   test.
 
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-// Queries for information that callers can do without. These stubs return an empty or default value.
+// Queries for information that callers can do without. These stubs return an empty or default
+// value.
 
 pub fn read_limits(_: &[u32]) -> Vec<peer_report::facts::limits::Limits> {
     Vec::new()

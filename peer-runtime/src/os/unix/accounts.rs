@@ -21,8 +21,8 @@ pub(crate) fn find(user: &str) -> Option<UserEntry> {
         vec![0; ENTRY],
         std::ptr::null_mut(),
     );
-    // SAFETY: all zeroes is a valid `passwd`. Each function writes at most the length that it is given. If the user
-    // is found, the entry points to C strings in `strings`.
+    // SAFETY: all zeroes is a valid `passwd`. Each function writes at most the length that it is
+    // given. If the user is found, the entry points to C strings in `strings`.
     unsafe {
         let mut entry: libc::passwd = std::mem::zeroed();
         match user.parse() {

@@ -16,8 +16,9 @@ pub(crate) fn addresses() -> Vec<IpAddr> {
 pub(crate) fn interfaces() -> Vec<(String, IpAddr)> {
     let mut list: *mut libc::ifaddrs = ptr::null_mut();
     let mut found = Vec::new();
-    // SAFETY: if `getifaddrs` succeeds, `list` is a valid linked list, and it is freed exactly once. Each address is
-    // cast to the type that its `sa_family` specifies. Each name is NUL-terminated.
+    // SAFETY: if `getifaddrs` succeeds, `list` is a valid linked list, and it is freed exactly
+    // once. Each address is cast to the type that its `sa_family` specifies. Each name is
+    // NUL-terminated.
     unsafe {
         if libc::getifaddrs(&raw mut list) != 0 {
             return found;

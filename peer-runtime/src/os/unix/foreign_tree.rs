@@ -1,7 +1,7 @@
 //! Works as root on a directory tree that another user can change.
 //!
-//! That user could replace any entry with a link to a file of root. So each entry is opened relative to its directory,
-//! and no link is followed.
+//! That user could replace any entry with a link to a file of root. So each entry is opened
+//! relative to its directory, and no link is followed.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
@@ -25,8 +25,9 @@ enum TreeEntry<'a> {
 
 type Visit<'a> = dyn FnMut(&Path, TreeEntry<'_>) -> io::Result<()> + 'a;
 
-/// Visits the entry `name` of `parent`, and then all below it. `path` is the name that `visit` gets for it. Skips
-/// sockets, pipes, devices and entries that vanish. After an error, it goes on, and returns the first one.
+/// Visits the entry `name` of `parent`, and then all below it. `path` is the name that `visit` gets
+/// for it. Skips sockets, pipes, devices and entries that vanish. After an error, it goes on, and
+/// returns the first one.
 fn walk(
     parent: BorrowedFd<'_>,
     name: &OsStr,
@@ -68,8 +69,8 @@ fn walk(
     walked
 }
 
-/// Gives a directory and its files to `user`. A file with several names keeps its owner, because one of the names may
-/// be elsewhere.
+/// Gives a directory and its files to `user`. A file with several names keeps its owner, because
+/// one of the names may be elsewhere.
 pub(crate) fn hand_over(directory: &Path, user: &Credentials) -> io::Result<()> {
     if !directory.exists() {
         return Ok(());
@@ -99,7 +100,8 @@ pub(crate) fn relocate(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// The copy belongs to this user, and others cannot enter it. Links keep their owner, which shows who has made them.
+/// The copy belongs to this user, and others cannot enter it. Links keep their owner, which shows
+/// who has made them.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let plain =
         |found: &Metadata| std::os::unix::fs::PermissionsExt::from_mode(found.mode() & 0o777);

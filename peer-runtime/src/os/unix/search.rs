@@ -1,4 +1,5 @@
-//! Searches bytes with the C library, which is fast even when this crate is built without optimization.
+//! Searches bytes with the C library, which is fast even when this crate is built without
+//! optimization.
 
 pub fn contains(bytes: &[u8], wanted: &str) -> bool {
     // SAFETY: both pointers are valid for their lengths, and `memmem` only reads.

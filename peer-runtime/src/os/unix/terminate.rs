@@ -1,5 +1,6 @@
-//! Defers a fatal signal until the test reports are written. If the user installs a handler for the same signal, that
-//! handler takes precedence. Tokio's signal handling is not used, because it cannot give the user's handler precedence.
+//! Defers a fatal signal until the test reports are written. If the user installs a handler for the
+//! same signal, that handler takes precedence. Tokio's signal handling is not used, because it
+//! cannot give the user's handler precedence.
 
 use std::ffi::c_int;
 use std::os::fd::IntoRawFd;
@@ -9,8 +10,8 @@ use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};
 static SOCKET: AtomicI32 = AtomicI32::new(-1);
 static PROCESS: AtomicU32 = AtomicU32::new(0);
 
-/// Installs a handler for each of `signals` that still has its default action. The handler writes the signal number to
-/// `writer` as one byte.
+/// Installs a handler for each of `signals` that still has its default action. The handler writes
+/// the signal number to `writer` as one byte.
 pub fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
     SOCKET.store(writer.into_raw_fd(), Ordering::SeqCst);
     PROCESS.store(std::process::id(), Ordering::SeqCst);
@@ -25,8 +26,8 @@ pub fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
 }
 
 fn handler(signal: c_int) -> libc::sighandler_t {
-    // SAFETY: all zeroes is a valid `sigaction`, which the call fills in. With a null new action, the call changes
-    // nothing.
+    // SAFETY: all zeroes is a valid `sigaction`, which the call fills in. With a null new action,
+    // the call changes nothing.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         libc::sigaction(signal, std::ptr::null(), &raw mut action);
@@ -36,7 +37,8 @@ fn handler(signal: c_int) -> libc::sighandler_t {
 
 #[inline(never)]
 extern "C" fn caught(signal: c_int) {
-    // If the user has since installed a handler that chains to this one, leave the signal to the user's handler.
+    // If the user has since installed a handler that chains to this one, leave the signal to the
+    // user's handler.
     if handler(signal) != caught as *const () as usize {
         return;
     }
@@ -58,8 +60,8 @@ extern "C" fn caught(signal: c_int) {
     }
 }
 
-/// Raises `signal` with its default action, which normally kills this process. The function returns only if the thread
-/// blocks the signal, or if this process is pid 1 of a container.
+/// Raises `signal` with its default action, which normally kills this process. The function returns
+/// only if the thread blocks the signal, or if this process is pid 1 of a container.
 pub fn die_of(signal: c_int) {
     // SAFETY: both calls take any signal, and are async-signal-safe.
     unsafe {

@@ -29,7 +29,8 @@ const BASH_COLUMN: usize = 24;
 pub(crate) enum Sign {
     /// A line that begins with `Error: `, which Rust prints when `main` has returned an error.
     Error,
-    /// A server has lost a child, and waits for the end of its other children. It then exits or starts new ones.
+    /// A server has lost a child, and waits for the end of its other children. It then exits or
+    /// starts new ones.
     ResetBegins,
     ResetEnds,
 }
@@ -68,8 +69,8 @@ pub(super) enum Rest {
     Traceback,
     /// A line that begins with `SUMMARY: ` has the message, with the source location.
     Summary,
-    /// Healthy servers print such lines, too. The report counts only if a line with this beginning follows soon. If
-    /// the first line has no message, the next line with text is the message.
+    /// Healthy servers print such lines, too. The report counts only if a line with this beginning
+    /// follows soon. If the first line has no message, the next line with text is the message.
     Proof(&'static str),
 }
 
@@ -196,8 +197,8 @@ pub(super) const FORMATS: &[Format] = &[
         markers: &["Fatal Python error: "],
         parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
     },
-    // Node.js, which prints its version when it exits for an error. It underlines the source line, and then shows
-    // whatever was thrown.
+    // Node.js, which prints its version when it exits for an error. It underlines the source line,
+    // and then shows whatever was thrown.
     Format {
         markers: &["^"],
         parse: |line| {
@@ -242,7 +243,8 @@ pub(super) const FORMATS: &[Format] = &[
             )
         },
     },
-    // Shells, which print the C library's description of a crash signal. The last one is musl's for SIGFPE.
+    // Shells, which print the C library's description of a crash signal. The last one is musl's for
+    // SIGFPE.
     Format {
         markers: &[
             "Segmentation fault",
@@ -302,8 +304,8 @@ fn rust_panic(MarkedLine { whole, .. }: MarkedLine<'_>) -> Option<(Report, Rest)
     ))
 }
 
-/// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`. With `log_exe_name`, the name
-/// of the executable comes first: `==kv==4711==ERROR: ..`.
+/// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`. With
+/// `log_exe_name`, the name of the executable comes first: `==kv==4711==ERROR: ..`.
 fn sanitizer(MarkedLine { whole, before, .. }: MarkedLine<'_>) -> Option<(Report, Rest)> {
     let (header, rest) = whole.split_at(
         before
@@ -332,7 +334,8 @@ fn has_line_and_column(text: &str) -> bool {
         && parts.next().is_some_and(|it| !it.contains(": "))
 }
 
-/// dash prints only the name of the signal. bash prints the pid before it, and the command behind it.
+/// dash prints only the name of the signal. bash prints the pid before it, and the command behind
+/// it.
 fn shell(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
     let is_dash = line.before.is_empty() && matches!(line.after, "" | " (core dumped)");
     let pid = line

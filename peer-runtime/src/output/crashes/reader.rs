@@ -53,7 +53,8 @@ enum Stage {
     AfterTraceback {
         is_chained: bool,
     },
-    /// After the summary of a sanitizer, which then ends the process with this id unless it is built to recover.
+    /// After the summary of a sanitizer, which then ends the process with this id unless it is
+    /// built to recover.
     AfterSummary(u32),
     /// After the first line of an abort, whose second line is no further report.
     AfterAbort,
@@ -64,7 +65,8 @@ type IsTaken = bool;
 
 impl Reader {
     pub(crate) fn read(&mut self, bytes: &[u8], found: &mut dyn FnMut(Found)) {
-        // Check for a line break first, because `contains` is much faster than the search for its position.
+        // Check for a line break first, because `contains` is much faster than the search for its
+        // position.
         let complete = bytes
             .contains(&b'\n')
             .then(|| bytes.iter().rposition(|byte| *byte == b'\n'))
@@ -78,8 +80,8 @@ impl Reader {
             self.finish(found);
             complete = &complete[first.len()..];
         }
-        // Most output has no marker at all, and is not split into lines. Tests are built without optimization, so the
-        // C library's search for the markers is much faster than splitting.
+        // Most output has no marker at all, and is not split into lines. Tests are built without
+        // optimization, so the C library's search for the markers is much faster than splitting.
         let markers = markers_in(complete);
         if self.open.is_some() || !markers.is_empty() {
             for line in lines::split(complete) {

@@ -84,7 +84,8 @@ impl Report {
         }
     }
 
-    /// A key that is equal for repetitions of one report, even if they differ in numbers such as ports or addresses.
+    /// A key that is equal for repetitions of one report, even if they differ in numbers such as
+    /// ports or addresses.
     pub fn site(&self) -> String {
         self.location
             .clone()

@@ -4,7 +4,8 @@ use super::*;
 use crate::output::line_reader::{LineReader, Next};
 use crate::output::lines::Splitter;
 
-/// Pushes numbered lines of 1,000 bytes each, in chunks that end in the middle of a line. Returns the reported losses.
+/// Pushes numbered lines of 1,000 bytes each, in chunks that end in the middle of a line. Returns
+/// the reported losses.
 fn print(journal: &Mutex<Journal>, numbers: Range<usize>) -> Vec<String> {
     let text: String = numbers.map(|number| format!("{number:<999}\n")).collect();
     let push = |piece| journal.lock().push(Source::Console, Duration::ZERO, piece);

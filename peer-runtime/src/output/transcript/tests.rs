@@ -55,7 +55,8 @@ fn a_report_has_the_lines_that_were_shown_live() {
 
 #[test]
 fn every_line_is_whole_or_counted_as_dropped() {
-    // The first transcript reaches its own limit and reads the journal's file. The second journal has no file.
+    // The first transcript reaches its own limit and reads the journal's file. The second journal
+    // has no file.
     for (kept, journal) in [
         (4 << 20, Journal::default()),
         (usize::MAX, Journal::with_room(0)),

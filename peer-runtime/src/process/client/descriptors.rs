@@ -15,8 +15,8 @@ use crate::os;
 /// The origin's ends of a process's pipes: standard input, frames, and console output.
 type Ends = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);
 
-/// Returns the descriptors for the new process (working directory, stdin, stdout, stderr), and the origin's ends of the
-/// pipes.
+/// Returns the descriptors for the new process (working directory, stdin, stdout, stderr), and the
+/// origin's ends of the pipes.
 pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS], Ends)> {
     os::open_files::make_room();
     let mut options = File::options();
@@ -28,8 +28,8 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
     let directory = match &request.current_dir {
         None => options.open(".")?,
         Some(path) => options.open(path).map_err(|error| {
-            // If this process has run out of file descriptors, return the error unchanged, because the directory is not
-            // the cause.
+            // If this process has run out of file descriptors, return the error unchanged, because
+            // the directory is not the cause.
             if name::is_short(&error) {
                 error
             } else {
@@ -68,7 +68,8 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
     {
         rustix::io::ioctl_fionbio(fd, true)?;
         if let Some(user) = &request.user {
-            // On Linux, only the owner of a pipe can open it again as `/dev/stderr`. Other systems refuse the change.
+            // On Linux, only the owner of a pipe can open it again as `/dev/stderr`. Other systems
+            // refuse the change.
             let _ = std::os::unix::fs::fchown(fd, Some(user.uid), Some(user.gid));
         }
     }

@@ -28,7 +28,8 @@ use crate::os::processes::{self, Seen};
 use crate::os::segments::Segment;
 use crate::resources::Segments;
 
-/// How long to wait for a relay to report the condition of a process. After this time-out, the condition is unknown.
+/// How long to wait for a relay to report the condition of a process. After this time-out, the
+/// condition is unknown.
 const EXAMINED: Duration = Duration::from_secs(2);
 
 /// The maximum number of crashed descendants that are remembered.
@@ -36,7 +37,8 @@ const CRASHED_CHILDREN: usize = 16;
 
 /// A supervisor of processes: either the local keeper, or the keeper on another host.
 pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
-    /// Sends a request about a process. Does nothing if the keeper is gone, since its processes are then ending anyway.
+    /// Sends a request about a process. Does nothing if the keeper is gone, since its processes are
+    /// then ending anyway.
     fn request(&self, tag: ProcessTag, request: ProcessRequest);
 
     /// Returns the error to report when the keeper does not answer in time.
@@ -64,8 +66,8 @@ pub struct Process {
     crash_watch: OnceLock<CrashWatch>,
     /// For a process on another host: the crash location that the relay reported.
     far_crash: OnceLock<CrashReport>,
-    /// For a process on another host: the relay's latest warning about how ptrace may have changed the process's
-    /// behaviour.
+    /// For a process on another host: the relay's latest warning about how ptrace may have changed
+    /// the process's behaviour.
     far_remark: Mutex<Option<String>>,
     /// The kernel's count of out-of-memory kills at the time when this process was spawned.
     killed_before: u64,
@@ -77,11 +79,12 @@ pub struct Process {
     pub(super) spawned: SystemTime,
     /// Collects the segments that this process and its descendants create.
     segments: Mutex<Segments>,
-    /// The sequence number of the latest pause or resume request. The lock allows only one request at a time. The
-    /// number is used to ignore late answers to earlier requests.
+    /// The sequence number of the latest pause or resume request. The lock allows only one request
+    /// at a time. The number is used to ignore late answers to earlier requests.
     turn: tokio::sync::Mutex<u32>,
     pausing: Mutex<Option<(u32, oneshot::Sender<Option<i32>>)>>,
-    /// For a process on another host: the callers waiting for the relay to report its condition, oldest first.
+    /// For a process on another host: the callers waiting for the relay to report its condition,
+    /// oldest first.
     examining: Mutex<VecDeque<oneshot::Sender<Condition>>>,
 }
 
@@ -126,8 +129,8 @@ impl Process {
         self.keeper.address()
     }
 
-    /// Whether `pid` is another local process in the session that the spawned process leads. A pid reported from inside
-    /// a container or from another host does not match.
+    /// Whether `pid` is another local process in the session that the spawned process leads. A pid
+    /// reported from inside a container or from another host does not match.
     pub(crate) fn has_descendant(&self, pid: u32) -> bool {
         pid != self.pid
             && self.is_here()
@@ -139,15 +142,15 @@ impl Process {
         self.exit.borrow().is_some()
     }
 
-    /// Whether the process has exited, or the kernel is ending it. Unlike [`condition`](Self::condition), this never
-    /// inspects its threads.
+    /// Whether the process has exited, or the kernel is ending it. Unlike
+    /// [`condition`](Self::condition), this never inspects its threads.
     pub(crate) fn is_exiting(&self) -> bool {
         self.has_ended()
             || self.is_here() && (os::is_dumping_core(self.pid) || processes::is_exiting(self.pid))
     }
 
-    /// Checks whether the process itself is exiting or has exited. For a local process this asks the kernel, which
-    /// knows before the keeper does.
+    /// Checks whether the process itself is exiting or has exited. For a local process this asks
+    /// the kernel, which knows before the keeper does.
     pub(crate) fn condition(&self, depth: CheckDepth) -> Condition {
         if self.has_ended() || !self.is_here() {
             return if self.has_ended() {
@@ -163,8 +166,8 @@ impl Process {
                 Condition::Unknown
             };
         }
-        // A crash has three stages: the signal is pending, the handler runs, and the process exits. Check them in that
-        // order, so that a crash that advances during the checks is not missed.
+        // A crash has three stages: the signal is pending, the handler runs, and the process exits.
+        // Check them in that order, so that a crash that advances during the checks is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
         let of_handler = self
             .crash_watch
@@ -197,17 +200,20 @@ impl Process {
             .unwrap_or(Condition::Unknown)
     }
 
-    /// Returns the CPU time of the process, if one of its threads has work to do. Always `None` on another host.
+    /// Returns the CPU time of the process, if one of its threads has work to do. Always `None` on
+    /// another host.
     pub(crate) fn busy(&self) -> Option<Duration> {
         (self.is_here() && !self.has_ended()).then(|| processes::busy(self.pid))?
     }
 
-    /// Returns the descendants whose crash only the keeper has seen. Call it once the process is [`gone`](Self::gone).
+    /// Returns the descendants whose crash only the keeper has seen. Call it once the process is
+    /// [`gone`](Self::gone).
     pub(crate) fn crashed_children(&self) -> Vec<CrashedChild> {
         self.crashed_children.lock().clone()
     }
 
-    /// Adds the System V segments of this process and its descendants to `owner`, now and from now on.
+    /// Adds the System V segments of this process and its descendants to `owner`, now and from now
+    /// on.
     pub(crate) fn leave_segments_to(&self, owner: &Segments) {
         self.segments.lock().merge_into(owner);
     }
@@ -221,8 +227,8 @@ impl Process {
         self.tag > os::process_tag::UNIQUE && os::has_tag(pid, &[self.tag].into())
     }
 
-    /// Whether the kernel has killed any process for lack of memory since this process was spawned. Call it after this
-    /// process has died of SIGKILL.
+    /// Whether the kernel has killed any process for lack of memory since this process was spawned.
+    /// Call it after this process has died of SIGKILL.
     pub(crate) fn ran_out_of_memory(&self) -> bool {
         match self.is_here() {
             true => memory::has_run_out(self.killed_before),
@@ -235,8 +241,8 @@ impl Process {
         self.keeper_error.get().map(String::as_str)
     }
 
-    /// Starts watching the process for a crash. With [`Tracing::Lasting`], the keeper has kept the process stopped
-    /// since the spawn, so this method also resumes it.
+    /// Starts watching the process for a crash. With [`Tracing::Lasting`], the keeper has kept the
+    /// process stopped since the spawn, so this method also resumes it.
     pub(super) fn watch_and_release(&self, tracing: Tracing) {
         self.crash_watch
             .get_or_init(|| CrashWatch::begin(self.pid, tracing));
@@ -250,15 +256,16 @@ impl Process {
         self.crash_watch.get().is_some_and(CrashWatch::is_traced)
     }
 
-    /// Returns a note on how tracing may have changed the process's behaviour, and how to turn tracing off.
+    /// Returns a note on how tracing may have changed the process's behaviour, and how to turn
+    /// tracing off.
     pub(crate) fn tracing_remark(&self) -> Option<String> {
         self.crash_watch
             .get()
             .map_or_else(|| self.far_remark.lock().clone(), CrashWatch::remark)
     }
 
-    /// Returns the crash location of a traced process that exited for `reason`. Call it once the process is
-    /// [`gone`](Self::gone).
+    /// Returns the crash location of a traced process that exited for `reason`. Call it once the
+    /// process is [`gone`](Self::gone).
     pub(crate) async fn crash_report(&self, reason: &Reason) -> Option<CrashReport> {
         match self.crash_watch.get() {
             Some(watch) => watch.report(reason).await,
@@ -297,7 +304,8 @@ impl Process {
         }
     }
 
-    /// Waits until the process and all its descendants have exited. Returns the processes that it leaked.
+    /// Waits until the process and all its descendants have exited. Returns the processes that it
+    /// leaked.
     pub(crate) async fn gone(&self) -> Vec<LeakedProcess> {
         let gone = self
             .gone
@@ -314,7 +322,8 @@ impl Process {
         self.keeper.request(self.tag, ProcessRequest::Kill);
     }
 
-    /// Sends `signal` to the single process `pid`, which is either this process or one of its descendants.
+    /// Sends `signal` to the single process `pid`, which is either this process or one of its
+    /// descendants.
     pub(crate) fn signal(&self, pid: u32, signal: i32) {
         self.keeper
             .request(self.tag, ProcessRequest::Signal { pid, signal });
@@ -390,8 +399,8 @@ impl Process {
         }
     }
 
-    /// Records that the process's keeper was lost for `reason`. The keeper will report no further events for the
-    /// process.
+    /// Records that the process's keeper was lost for `reason`. The keeper will report no further
+    /// events for the process.
     pub(crate) fn lost(&self, reason: Reason) {
         self.exit.send_if_modified(|exit| {
             let is_new = exit.is_none();

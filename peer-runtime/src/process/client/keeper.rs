@@ -1,5 +1,5 @@
-//! The origin's handle to its keeper. It sends requests, dispatches events, and handles the loss of the keeper. The
-//! keeper is started together with the first peer.
+//! The origin's handle to its keeper. It sends requests, dispatches events, and handles the loss of
+//! the keeper. The keeper is started together with the first peer.
 
 use std::collections::HashMap;
 use std::io;
@@ -32,8 +32,8 @@ use crate::process::spawn_problem::shortage;
 /// The pid of the test runner. This process must not outlive that runner.
 static RUNNER: OnceLock<u32> = OnceLock::new();
 
-/// Records `parent`, the parent process of this test executable, if it is a test runner. The keeper kills this process
-/// when that runner ends. This function runs before `main`.
+/// Records `parent`, the parent process of this test executable, if it is a test runner. The keeper
+/// kills this process when that runner ends. This function runs before `main`.
 pub fn run_by(parent: u32) {
     if crate::process::run::is_runner(parent) {
         RUNNER.get_or_init(|| parent);
@@ -56,8 +56,8 @@ pub fn end_with_runner() -> io::Result<()> {
     runner().and_then(start).unwrap_or(Ok(()))
 }
 
-/// Tells the keeper that this process is shutting down cleanly after an interrupt. The same interrupt may already have
-/// ended the parent test runner.
+/// Tells the keeper that this process is shutting down cleanly after an interrupt. The same
+/// interrupt may already have ended the parent test runner.
 pub fn interrupted() {
     interrupt::record();
     let current = CURRENT.lock().clone();
@@ -285,7 +285,8 @@ impl Keeper {
         self.entries.lock().as_mut()?.remove(&tag)
     }
 
-    /// Handles the loss of the keeper, and kills any of its children and their descendants that are still running.
+    /// Handles the loss of the keeper, and kills any of its children and their descendants that are
+    /// still running.
     fn lost(&self) {
         // There is nothing to do if `end_keeper` has already shut the keeper down.
         let Some(mut keeper) = self.process.lock().take() else {
@@ -331,13 +332,14 @@ impl Keeper {
                 process.happened(ProcessEvent::Gone { leaked: Vec::new() });
             }
         };
-        // Kill the remaining processes on a separate thread, because scanning all processes is slow. If the thread
-        // cannot be started, the waiting callers time out.
+        // Kill the remaining processes on a separate thread, because scanning all processes is
+        // slow. If the thread cannot be started, the waiting callers time out.
         drop(threads::spawn("peer-sweeper", sweep));
     }
 }
 
-/// Finds the segments that a lost keeper has not reported. `unkept` has the pids of the processes that died with it.
+/// Finds the segments that a lost keeper has not reported. `unkept` has the pids of the processes
+/// that died with it.
 fn claim_segments(running: &[Arc<Process>], unkept: &[u32]) {
     for row in segments::list() {
         let pid = row.segment.pid;
@@ -352,10 +354,11 @@ fn claim_segments(running: &[Arc<Process>], unkept: &[u32]) {
     }
 }
 
-/// Makes the keeper kill all its descendants and exit, and then reaps the keeper. Reaping is necessary because, in many
-/// containers, process 1 does not reap orphans.
+/// Makes the keeper kill all its descendants and exit, and then reaps the keeper. Reaping is
+/// necessary because, in many containers, process 1 does not reap orphans.
 ///
-/// This is the last step of a clean exit of this process. Peer events that happen afterwards are not reported.
+/// This is the last step of a clean exit of this process. Peer events that happen afterwards are
+/// not reported.
 pub extern "C" fn end_keeper() {
     // Use `try_lock`, because in a forked child these mutexes may stay locked forever.
     let current = CURRENT.try_lock().and_then(|current| current.clone());
@@ -374,8 +377,8 @@ pub extern "C" fn end_keeper() {
     }
 }
 
-/// Creates an error about the keeper. `execve` never returns this error kind, so it cannot be mistaken for a failure to
-/// execute the program.
+/// Creates an error about the keeper. `execve` never returns this error kind, so it cannot be
+/// mistaken for a failure to execute the program.
 fn no_keeper(what: String) -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, what)
 }

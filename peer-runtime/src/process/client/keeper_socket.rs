@@ -52,7 +52,8 @@ impl Outgoing {
         descriptors: Vec<OwnedFd>,
     ) -> io::Result<Self> {
         let mut frame = Vec::new();
-        // Report an oversized request as `E2BIG`, which is also the kernel's error for arguments of this size.
+        // Report an oversized request as `E2BIG`, which is also the kernel's error for arguments of
+        // this size.
         message::append(&mut frame, LIMIT, message, &[]).map_err(|_| Errno::TOOBIG)?;
         Ok(Self {
             tag,
@@ -83,13 +84,14 @@ impl KeeperSocket {
         })
     }
 
-    /// Sends a request without descriptors. If the keeper is gone, this has no effect: its children are ending anyway.
+    /// Sends a request without descriptors. If the keeper is gone, this has no effect: its children
+    /// are ending anyway.
     pub(super) fn request(&self, request: &ToKeeper) {
         let _ = Outgoing::new(None, request, Vec::new()).and_then(|outgoing| self.send(outgoing));
     }
 
-    /// Closes the sending side of the socket, which makes the keeper exit. Waits for a limited time, and returns
-    /// whether the keeper has exited.
+    /// Closes the sending side of the socket, which makes the keeper exit. Waits for a limited
+    /// time, and returns whether the keeper has exited.
     pub(super) fn finish(&self) -> io::Result<bool> {
         let keeper = ProcessHandle::open(self.keeper)?;
         rustix::net::shutdown(self.socket.get_ref(), Shutdown::Write)?;
@@ -107,7 +109,8 @@ impl KeeperSocket {
         io::Error::new(io::ErrorKind::TimedOut, text)
     }
 
-    /// Sends a frame after all earlier ones. Fails if this frame cannot be sent, or if the keeper is gone.
+    /// Sends a frame after all earlier ones. Fails if this frame cannot be sent, or if the keeper
+    /// is gone.
     pub(super) fn send(&self, mut outgoing: Outgoing) -> io::Result<()> {
         let mut queue = self.queue.lock();
         if queue.is_empty() && self.write(&mut outgoing)? {
@@ -140,7 +143,8 @@ impl KeeperSocket {
                     outgoing.descriptors.clear();
                 }
                 Err(Errno::INTR) => {}
-                // BSD kernels return `EMSGSIZE` if the socket buffer has no room for the descriptors.
+                // BSD kernels return `EMSGSIZE` if the socket buffer has no room for the
+                // descriptors.
                 Err(Errno::AGAIN | Errno::MSGSIZE) => return Ok(false),
                 // The keeper closed its end before it had read everything.
                 Err(Errno::CONNRESET) => return Err(Errno::PIPE.into()),
@@ -150,8 +154,8 @@ impl KeeperSocket {
         Ok(true)
     }
 
-    /// Sends queued frames until the keeper is gone. If a single frame fails, for example for lack of memory, passes
-    /// the error to `refused`.
+    /// Sends queued frames until the keeper is gone. If a single frame fails, for example for lack
+    /// of memory, passes the error to `refused`.
     pub(super) async fn drive(&self, refused: impl Fn(ProcessTag, io::Error)) {
         loop {
             self.queued.notified().await;
@@ -166,8 +170,8 @@ impl KeeperSocket {
                 match self.write(first) {
                     Ok(true) => drop(queue.pop_front()),
                     Ok(false) => ready.clear_ready(),
-                    // Give up if the keeper is gone or the frame was partly sent, since a partial frame corrupts the
-                    // stream.
+                    // Give up if the keeper is gone or the frame was partly sent, since a partial
+                    // frame corrupts the stream.
                     Err(error) if error.kind() == io::ErrorKind::BrokenPipe || first.sent > 0 => {
                         return;
                     }

@@ -12,8 +12,8 @@ const MEMORY_SEEN: Duration = Duration::from_secs(1);
 /// The cached count of out-of-memory kills, and the time at which it was read.
 static LAST: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
 
-/// Returns how many processes the kernel has killed on this machine for lack of memory. Many peers may start at once,
-/// so the count is cached for up to [`MEMORY_SEEN`].
+/// Returns how many processes the kernel has killed on this machine for lack of memory. Many peers
+/// may start at once, so the count is cached for up to [`MEMORY_SEEN`].
 pub(super) fn killed() -> u64 {
     within(MEMORY_SEEN)
 }

@@ -15,8 +15,8 @@ use crate::options::EnvValue;
 use crate::os::process_tag::ProcessTag;
 use crate::os::{self, loader, processes, valgrind};
 
-/// The initial and the maximum delay before retrying to execute a file that is open for writing. The delay doubles
-/// after each attempt.
+/// The initial and the maximum delay before retrying to execute a file that is open for writing.
+/// The delay doubles after each attempt.
 const BUSY_AGAIN: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(512)];
 
 /// The standard input of a new process.
@@ -26,8 +26,8 @@ pub enum Stdin {
     Pipe,
     /// A socket on which the process also sends replies.
     Socket,
-    /// `/dev/null`. Programs can tell it from an empty pipe: ripgrep, for example, searches a pipe instead of its
-    /// directory.
+    /// `/dev/null`. Programs can tell it from an empty pipe: ripgrep, for example, searches a pipe
+    /// instead of its directory.
     Null,
 }
 
@@ -35,7 +35,8 @@ pub enum Stdin {
 pub enum Output {
     /// Two pipes. A node sends frames on the first one, and console output on the second one.
     Separate,
-    /// One pipe for both standard output and standard error, which preserves the order of the output.
+    /// One pipe for both standard output and standard error, which preserves the order of the
+    /// output.
     Console,
     /// The origin's own standard output and standard error.
     Inherited,
@@ -58,7 +59,8 @@ pub struct SpawnRequest {
 }
 
 impl SpawnRequest {
-    /// A request without input and with separate outputs, in the environment and the directory of this process.
+    /// A request without input and with separate outputs, in the environment and the directory of
+    /// this process.
     pub(crate) fn new(program: impl Into<PathBuf>, args: Vec<OsString>) -> Self {
         let (arg0, env, current_dir, namespaces, intercept, user) = Default::default();
         let (program, stdin, output) = (program.into(), Stdin::Null, Output::Separate);
@@ -76,8 +78,8 @@ impl SpawnRequest {
         }
     }
 
-    /// Returns the value that an environment variable will have in the new process. `inherited` is its value in the
-    /// parent.
+    /// Returns the value that an environment variable will have in the new process. `inherited` is
+    /// its value in the parent.
     pub(crate) fn variable(&self, name: &str, inherited: Option<OsString>) -> Option<OsString> {
         match self.env.iter().rev().find(|(changed, _)| changed == name) {
             Some((_, EnvValue::Set(value))) => Some(value.clone()),
@@ -148,8 +150,9 @@ impl SpawnRequest {
     }
 }
 
-/// Retries a spawn for up to a second while the program file is open for writing. Even after the test has closed the
-/// file, a child that another thread is spawning may still hold a copy of the descriptor.
+/// Retries a spawn for up to a second while the program file is open for writing. Even after the
+/// test has closed the file, a child that another thread is spawning may still hold a copy of the
+/// descriptor.
 pub(super) async fn again_while_busy<T, F: Future<Output = io::Result<T>>>(
     spawn: impl Fn() -> F,
 ) -> io::Result<T> {
@@ -165,8 +168,8 @@ pub(super) async fn again_while_busy<T, F: Future<Output = io::Result<T>>>(
     }
 }
 
-/// Converts the keeper's spawn failure into an I/O error. The message names the step if setting up the directory,
-/// network or disk failed.
+/// Converts the keeper's spawn failure into an I/O error. The message names the step if setting up
+/// the directory, network or disk failed.
 pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Error {
     let error = io::Error::from_raw_os_error(errno);
     match step {
@@ -189,7 +192,8 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
 }
 
 pub(super) fn not_entered(error: &io::Error) -> io::Error {
-    // `execve` never fails with this error kind, so callers can tell this error from a failure to execute the program.
+    // `execve` never fails with this error kind, so callers can tell this error from a failure to
+    // execute the program.
     io::Error::new(
         io::ErrorKind::NotADirectory,
         format!("cannot enter its directory: {error}"),

@@ -13,8 +13,8 @@ const DIRECTORIES: [&str; 4] = [
     "/opt/homebrew/sbin",
 ];
 
-/// Returns the path of the program if it is a name that only an `sbin` directory has. The process needs the whole path
-/// as its first argument, because a server may look for its own executable.
+/// Returns the path of the program if it is a name that only an `sbin` directory has. The process
+/// needs the whole path as its first argument, because a server may look for its own executable.
 pub(super) fn find(request: &SpawnRequest) -> Option<PathBuf> {
     let name = Some(&request.program)
         .filter(|name| !name.as_os_str().as_encoded_bytes().contains(&b'/'))?;
@@ -23,7 +23,8 @@ pub(super) fn find(request: &SpawnRequest) -> Option<PathBuf> {
     if request.variable("PATH", path.clone()) != path {
         return None;
     }
-    // Where `sbin` is a link to `bin`, it would bring back all programs that a `PATH` leaves out on purpose.
+    // Where `sbin` is a link to `bin`, it would bring back all programs that a `PATH` leaves out on
+    // purpose.
     let directories = DIRECTORIES
         .into_iter()
         .map(Path::new)

@@ -10,14 +10,16 @@ const PER_CORE: u64 = 4;
 /// How much memory a node needs, in bytes.
 const PER_NODE: u64 = 128 << 20;
 
-/// Returns four nodes per core, or fewer if there is less than 128 MiB of free memory for each node.
+/// Returns four nodes per core, or fewer if there is less than 128 MiB of free memory for each
+/// node.
 pub(super) fn default_budget() -> u32 {
     let cores =
         thread::available_parallelism().map_or(1, |cores| u64::try_from(cores.get()).unwrap_or(1));
     budget(cores, os::available_memory())
 }
 
-/// Computes the budget from cores and memory. If the amount of memory is unknown, only the cores count.
+/// Computes the budget from cores and memory. If the amount of memory is unknown, only the cores
+/// count.
 fn budget(cores: u64, memory: Option<u64>) -> u32 {
     let by_cores = cores.saturating_mul(PER_CORE);
     let nodes = memory.map_or(by_cores, |memory| by_cores.min(memory / PER_NODE));

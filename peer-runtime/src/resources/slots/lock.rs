@@ -1,4 +1,5 @@
-//! File locks that are shared between processes. A process can wait until any one of several locks becomes free.
+//! File locks that are shared between processes. A process can wait until any one of several locks
+//! becomes free.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, PipeReader, PipeWriter};
@@ -36,8 +37,8 @@ impl std::os::fd::AsFd for Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Unlock explicitly. Closing the file would not release the lock while a child process between `fork` and
-        // `exec` has a copy of the descriptor.
+        // Unlock explicitly. Closing the file would not release the lock while a child process
+        // between `fork` and `exec` has a copy of the descriptor.
         let _ = flock(&self.0, FlockOperation::Unlock);
     }
 }
@@ -73,8 +74,8 @@ impl Cancel {
     }
 }
 
-/// Acquires `count` of the locks at `paths`, waiting for other holders to release them if necessary. Returns `None` if
-/// the wait is cancelled.
+/// Acquires `count` of the locks at `paths`, waiting for other holders to release them if
+/// necessary. Returns `None` if the wait is cancelled.
 ///
 /// `patience` is called before each wait, and returns the time limit for that wait.
 pub(super) fn take<P: AsRef<Path>>(
@@ -92,8 +93,8 @@ pub(super) fn take<P: AsRef<Path>>(
         }
         for path in candidates {
             if locks.len() < count {
-                // Open the reader before trying to lock, so that a release right after the failed attempt still causes
-                // a hang-up event on the reader.
+                // Open the reader before trying to lock, so that a release right after the failed
+                // attempt still causes a hang-up event on the reader.
                 let reader = open(path, File::options().read(true))?;
                 match Lock::try_take(path)? {
                     Some(lock) => locks.push(lock),
@@ -108,8 +109,8 @@ pub(super) fn take<P: AsRef<Path>>(
     }
 }
 
-/// Waits until some locks may have become free, or until `limit` has elapsed. Returns the paths of the locks to retry,
-/// and removes them from `watched`.
+/// Waits until some locks may have become free, or until `limit` has elapsed. Returns the paths of
+/// the locks to retry, and removes them from `watched`.
 fn wait<'a>(
     watched: &mut Vec<(&'a Path, File)>,
     cancel: &Cancel,

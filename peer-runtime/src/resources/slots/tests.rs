@@ -102,8 +102,8 @@ fn the_death_of_a_holder_is_a_release() {
     holder.kill().unwrap();
     holder.wait().unwrap();
     let one = within("a slot of the dead process", move || one.join()).unwrap();
-    // The second slot stays locked, because the holder's child still has a copy of its descriptor, as any child does
-    // between `fork` and `exec`.
+    // The second slot stays locked, because the holder's child still has a copy of its descriptor,
+    // as any child does between `fork` and `exec`.
     assert!(Lock::try_take(&slots.files[1]).unwrap().is_none());
     let waiting = Arc::clone(&slots);
     let other = thread::spawn(move || take(&waiting, 1));
@@ -121,7 +121,8 @@ fn the_death_of_a_holder_is_a_release() {
     assert_eq!(within("both slots", move || take(&slots, 2)).locks.len(), 2);
 }
 
-/// A released slot must become free even if a forked child process still has the slot's descriptor open.
+/// A released slot must become free even if a forked child process still has the slot's descriptor
+/// open.
 #[test]
 fn a_slot_is_free_although_its_fifo_is_open() {
     let folder = Folder::new();

@@ -1,4 +1,5 @@
-//! Tracks the arrivals at a scope's barriers, and decides when a barrier is complete. Pure logic, without I/O.
+//! Tracks the arrivals at a scope's barriers, and decides when a barrier is complete. Pure logic,
+//! without I/O.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +11,8 @@ use tokio::task::AbortHandle;
 /// The maximum number of participants that may wait at the barriers of one scope.
 const ROOM: usize = 65_536;
 
-/// The outcomes to deliver to waiting participants, each with its callback. The caller delivers them after it has
-/// released its locks.
+/// The outcomes to deliver to waiting participants, each with its callback. The caller delivers
+/// them after it has released its locks.
 pub(super) type Answers = Vec<(AnswerFn, BarrierOutcome)>;
 
 /// The barriers of a scope that have at least one waiting participant.
@@ -84,8 +85,9 @@ impl Meeting {
 }
 
 impl Table {
-    /// Records that the participant `one` has arrived at the barrier `name`. `nodes` lists all participating nodes.
-    /// Returns the outcomes to deliver, or an empty list while the barrier is still waiting.
+    /// Records that the participant `one` has arrived at the barrier `name`. `nodes` lists all
+    /// participating nodes. Returns the outcomes to deliver, or an empty list while the barrier is
+    /// still waiting.
     pub(super) fn arrive(
         &mut self,
         name: &str,
@@ -189,7 +191,8 @@ impl Table {
             .retain(|(_, meeting)| !meeting.waiting.is_empty());
     }
 
-    /// Removes and returns the barrier `name`, if the participant `who` is still waiting there with the arrival `id`.
+    /// Removes and returns the barrier `name`, if the participant `who` is still waiting there with
+    /// the arrival `id`.
     pub(super) fn take_with(&mut self, name: &str, who: &Who, id: u64) -> Option<Meeting> {
         let at = self.find(name).ok()?;
         let waits = self.meetings[at]

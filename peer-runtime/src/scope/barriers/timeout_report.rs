@@ -1,5 +1,5 @@
-//! Builds the message for a barrier time-out: which participants have arrived, which are missing, and what the missing
-//! ones are doing.
+//! Builds the message for a barrier time-out: which participants have arrived, which are missing,
+//! and what the missing ones are doing.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -19,8 +19,8 @@ pub(super) struct TimeoutReport<'a> {
 }
 
 impl TimeoutReport<'_> {
-    /// Builds the error that all waiting participants receive. `nodes` lists all participating nodes, and `waits` lists
-    /// all barrier waits in the scope.
+    /// Builds the error that all waiting participants receive. `nodes` lists all participating
+    /// nodes, and `waits` lists all barrier waits in the scope.
     pub(super) fn broken(&self, meeting: &Meeting, nodes: &[Snapshot], waits: &[Wait]) -> Broken {
         let limit = timeouts::display(self.limit);
         let mut text = format!(

@@ -28,7 +28,8 @@ impl Cleanups {
         let _ = has_passed.map(|has_passed| self.run(has_passed));
     }
 
-    /// Runs the newest first. Each has its own thread, so that it can use a runtime and its panic ends no other.
+    /// Runs the newest first. Each has its own thread, so that it can use a runtime and its panic
+    /// ends no other.
     pub(crate) fn run(&self, has_passed: bool) -> io::Result<()> {
         let CleanupsState { waiting, .. } = std::mem::replace(
             &mut *self.0.lock(),

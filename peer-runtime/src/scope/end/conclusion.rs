@@ -1,4 +1,5 @@
-//! The one function that ends a scope, whoever owns it, and the result that the owner of a test or a group reports.
+//! The one function that ends a scope, whoever owns it, and the result that the owner of a test or
+//! a group reports.
 
 use std::sync::Arc;
 
@@ -14,12 +15,13 @@ use crate::verdicts::warning::Policy;
 
 /// Why scopes end.
 pub enum Occasion<'a> {
-    /// Their test or group has ended, for the reason `why`. The linked peers stop, and are killed once `too_late`
-    /// completes.
+    /// Their test or group has ended, for the reason `why`. The linked peers stop, and are killed
+    /// once `too_late` completes.
     OwnerEnded { why: &'a str, too_late: TooLate<'a> },
     /// The linked peers stop for the reason `why`, while the test goes on.
     DuringTest { why: &'a str },
-    /// An executable with tests is exiting. All peers stop, including those that have outlived their test.
+    /// An executable with tests is exiting. All peers stop, including those that have outlived
+    /// their test.
     RunEnded,
     /// The process is exiting, and leaves the peers to the keeper.
     Exit,
@@ -43,15 +45,17 @@ fn never() -> TooLate<'static> {
 pub struct Conclusion {
     /// The failures and the warnings, oldest first.
     pub incidents: Vec<Judged>,
-    /// What the peers of the enclosing groups did during the scope. Those groups report it when they end.
+    /// What the peers of the enclosing groups did during the scope. Those groups report it when
+    /// they end.
     pub of_groups: Vec<Judged>,
     /// Set if the switch of the scope's network was lost.
     pub lost_network: Option<Error>,
 }
 
 impl Scope {
-    /// Ends these scopes, and waits until their peers are gone. The peers of one scope may depend on those of another, so
-    /// they all stop in one order. Returns the names of the peers that stay because they are on loan.
+    /// Ends these scopes, and waits until their peers are gone. The peers of one scope may depend
+    /// on those of another, so they all stop in one order. Returns the names of the peers that stay
+    /// because they are on loan.
     pub async fn end(scopes: &[&Self], occasion: Occasion<'_>) -> Vec<Arc<str>> {
         let mut lent = Vec::new();
         match occasion {
@@ -82,8 +86,8 @@ impl Scope {
         lent
     }
 
-    /// Ends the scope of a test or a group, and returns each incident that it did not ask for. It blocks the calling
-    /// thread.
+    /// Ends the scope of a test or a group, and returns each incident that it did not ask for. It
+    /// blocks the calling thread.
     pub fn conclude(&self, occasion: Occasion<'_>, context: Context) -> Conclusion {
         let mut conclusion = Conclusion::default();
         self.end_teardown();
@@ -102,8 +106,9 @@ impl Scope {
                 Policy::default(),
             ));
         }
-        // Another test may still read the end of a peer that outlives this scope, or allow its warning. The crash of a
-        // peer on loan may be that of another test. The exit of the executable reports both.
+        // Another test may still read the end of a peer that outlives this scope, or allow its
+        // warning. The crash of a peer on loan may be that of another test. The exit of the
+        // executable reports both.
         let needed = self.needed_peers();
         let waits = |it: &Judged| {
             let node = it.incident.node();

@@ -70,8 +70,9 @@ impl Scope {
         if !is_first_server {
             return Series { server: None, view };
         }
-        // A crash that has begun must not pass for a consequence of the drop. But the dropped server is not awaited in a
-        // healthy test, which may drop it in order to interrupt its work.
+        // A crash that has begun must not pass for a consequence of the drop. But the dropped
+        // server is not awaited in a healthy test, which may drop it in order to interrupt its
+        // work.
         let linked = self.0.peers.linked();
         let awaited: Vec<_> = linked
             .iter()
@@ -97,14 +98,15 @@ impl Scope {
         }
     }
 
-    /// Records that the code of the test has returned, so that the drops just before were its teardown.
+    /// Records that the code of the test has returned, so that the drops just before were its
+    /// teardown.
     pub fn end_teardown(&self) {
         self.incidents()
             .returned(self.0.teardown.finish(Instant::now()));
     }
 
-    /// Records that the init hook of a group has passed. Its last drops were no teardown, because the other peers are still
-    /// to be used.
+    /// Records that the init hook of a group has passed. Its last drops were no teardown, because
+    /// the other peers are still to be used.
     pub fn skip_teardown(&self) {
         self.incidents().opened();
         self.0.teardown.take(Instant::now());

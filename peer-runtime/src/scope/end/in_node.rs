@@ -1,7 +1,8 @@
-//! Tells the origin of this node which of the node's own peers have crashed unnoticed, and which of their errors
-//! were lost.
+//! Tells the origin of this node which of the node's own peers have crashed unnoticed, and which of
+//! their errors were lost.
 //!
-//! A node may be killed at any moment, so it sends the list after each change, and not only at its exit.
+//! A node may be killed at any moment, so it sends the list after each change, and not only at its
+//! exit.
 
 use peer_base::util::mutex::Mutex;
 use peer_node::api::codec;

@@ -1,4 +1,5 @@
-//! Keeps what a thread of a pool has taken from a scope, when the test that started the pool ends. See [`Loan`].
+//! Keeps what a thread of a pool has taken from a scope, when the test that started the pool ends.
+//! See [`Loan`].
 //!
 //! If the thread outlives its test, the loan lasts until the tests that were running have ended.
 
@@ -16,8 +17,8 @@ use crate::scope::handle::Scope;
 use crate::state::handle::Membership;
 use crate::state::loan::Loan;
 
-/// How long an ending test waits for its threads to exit. A time-out attribute does not join its thread, which is
-/// therefore still exiting.
+/// How long an ending test waits for its threads to exit. A time-out attribute does not join its
+/// thread, which is therefore still exiting.
 const THREADS_EXIT: Duration = Duration::from_millis(500);
 
 /// How long an ending test waits for the starts that its threads may be running for other tests.
@@ -56,8 +57,8 @@ impl Scope {
         })
     }
 
-    /// Lets the peers that other tests may be using outlive this scope, until those tests have ended. Returns their
-    /// names.
+    /// Lets the peers that other tests may be using outlive this scope, until those tests have
+    /// ended. Returns their names.
     pub(crate) async fn spare_loans(&self) -> Vec<Arc<str>> {
         self.0.loans.is_closing.store(true, Ordering::SeqCst);
         let (mut open, deadline) = (

@@ -1,4 +1,5 @@
-//! Cleans up the root scope when this process exits. In this module, "the program" means this process.
+//! Cleans up the root scope when this process exits. In this module, "the program" means this
+//! process.
 
 use std::sync::{Arc, OnceLock};
 
@@ -9,7 +10,8 @@ use crate::os;
 use crate::output::transcript::Transcript;
 use crate::resources::Resources;
 
-/// The pid of the process that owns the root scope's directory, and the root scope's resources and transcript.
+/// The pid of the process that owns the root scope's directory, and the root scope's resources and
+/// transcript.
 static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Transcript>)> = OnceLock::new();
 
 /// How the program's scope is ended.
@@ -17,7 +19,8 @@ static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Transcript>)> = OnceLock::new
 enum ProgramEnd {
     /// The program simply exits, and the keeper ends the peers.
     Exit,
-    /// When the program exits, the harness stops the peers, reports their crashes and removes the directory.
+    /// When the program exits, the harness stops the peers, reports their crashes and removes the
+    /// directory.
     Harness,
     /// The harness has begun to end the scope.
     HarnessBegun { has_crash: bool },
@@ -34,8 +37,8 @@ pub(super) fn is_ended_by_harness() -> bool {
     *END.lock() != ProgramEnd::Exit
 }
 
-/// Runs `end` if the harness is responsible for ending the program's scope. Returns whether a peer with
-/// `PeerDown::Crash` went down while `end` ran.
+/// Runs `end` if the harness is responsible for ending the program's scope. Returns whether a peer
+/// with `PeerDown::Crash` went down while `end` ran.
 pub fn end_by_harness(end: impl FnOnce()) -> bool {
     if replace(
         ProgramEnd::Harness,
@@ -46,9 +49,9 @@ pub fn end_by_harness(end: impl FnOnce()) -> bool {
     *END.lock() == ProgramEnd::HarnessBegun { has_crash: true }
 }
 
-/// Returns whether the I/O thread may call `exit` because a peer went down. Returns false once the harness has begun to
-/// end the scope. The harness does that in an exit handler, so a second call of `exit` would block the I/O thread,
-/// which the harness still needs.
+/// Returns whether the I/O thread may call `exit` because a peer went down. Returns false once the
+/// harness has begun to end the scope. The harness does that in an exit handler, so a second call
+/// of `exit` would block the I/O thread, which the harness still needs.
 pub(crate) fn may_exit_after_crash() -> bool {
     let mut end = END.lock();
     *end = if matches!(*end, ProgramEnd::HarnessBegun { .. }) {
@@ -68,8 +71,8 @@ fn replace(old: ProgramEnd, new: ProgramEnd) -> bool {
     is_old
 }
 
-/// Prepares the program's resources; called before each use of them. If the program is a node, its origin chooses and
-/// removes the directory.
+/// Prepares the program's resources; called before each use of them. If the program is a node, its
+/// origin chooses and removes the directory.
 pub(crate) fn prepare(resources: &Arc<Resources>, transcript: &Arc<Transcript>) {
     if let Some(given) = node::directory() {
         resources.priv_dir.give(given);

@@ -1,9 +1,10 @@
-//! Captures the state of the nodes at the moment when a test fails. Events before the failure may have caused it; later
-//! events cannot have.
+//! Captures the state of the nodes at the moment when a test fails. Events before the failure may
+//! have caused it; later events cannot have.
 //!
-//! When a test panics or converts an error with `?`, its thread waits until the I/O thread has read what the peers have
-//! printed, and asks the kernel which peers are exiting. This happens before the test drops anything. A later event may
-//! be a consequence of the failure, such as a server that panics because the test has closed its connection.
+//! When a test panics or converts an error with `?`, its thread waits until the I/O thread has read
+//! what the peers have printed, and asks the kernel which peers are exiting. This happens before
+//! the test drops anything. A later event may be a consequence of the failure, such as a server
+//! that panics because the test has closed its connection.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -22,15 +23,15 @@ use crate::verdicts::unexpected_exit::UnexpectedExit;
 /// How long a failing test waits for peers that are exiting at the moment of the failure.
 const SETTLED: Duration = Duration::from_millis(50);
 
-/// How long to wait for exiting peers when a test panics. Their crash is then mentioned in a line before the panic
-/// message. This wait counts against the test's time limit.
+/// How long to wait for exiting peers when a test panics. Their crash is then mentioned in a line
+/// before the panic message. This wait counts against the test's time limit.
 const SETTLED_FOR_PANIC: Duration = Duration::from_millis(500);
-/// How long [`settle_fully`] waits for processes to exit. The limit is long because this is the last chance to record
-/// in the report how they exited.
+/// How long [`settle_fully`] waits for processes to exit. The limit is long because this is the
+/// last chance to record in the report how they exited.
 const SETTLED_FULLY: Duration = Duration::from_secs(10);
 
-/// Reads the output that the peers have printed so far, and waits briefly for peers that are exiting. Call this on the
-/// failing thread, before that thread drops anything.
+/// Reads the output that the peers have printed so far, and waits briefly for peers that are
+/// exiting. Call this on the failing thread, before that thread drops anything.
 pub fn settle(scope: &Scope) {
     let linked = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
     wait_for_ending(linked.chain(survivors::running()), SETTLED);
@@ -42,10 +43,11 @@ pub fn settle(scope: &Scope) {
     }
 }
 
-/// Waits until the peers that have begun to exit are gone. Covers the linked peers of `scope` and of its groups,
-/// and the survivors of all scopes.
+/// Waits until the peers that have begun to exit are gone. Covers the linked peers of `scope` and
+/// of its groups, and the survivors of all scopes.
 pub fn settle_fully(scope: &Scope) {
-    // A group's peer that only seems to crash may live on, and would then delay each failing test by the whole limit.
+    // A group's peer that only seems to crash may live on, and would then delay each failing test
+    // by the whole limit.
     let of_groups = scope
         .outer()
         .iter()
@@ -113,8 +115,8 @@ pub fn settle_test() {
     }
 }
 
-/// Returns the earliest crash of a linked peer that the calling thread's test has not observed. Waits briefly for peers
-/// that are exiting.
+/// Returns the earliest crash of a linked peer that the calling thread's test has not observed.
+/// Waits briefly for peers that are exiting.
 pub fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
     let test = current::test()?;
     wait_for_ending(
@@ -127,9 +129,9 @@ pub fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
         .min_by_key(|exit| (exit.is_ignored(), exit.at))
 }
 
-/// Records a panic for the report of the calling thread's test. Returns false if the caller must print the panic. That
-/// is the case if the thread belongs to no test, if the report is already written, or if `PRINTS_LIVE` is set and the
-/// test displays its output live.
+/// Records a panic for the report of the calling thread's test. Returns false if the caller must
+/// print the panic. That is the case if the thread belongs to no test, if the report is already
+/// written, or if `PRINTS_LIVE` is set and the test displays its output live.
 pub fn take_panic<const PRINTS_LIVE: bool>(record: &Record) -> bool {
     current::test().is_some_and(|test| test.take_panic(record, PRINTS_LIVE))
 }

@@ -1,4 +1,5 @@
-//! Records which tests could use the peers that they do not own. `verdict::of_users` combines their policies.
+//! Records which tests could use the peers that they do not own. `verdict::of_users` combines their
+//! policies.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,7 +15,8 @@ use crate::verdicts::incidents::Handover;
 use crate::verdicts::verdict::Sharer;
 use crate::verdicts::warning::Policy;
 
-/// Records the end of a test that began at `since` and has no scope. It may have used a server through its port.
+/// Records the end of a test that began at `since` and has no scope. It may have used a server
+/// through its port.
 pub fn share_without_scope(since: Instant) {
     survivors::scopes_of_survivors()
         .iter()
@@ -22,8 +24,8 @@ pub fn share_without_scope(since: Instant) {
 }
 
 impl Scope {
-    /// Waits until the peers of this group are idle, and those that are dying are gone. A test that has used them has
-    /// caused no further incident then.
+    /// Waits until the peers of this group are idle, and those that are dying are gone. A test that
+    /// has used them has caused no further incident then.
     pub async fn come_to_rest(&self) {
         let peers = self.0.peers.stopping(true);
         condition::come_to_rest(&peers.iter().map(Arc::as_ref).collect::<Vec<_>>()).await;
@@ -39,8 +41,8 @@ impl Scope {
             .share(since, |_, _| Some(member(test, policy)));
     }
 
-    /// Records this ending scope as a user of all peers that it could reach, and hands its own survivors over to the
-    /// executable. The peers `lent` may have been started for another test.
+    /// Records this ending scope as a user of all peers that it could reach, and hands its own
+    /// survivors over to the executable. The peers `lent` may have been started for another test.
     pub(super) async fn share(&self, lent: &[Arc<str>]) {
         let (user, since) = (member(self.name(), self.incidents().policy()), self.since());
         // A group counts only for the time of its hooks.
@@ -83,8 +85,9 @@ impl Scope {
         });
     }
 
-    /// The test may have nothing to do with these peers, so it cannot excuse their crashes. It is strict only about the
-    /// linked peers that were started meanwhile on a thread of no test, as in a pool.
+    /// The test may have nothing to do with these peers, so it cannot excuse their crashes. It is
+    /// strict only about the linked peers that were started meanwhile on a thread of no test, as in
+    /// a pool.
     fn share_survivors(&self, user: &Sharer, since: Instant, counts: impl Fn(&[Sharer]) -> bool) {
         let (peers, is_running) = (
             self.0.peers.processes(),

@@ -1,5 +1,5 @@
-//! Tracks stale handles: handles that still exist, for example in a static, after their linked peer ended with its
-//! `#[peer_test]`.
+//! Tracks stale handles: handles that still exist, for example in a static, after their linked peer
+//! ended with its `#[peer_test]`.
 
 use std::sync::Weak;
 

@@ -1,6 +1,8 @@
-//! The order in which the peers of an ending scope stop: the reverse of their start, as under an OTP supervisor.
+//! The order in which the peers of an ending scope stop: the reverse of their start, as under an
+//! OTP supervisor.
 //!
-//! A peer can depend on those whose start had returned before its own began. So it stops before those.
+//! A peer can depend on those whose start had returned before its own began. So it stops before
+//! those.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -19,7 +21,8 @@ pub(crate) type Span = Option<Range<Instant>>;
 pub(crate) fn timed(mut start: Start, record: impl FnOnce(&Peer, Span) + Send + 'static) -> Start {
     Start::new(async move {
         let (began, mut early, mut is_first) = (Instant::now(), None, true);
-        // The first poll never returns a peer. So joined starts overlap, even if one of them is very quick.
+        // The first poll never returns a peer. So joined starts overlap, even if one of them is
+        // very quick.
         let started = std::future::poll_fn(|cx| {
             match (
                 early

@@ -1,7 +1,7 @@
 //! Survivors: peers that outlive the test that started them, such as a server stored in a static.
 //!
-//! A survivor stays in its original scope, which keeps the console, the directory and the ports for it. Any test may
-//! use a survivor, so the report of every test also reads these scopes.
+//! A survivor stays in its original scope, which keeps the console, the directory and the ports for
+//! it. Any test may use a survivor, so the report of every test also reads these scopes.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -33,8 +33,8 @@ pub(super) fn scopes_of_survivors() -> Vec<Scope> {
     SCOPES.lock().clone()
 }
 
-/// Returns the scopes that last until this process exits: the scopes of finished tests that have survivors, and the
-/// root scope if it has peers.
+/// Returns the scopes that last until this process exits: the scopes of finished tests that have
+/// survivors, and the root scope if it has peers.
 pub fn remaining_scopes() -> Vec<Scope> {
     scopes_of_survivors()
         .into_iter()
@@ -56,8 +56,8 @@ pub(crate) fn running() -> impl Iterator<Item = Arc<Incarnation>> {
 }
 
 impl Survivor {
-    /// Returns the peer's unexpected exit, if any. A normal exit of a command-line tool does not count, because its
-    /// exit status is just its result.
+    /// Returns the peer's unexpected exit, if any. A normal exit of a command-line tool does not
+    /// count, because its exit status is just its result.
     fn exit(&self) -> Option<Arc<UnexpectedExit>> {
         self.current
             .life
@@ -70,7 +70,8 @@ impl Survivor {
         self.exit().filter(|exit| exit.is_unknown_crash())
     }
 
-    /// Returns whether a later test may depend on this peer, or whether its crash has yet to be reported.
+    /// Returns whether a later test may depend on this peer, or whether its crash has yet to be
+    /// reported.
     fn matters(&self) -> bool {
         self.is_held || !self.current.life.is_down() || self.unknown_crash().is_some()
     }
@@ -79,13 +80,15 @@ impl Survivor {
 /// The unexpected exit of a peer that is not linked to a test.
 pub struct UnlinkedExit {
     pub exit: Arc<UnexpectedExit>,
-    /// Whether the peer has outlived the test that started it. If it has not, the peer may be private to that test.
+    /// Whether the peer has outlived the test that started it. If it has not, the peer may be
+    /// private to that test.
     pub(crate) is_shared: bool,
 }
 
 impl UnlinkedExit {
-    /// Returns whether this exit can explain a test failure at `time`. For a peer that several tests share, the exit
-    /// counts even if one test has already noticed it through a failed call. The other tests do not know about it.
+    /// Returns whether this exit can explain a test failure at `time`. For a peer that several
+    /// tests share, the exit counts even if one test has already noticed it through a failed call.
+    /// The other tests do not know about it.
     pub fn may_explain(&self, time: Instant) -> bool {
         let is_seen_as_error =
             self.exit.plain_verdict(Instant::now()) == Judgement::Warns(Concern::SeenOnlyAsError);
@@ -102,7 +105,8 @@ impl Scope {
         }
     }
 
-    /// Lets the linked peers that still have a handle survive this scope. Returns the names of those that are running.
+    /// Lets the linked peers that still have a handle survive this scope. Returns the names of
+    /// those that are running.
     pub fn spare_held(&self) -> Vec<Arc<str>> {
         let spared = if self.has_ended() {
             Vec::new()
@@ -119,9 +123,9 @@ impl Scope {
             .collect()
     }
 
-    /// Returns the survivors of other tests that this test may depend on, each with its scope. A peer whose own test is
-    /// still running may be private to that test, so it is left out if this test has started the same program
-    /// itself, unless it has gone down by itself.
+    /// Returns the survivors of other tests that this test may depend on, each with its scope. A
+    /// peer whose own test is still running may be private to that test, so it is left out if this
+    /// test has started the same program itself, unless it has gone down by itself.
     fn shared(&self) -> Vec<(Self, Survivor)> {
         let mut shared = Vec::new();
         let has_own = |other: &Survivor| {
@@ -158,8 +162,9 @@ impl Scope {
             .collect()
     }
 
-    /// Returns what the survivors of other tests have printed since this test began, if it may depend on them. Lines from
-    /// before this scope get the time 0, except that those of a boot are left out.
+    /// Returns what the survivors of other tests have printed since this test began, if it may
+    /// depend on them. Lines from before this scope get the time 0, except that those of a boot are
+    /// left out.
     pub fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
         for (other, peer) in self.shared() {
@@ -208,14 +213,14 @@ impl Scope {
         self.0.ended.get().is_some()
     }
 
-    /// Drops the peers, except survivors that are still needed. This breaks the reference cycle between the scope and
-    /// its peers.
+    /// Drops the peers, except survivors that are still needed. This breaks the reference cycle
+    /// between the scope and its peers.
     pub fn forget_peers(&self) {
         drop(self.view_before_teardown());
         self.0.peers.clear(Survivor::matters);
         self.0.transcript.detach();
-        // Shut the test network down only now. If a peer crashes while it is being stopped, the report still needs the
-        // packet capture.
+        // Shut the test network down only now. If a peer crashes while it is being stopped, the
+        // report still needs the packet capture.
         self.network().end();
         if self.0.peers.survivors().is_empty()
             && self.incidents().unsettled().is_empty()

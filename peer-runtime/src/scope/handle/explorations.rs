@@ -33,7 +33,8 @@ impl Scope {
         &self.0.explorations.progress
     }
 
-    /// Prints the result of an exploration. It also becomes a comment, which JSON and JUnit reports contain.
+    /// Prints the result of an exploration. It also becomes a comment, which JSON and JUnit reports
+    /// contain.
     pub fn record_exploration(&self, text: String) {
         self.progress().announce(text.clone());
         self.comment(text);

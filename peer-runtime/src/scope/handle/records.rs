@@ -21,10 +21,12 @@ use crate::verdicts::fault_band::FaultBand;
 
 /// The memory limit, in bytes, for the comments that a test adds with `peer::comment`.
 const COMMENTS: usize = 1 << 20;
-/// The maximum number of fault bands (fault intervals on the timeline) that a test keeps. The oldest are dropped first.
+/// The maximum number of fault bands (fault intervals on the timeline) that a test keeps. The
+/// oldest are dropped first.
 const BANDS: usize = 2_000;
 
-/// The name and the content of a file for the bundle, which is the set of diagnostic files that a failed test leaves.
+/// The name and the content of a file for the bundle, which is the set of diagnostic files that a
+/// failed test leaves.
 pub type Attachment = (String, Arc<[u8]>);
 
 /// What a scope records only for the report of its test.
@@ -54,7 +56,8 @@ impl ReportRecords {
 }
 
 impl Scope {
-    /// Returns a name for the labels of a new cluster, which no label in this scope or its groups has yet.
+    /// Returns a name for the labels of a new cluster, which no label in this scope or its groups
+    /// has yet.
     pub fn name_cluster(&self) -> String {
         let labels = self.0.names.all().into_iter().filter_map(|id| id.label);
         let mut taken: Vec<_> = labels
@@ -78,8 +81,8 @@ impl Scope {
 
     /// Every peer that was started in the scope, in its current state.
     pub fn peers(&self) -> Vec<Snapshot> {
-        // Query the barriers only after releasing the lock on the peers. An arrival at a barrier locks the barriers
-        // first and then the peers, so the reverse order could deadlock.
+        // Query the barriers only after releasing the lock on the peers. An arrival at a barrier
+        // locks the barriers first and then the peers, so the reverse order could deadlock.
         let with_waits = |peer: Snapshot| {
             let waits = self.0.barriers.waits_of(peer.name());
             peer.at_barriers(waits)
@@ -107,7 +110,8 @@ impl Scope {
         self.0.transcript.since()
     }
 
-    /// When the test began. A plain test gets its scope only when it first needs one, which may be at its failure.
+    /// When the test began. A plain test gets its scope only when it first needs one, which may be
+    /// at its failure.
     pub fn test_began(&self) -> Instant {
         self.0.records.test_began.lock().unwrap_or(self.since())
     }
@@ -124,7 +128,8 @@ impl Scope {
         self.0.resources.priv_dir.made()
     }
 
-    /// Lets a later run remove the directory if this process is killed before a call of `keep_directory`.
+    /// Lets a later run remove the directory if this process is killed before a call of
+    /// `keep_directory`.
     pub fn make_directory_disposable(&self) {
         self.0.resources.priv_dir.make_disposable();
     }
@@ -188,7 +193,8 @@ impl Scope {
             .max_by_key(FaultBand::begun)
     }
 
-    /// Returns the fault bands of this scope and its enclosing groups since this scope began, oldest first.
+    /// Returns the fault bands of this scope and its enclosing groups since this scope began,
+    /// oldest first.
     pub fn bands(&self) -> Vec<BandSpan> {
         let mut spans = Vec::new();
         for scope in self.and_outer() {
@@ -206,7 +212,8 @@ impl Scope {
         spans
     }
 
-    /// Adds a file to the bundle that the test leaves if it fails. It replaces an earlier file of this name.
+    /// Adds a file to the bundle that the test leaves if it fails. It replaces an earlier file of
+    /// this name.
     pub fn attach(&self, name: &str, content: impl Into<Vec<u8>>) {
         let mut attachments = self.0.records.attachments.lock();
         attachments.retain(|(earlier, _)| earlier != name);
@@ -217,14 +224,16 @@ impl Scope {
         self.0.records.attachments.lock().clone()
     }
 
-    /// Records a panic from a thread of this scope, for the report. Returns false if the caller must print the panic.
+    /// Records a panic from a thread of this scope, for the report. Returns false if the caller
+    /// must print the panic.
     pub(in crate::scope) fn take_panic(&self, record: &Record, prints_if_live: bool) -> bool {
         let is_printed = prints_if_live && self.0.transcript.is_live();
         self.0.records.panics.add(record, is_printed) && !is_printed
     }
 
-    /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time with the panics of
-    /// this scope's threads. If `last` is true, later panics are printed instead of recorded.
+    /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time
+    /// with the panics of this scope's threads. If `last` is true, later panics are printed instead
+    /// of recorded.
     pub fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
         self.newest_output(others, last, usize::MAX)
     }

@@ -17,17 +17,17 @@ use crate::scope::end::stop_order;
 use crate::state::condition;
 use crate::state::incarnation::Incarnation;
 
-/// How long an ending scope waits for its linked peers to exit, in addition to the longest grace period of their
-/// shutdown policies.
+/// How long an ending scope waits for its linked peers to exit, in addition to the longest grace
+/// period of their shutdown policies.
 const SCOPE_END: Duration = Duration::from_secs(10);
 
 /// A future that completes when the peers may take no more time to stop.
 pub(in crate::scope) type TooLate<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 impl Scope {
-    /// Removes the scope's directory if the test has passed. Returns the path if the directory is kept instead. The
-    /// directory is never removed while a peer that outlives the scope needs it. Call this after the linked peers have
-    /// ended.
+    /// Removes the scope's directory if the test has passed. Returns the path if the directory is
+    /// kept instead. The directory is never removed while a peer that outlives the scope needs it.
+    /// Call this after the linked peers have ended.
     pub fn clear(&self, passed: bool) -> io::Result<Option<PathBuf>> {
         let own = &self.0.resources.priv_dir;
         if !self.is_needed() {
@@ -39,13 +39,15 @@ impl Scope {
         Ok(own.made().filter(|_| own.is_kept()))
     }
 
-    /// Returns whether the scope's directory and ports are still needed. They are if a peer that outlives the scope is
-    /// still running or can be restarted, or if another test may be using them.
+    /// Returns whether the scope's directory and ports are still needed. They are if a peer that
+    /// outlives the scope is still running or can be restarted, or if another test may be using
+    /// them.
     pub fn is_needed(&self) -> bool {
         !self.needed_peers().is_empty() || self.0.loans.outlast_test()
     }
 
-    /// Returns the names of the peers that outlive the scope, and are still running or can be restarted.
+    /// Returns the names of the peers that outlive the scope, and are still running or can be
+    /// restarted.
     pub(in crate::scope) fn needed_peers(&self) -> Vec<Arc<str>> {
         let needed = self
             .0
@@ -69,8 +71,9 @@ impl Scope {
         self.0.resources.ports.give_back();
         let own = &self.0.resources.priv_dir;
         let leases = self.0.peers.host_leases();
-        // The path of the local directory is needed only to find the corresponding directories on other hosts. Without
-        // such hosts, skip `plan`, which would needlessly choose a name for a directory that has none yet.
+        // The path of the local directory is needed only to find the corresponding directories on
+        // other hosts. Without such hosts, skip `plan`, which would needlessly choose a name for a
+        // directory that has none yet.
         let here = if leases.is_empty() { None } else { own.plan() };
         let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
         let there: Vec<_> = here
@@ -94,7 +97,8 @@ impl Scope {
         self.0.cleanups.add(Box::new(cleanup));
     }
 
-    /// Runs the cleanups of a scope whose directory has another lifetime, unless a surviving peer may need them to wait.
+    /// Runs the cleanups of a scope whose directory has another lifetime, unless a surviving peer
+    /// may need them to wait.
     pub fn run_cleanups(&self, passed: bool) -> io::Result<()> {
         if self.is_needed() {
             Ok(())
@@ -103,16 +107,16 @@ impl Scope {
         }
     }
 
-    /// Waits until the peers that have begun to exit are gone, so that all their crashes are recorded. In a test, this
-    /// covers only the linked peers.
+    /// Waits until the peers that have begun to exit are gone, so that all their crashes are
+    /// recorded. In a test, this covers only the linked peers.
     pub async fn finish_crashes(&self) {
         for peer in self.0.peers.ending(!self.is_test()).await {
             peer.life.wait_gone().await;
         }
     }
 
-    /// Stops the linked peers of these scopes, which end for the reason `why`. Without a reason, the executable is exiting,
-    /// and all peers stop.
+    /// Stops the linked peers of these scopes, which end for the reason `why`. Without a reason,
+    /// the executable is exiting, and all peers stop.
     pub(in crate::scope) async fn stop(
         scopes: &[&Self],
         why: Option<&str>,
@@ -183,20 +187,21 @@ impl Scope {
         self.network().heal_at_end().await;
     }
 
-    /// Prepares one stop of the peers of these scopes. It lets the crashes that have begun run their course, so that the
-    /// stop neither hides them nor takes the blame.
+    /// Prepares one stop of the peers of these scopes. It lets the crashes that have begun run
+    /// their course, so that the stop neither hides them nor takes the blame.
     async fn prepare_stop(scopes: &[&Self], with_survivors: bool, too_late: &mut TooLate<'_>) {
-        // First ask which peers are exiting, and only then read the clock. The query skips peers that are already down.
-        // If the clock were read first, a peer could go down between the two steps. It would be missing from `ending`
-        // although it exited after `since`, so its crash would be blamed on the end of the scope.
+        // First ask which peers are exiting, and only then read the clock. The query skips peers
+        // that are already down. If the clock were read first, a peer could go down between the two
+        // steps. It would be missing from `ending` although it exited after `since`, so its crash
+        // would be blamed on the end of the scope.
         let queries: Vec<_> = scopes
             .iter()
             .map(|scope| scope.0.peers.ending(with_survivors))
             .collect();
         let since = Instant::now();
         for (scope, ending) in scopes.iter().zip(queries) {
-            // The end of the scope did not cause the crashes of the peers that were already exiting, nor those of the
-            // peers that outlive it.
+            // The end of the scope did not cause the crashes of the peers that were already
+            // exiting, nor those of the peers that outlive it.
             let ending = unless_too_late(too_late, ending).await.unwrap_or_default();
             let spared = scope
                 .0
@@ -227,7 +232,8 @@ impl Scope {
     }
 }
 
-/// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late` completes.
+/// Stops these peers according to their shutdown policies, and kills those that are not gone when
+/// `too_late` completes.
 async fn stop_together(peers: &[Peer], too_late: &mut TooLate<'_>) {
     let longest = peers
         .iter()
@@ -250,7 +256,8 @@ async fn stop_together(peers: &[Peer], too_late: &mut TooLate<'_>) {
     }
 }
 
-/// Runs `work`, unless `too_late` completes first. In that case `too_late` is replaced, so that it can be polled again.
+/// Runs `work`, unless `too_late` completes first. In that case `too_late` is replaced, so that it
+/// can be polled again.
 pub(in crate::scope) async fn unless_too_late<T>(
     too_late: &mut TooLate<'_>,
     work: impl Future<Output = T>,
@@ -271,8 +278,8 @@ async fn all_gone(peers: &[Peer]) {
     }
 }
 
-/// Concurrently removes the hosts that were created for these peers. Do not pass running peers, which still need their
-/// hosts.
+/// Concurrently removes the hosts that were created for these peers. Do not pass running peers,
+/// which still need their hosts.
 async fn leave_hosts(peers: impl Iterator<Item = Peer>) {
     let elsewhere = peers
         .map(|peer| peer.current())

@@ -1,5 +1,5 @@
-//! A property of the state machine and the verdict together: an abnormal end is silent only if the test asked for it or
-//! read it.
+//! A property of the state machine and the verdict together: an abnormal end is silent only if the
+//! test asked for it or read it.
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -14,7 +14,8 @@ use crate::verdicts::warning::Policy;
 const STATUSES: [i32; 7] = [0, 1, 3, 101, 130, 139, 143];
 const SIGNALS: [i32; 8] = [1, 2, 4, 6, 9, 11, 13, 15];
 
-/// What the machine has done to the process before it ended. This does not use the machine's own record.
+/// What the machine has done to the process before it ended. This does not use the machine's own
+/// record.
 #[derive(Debug, Default)]
 struct Done {
     signals: Vec<i32>,
@@ -90,7 +91,8 @@ fn live(random: &mut Xoshiro256PlusPlus) -> (Ending, Done) {
             _ => Event::Examined(Condition::Healthy),
         };
         done.wanted_stop |= matches!(event, Event::Requested(Request::Stop(_)));
-        // A kill that follows from one of these events is the origin's reaction to a crash, and no request.
+        // A kill that follows from one of these events is the origin's reaction to a crash, and no
+        // request.
         let is_reaction = matches!(
             event,
             Event::Examined(Condition::Ending | Condition::InCrashHandler(_))

@@ -244,7 +244,8 @@ fn a_process_that_outlives_its_connection_is_killed() {
     assert_eq!(machine.end(SIGKILL).exit, Reason::ConnectionClosed);
 }
 
-/// The simulated process never exits and ignores all requests, so only the machine's timeouts can bring it to `End`.
+/// The simulated process never exits and ignores all requests, so only the machine's timeouts can
+/// bring it to `End`.
 #[test]
 fn every_life_that_is_asked_to_end_ends_exactly_once() {
     for seed in 0..2_000 {

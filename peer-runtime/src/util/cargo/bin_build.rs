@@ -1,4 +1,5 @@
-//! The command that builds a binary of the workspace as this executable was built, and the reading of its output.
+//! The command that builds a binary of the workspace as this executable was built, and the reading
+//! of its output.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
@@ -75,7 +76,8 @@ impl<'a> BinBuild<'a> {
             .ok_or_else(|| "cargo cannot run here".to_owned())
     }
 
-    /// Returns where an earlier build has put the executable, and records that it stands in for a build.
+    /// Returns where an earlier build has put the executable, and records that it stands in for a
+    /// build.
     pub(crate) fn use_prebuilt(&self) -> PathBuf {
         let program = self.output.0.join(self.name);
         let is_of_run = ["CARGO", "NEXTEST"]
@@ -94,7 +96,8 @@ impl<'a> BinBuild<'a> {
         program
     }
 
-    /// Fails if the run has flags for features, and cargo does not say what they mean for the binary.
+    /// Fails if the run has flags for features, and cargo does not say what they mean for the
+    /// binary.
     pub(crate) fn invocation(&self) -> Result<Invocation, String> {
         let chosen = Selection::parse(
             &self
@@ -116,7 +119,8 @@ impl<'a> BinBuild<'a> {
                 run.for_binary(&self.name.to_string_lossy(), &chosen.packages)
             {
                 flags = selected;
-                // The working directory stays, because the caller's arguments may have relative paths.
+                // The working directory stays, because the caller's arguments may have relative
+                // paths.
                 flags.push(format!(
                     "--manifest-path={}",
                     start.join("Cargo.toml").display()
@@ -154,8 +158,9 @@ impl<'a> BinBuild<'a> {
                 .into_iter()
                 .flat_map(|platform| ["--target", platform]),
         );
-        // A separate target directory protects the run's executables, and the common build directory saves compiling
-        // the dependencies again. Cargo ignores this setting before 1.91, and has no way to escape a brace in it.
+        // A separate target directory protects the run's executables, and the common build
+        // directory saves compiling the dependencies again. Cargo ignores this setting before 1.91,
+        // and has no way to escape a brace in it.
         let common = self
             .built
             .root()

@@ -1,8 +1,8 @@
 //! Finds the profile directory of a program, and the target directory of this run.
 //!
-//! `cargo metadata` does not know the flags of the current run, and a nextest archive runs without cargo. But both
-//! runners put the profile directory of the run into the library search path. So this module does not depend on where
-//! in that directory cargo puts a test executable.
+//! `cargo metadata` does not know the flags of the current run, and a nextest archive runs without
+//! cargo. But both runners put the profile directory of the run into the library search path. So
+//! this module does not depend on where in that directory cargo puts a test executable.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,8 @@ const LIBRARY_PATH: &str = if cfg!(target_os = "macos") {
 static OWN: LazyLock<Option<TargetLocation>> =
     LazyLock::new(|| TargetLocation::of(&name::own_path(), &announced()));
 
-/// The directory of a cargo profile, such as `target/debug` or `target/aarch64-apple-darwin/release`.
+/// The directory of a cargo profile, such as `target/debug` or
+/// `target/aarch64-apple-darwin/release`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Profile<'a>(pub(super) &'a Path);
 
@@ -62,8 +63,8 @@ impl<'a> Profile<'a> {
             .file_name()?
             .to_str()
             .filter(|name| is_platform(name))?;
-        // A target directory may itself be named after a platform. But with `--target`, the directory above has a
-        // profile of the same name, for build scripts and procedural macros.
+        // A target directory may itself be named after a platform. But with `--target`, the
+        // directory above has a profile of the same name, for build scripts and procedural macros.
         let outer = parent.parent()?;
         (outer.join(self.name()).is_dir() || outer.join(ARCHIVE).exists()).then_some(name)
     }
@@ -76,15 +77,16 @@ impl<'a> Profile<'a> {
     }
 }
 
-/// Whether `name` is a target triple: that of this executable, or one for which a test may have built a server.
+/// Whether `name` is a target triple: that of this executable, or one for which a test may have
+/// built a server.
 fn is_platform(name: &str) -> bool {
     name == env!("PEER_PLATFORM")
         || name.contains("-unknown-linux-")
         || name.ends_with("-apple-darwin")
 }
 
-/// Whether `folder` is the directory of a cargo profile. `CACHEDIR.TAG` is not a reliable marker, since cargo does not
-/// add it to a directory that already existed.
+/// Whether `folder` is the directory of a cargo profile. `CACHEDIR.TAG` is not a reliable marker,
+/// since cargo does not add it to a directory that already existed.
 pub(super) fn is_profile(folder: &Path) -> bool {
     is_own(folder) || private_layout::is_profile(folder)
 }
@@ -140,7 +142,8 @@ fn announced() -> Vec<PathBuf> {
     if path_in("CARGO_MANIFEST_DIR").is_none() {
         return Vec::new();
     }
-    // Before 0.9.143, nextest puts the build directory into the library path instead of the target directory.
+    // Before 0.9.143, nextest puts the build directory into the library path instead of the target
+    // directory.
     let programs =
         env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"NEXTEST_BIN_EXE_"));
     let programs = programs.filter_map(|(_, path)| Some(Path::new(&path).parent()?.to_owned()));
@@ -151,12 +154,13 @@ fn announced() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Whether cargo has built `program` on this machine, or a test has put it into one of cargo's directories, such as
-/// `target/tmp`.
+/// Whether cargo has built `program` on this machine, or a test has put it into one of cargo's
+/// directories, such as `target/tmp`.
 #[cfg(hosts)]
 pub(crate) fn is_built(program: &Path) -> bool {
     let roots = [Profile::own().and_then(Profile::root), output_dir()];
-    // Those paths are canonical, and `target` may be a symbolic link. So may the program, to one that is installed.
+    // Those paths are canonical, and `target` may be a symbolic link. So may the program, to one
+    // that is installed.
     let folder = program
         .parent()
         .and_then(|folder| folder.canonicalize().ok())
@@ -168,8 +172,8 @@ pub(crate) fn is_built(program: &Path) -> bool {
             .any(|root| folder.starts_with(root))
 }
 
-/// Returns the user's target directory, which may not exist yet. Returns `None` if this executable is not inside a
-/// cargo directory.
+/// Returns the user's target directory, which may not exist yet. Returns `None` if this executable
+/// is not inside a cargo directory.
 pub fn output_dir() -> Option<&'static Path> {
     static FOUND: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
         let target = Profile(&OWN.as_ref()?.output).root()?;

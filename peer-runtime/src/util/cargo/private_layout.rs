@@ -1,12 +1,14 @@
-//! What this crate knows of cargo's private files, in the layouts before and since Cargo 1.100. In a
-//! layout that is unknown here, a run under cargo or nextest still finds its directories and its target.
+//! What this crate knows of cargo's private files, in the layouts before and since Cargo 1.100. In
+//! a layout that is unknown here, a run under cargo or nextest still finds its directories and its
+//! target.
 
 use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use peer_base::util::name;
 
-/// Whether `folder` has the hidden files of a profile directory. On NFS, cargo creates no lock file.
+/// Whether `folder` has the hidden files of a profile directory. On NFS, cargo creates no lock
+/// file.
 pub(super) fn is_profile(folder: &Path) -> bool {
     [".cargo-lock", ".cargo-build-lock", ".fingerprint"]
         .iter()
@@ -45,7 +47,8 @@ pub(super) fn original(program: &Path, profile: &Path) -> Option<PathBuf> {
         })
 }
 
-/// Recognises a test executable by its path alone, because a copied target directory may lack the hidden files.
+/// Recognises a test executable by its path alone, because a copied target directory may lack the
+/// hidden files.
 fn profile_of_test(executable: &Path) -> Option<&Path> {
     let (folder, hash) = (executable.parent()?, hash_of_test(executable)?);
     if folder.ends_with("deps") {
@@ -67,13 +70,15 @@ pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
         .strip_prefix('-')
 }
 
-/// Whether this executable has a file name that cargo gives to test targets, or rustdoc to doctests.
+/// Whether this executable has a file name that cargo gives to test targets, or rustdoc to
+/// doctests.
 pub fn has_name_of_test() -> bool {
     let own = name::own_path();
     hash_of_test(&own).is_some() || own.ends_with("rust_out")
 }
 
-/// Reads the fingerprint of a test executable, which is the only record of its features. A nextest archive has none.
+/// Reads the fingerprint of a test executable, which is the only record of its features. A nextest
+/// archive has none.
 pub(super) fn fingerprint(executable: &Path, profile: &Path, package: &str) -> Option<Vec<u8>> {
     let old = profile.join(format!(
         ".fingerprint/{package}-{}",

@@ -1,4 +1,5 @@
-//! The programs that cargo builds for a test: where they are now, how to build them, and whether they are outdated.
+//! The programs that cargo builds for a test: where they are now, how to build them, and whether
+//! they are outdated.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -11,11 +12,12 @@ use peer_base::util::mutex::Mutex;
 use super::directories::{ARCHIVE, Profile, is_profile, output_dir, path_in, workspace_root};
 use super::private_layout;
 
-/// The programs that `cargo_bin` has returned without a build, each with the run's flags for features that it may lack.
+/// The programs that `cargo_bin` has returned without a build, each with the run's flags for
+/// features that it may lack.
 pub(super) static NOT_BUILT: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
 
-/// Returns the current path of a program when nextest runs an archived or moved build. `program` is the path at build
-/// time.
+/// Returns the current path of a program when nextest runs an archived or moved build. `program` is
+/// the path at build time.
 pub(crate) fn relocated(program: &Path) -> Option<PathBuf> {
     if !program.is_absolute() || env::var_os("NEXTEST").is_none() {
         return None;
@@ -48,8 +50,8 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
     } else {
         ("bin", folder)
     };
-    // A profile that was never built has no directory, so also check whether the parent of `folder` is a target
-    // directory.
+    // A profile that was never built has no directory, so also check whether the parent of `folder`
+    // is a target directory.
     let is_in_target = is_profile(folder)
         || folder.parent() == output_dir()
         || folder.parent().is_some_and(private_layout::is_root);
@@ -65,7 +67,8 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
     Some(format!("cargo build{flags} --workspace --{kind} {name}"))
 }
 
-/// Returns a warning if the program of a command line is older than one of its sources, or may lack features.
+/// Returns a warning if the program of a command line is older than one of its sources, or may lack
+/// features.
 pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);
     let command = build_command(program)?;
@@ -109,8 +112,9 @@ pub(super) fn sources(program: &Path) -> Option<Vec<PathBuf>> {
     )
 }
 
-/// Returns the sources of the program's own crate. `cargo test` writes no dep-info file beside a program, but the
-/// compiler has written one beside the original, of which the program is a hard link.
+/// Returns the sources of the program's own crate. `cargo test` writes no dep-info file beside a
+/// program, but the compiler has written one beside the original, of which the program is a hard
+/// link.
 fn own_sources(program: &Path) -> Option<Vec<PathBuf>> {
     static FOUND: Mutex<BTreeMap<PathBuf, Option<Vec<PathBuf>>>> = Mutex::new(BTreeMap::new());
     let find = || {

@@ -52,8 +52,8 @@ pub(super) fn members(json: &[u8]) -> Option<Vec<Package>> {
     )
 }
 
-/// Returns the file name of `program` if a binary of the workspace has that name. This runs cargo, so it is only for
-/// failures.
+/// Returns the file name of `program` if a binary of the workspace has that name. This runs cargo,
+/// so it is only for failures.
 pub(crate) fn workspace_binary(program: &str) -> Option<&str> {
     static MEMBERS: LazyLock<Option<Vec<Package>>> =
         LazyLock::new(|| members(&metadata(FOR_REPORT)?));

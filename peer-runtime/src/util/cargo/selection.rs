@@ -1,7 +1,8 @@
-//! The packages and features of a test run, and the flags that give the same features to the build of a binary.
+//! The packages and features of a test run, and the flags that give the same features to the build
+//! of a binary.
 //!
-//! No variable tells a test about them, so they come from the command line of cargo or nextest. `cargo tree` then says
-//! what those flags mean for each member of the workspace.
+//! No variable tells a test about them, so they come from the command line of cargo or nextest.
+//! `cargo tree` then says what those flags mean for each member of the workspace.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,8 @@ use super::test_target;
 /// The longest chain of aliases that is expanded.
 const ALIAS_DEPTH: usize = 16;
 
-/// The flags of a command line that select packages and features. Each is one word in its long form.
+/// The flags of a command line that select packages and features. Each is one word in its long
+/// form.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Selection {
     pub(super) packages: Vec<String>,
@@ -48,8 +50,8 @@ impl Selection {
         found
     }
 
-    /// Returns the selection of this run. `runner` has the arguments of cargo or nextest.
-    /// If they do not describe the build, only the features of this executable's own package are known.
+    /// Returns the selection of this run. `runner` has the arguments of cargo or nextest. If they
+    /// do not describe the build, only the features of this executable's own package are known.
     pub(super) fn of_run(runner: &[String]) -> Option<Self> {
         let of_executable = || {
             let package = setting::text("CARGO_PKG_NAME")?;
@@ -65,8 +67,9 @@ impl Selection {
         Some(Self::parse(&words))
     }
 
-    /// Returns the flags that build `binary` with the features of this run, and the directory in which they apply.
-    /// `chosen` has the caller's own flags for packages. Returns `None` if cargo does not answer.
+    /// Returns the flags that build `binary` with the features of this run, and the directory in
+    /// which they apply. `chosen` has the caller's own flags for packages. Returns `None` if cargo
+    /// does not answer.
     pub(super) fn for_binary(
         &self,
         binary: &str,
@@ -77,7 +80,8 @@ impl Selection {
             path_in("CARGO_MANIFEST_DIR")?,
         );
         let members = query::members(&query::metadata(FOR_BUILD)?)?;
-        // Without flags for packages, cargo selects by its directory. That was in the tested package, or else the root.
+        // Without flags for packages, cargo selects by its directory. That was in the tested
+        // package, or else the root.
         let start = path_in("PWD")
             .unwrap_or_default()
             .join(self.manifest.as_deref().unwrap_or(Path::new("")));
@@ -126,10 +130,12 @@ impl Selection {
                 others.filter(|it| it.is_selected).collect(),
             )
         } else {
-            // As in cargo, a flag such as `--all-features` does not apply to a package that the run does not select.
+            // As in cargo, a flag such as `--all-features` does not apply to a package that the run
+            // does not select.
             (vec!["--workspace".to_owned()], used.iter().collect())
         };
-        // `cargo build` ignores dev-dependencies, so the features that pass through them must be named.
+        // `cargo build` ignores dev-dependencies, so the features that pass through them must be
+        // named.
         let features = members.iter().flat_map(|it| {
             let features = it
                 .features
@@ -189,7 +195,8 @@ fn split_flag(word: &str) -> Option<(&str, Option<&str>)> {
     ))
 }
 
-/// Expands the aliases in the arguments of cargo. Returns `None` unless the command has built the tests.
+/// Expands the aliases in the arguments of cargo. Returns `None` unless the command has built the
+/// tests.
 fn expanded(mut words: Vec<String>, alias: impl Fn(&str) -> Option<String>) -> Option<Vec<String>> {
     for _ in 0..ALIAS_DEPTH {
         let is_value =

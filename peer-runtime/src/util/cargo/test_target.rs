@@ -1,8 +1,9 @@
-//! Finds the cargo flags that select this test executable. This may run `cargo metadata`, so it is only for failures.
+//! Finds the cargo flags that select this test executable. This may run `cargo metadata`, so it is
+//! only for failures.
 //!
-//! A plain test has no macro that could record its target, so the target comes from nextest's binary id or from `cargo
-//! metadata`. The features come from cargo's private fingerprint file. Without that file, there are no flags for
-//! features.
+//! A plain test has no macro that could record its target, so the target comes from nextest's
+//! binary id or from `cargo metadata`. The features come from cargo's private fingerprint file.
+//! Without that file, there are no flags for features.
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -18,7 +19,8 @@ use super::{private_layout, programs, query};
 pub enum Built {
     /// It is a test target of the package that cargo or nextest is testing.
     AsTest(Build),
-    /// It is another target. Either `cargo run` started it, or it has inherited the variables of another test.
+    /// It is another target. Either `cargo run` started it, or it has inherited the variables of
+    /// another test.
     Otherwise,
     /// It is outside cargo's directories, as a doctest is.
     Elsewhere,
@@ -89,13 +91,14 @@ fn target_flags(kind: &str, name: &str) -> Vec<String> {
     }
 }
 
-/// Whether an executable with the name `executable` can belong to the target with the name `target`.
+/// Whether an executable with the name `executable` can belong to the target with the name
+/// `target`.
 fn is_named(executable: &str, target: &str) -> bool {
     executable == target.replace('-', "_")
 }
 
-/// Returns the flags for a binary id of nextest, such as `kv`, `kv::cluster` or `kv::bin/admin`. Returns `None` if the
-/// id does not have the name of the executable.
+/// Returns the flags for a binary id of nextest, such as `kv`, `kv::cluster` or `kv::bin/admin`.
+/// Returns `None` if the id does not have the name of the executable.
 fn of_binary_id(id: &str, executable: &str) -> Option<Vec<String>> {
     let (kind, name) = match id.split_once("::") {
         Some((_, target)) => target.split_once('/').unwrap_or(("test", target)),
@@ -104,8 +107,9 @@ fn of_binary_id(id: &str, executable: &str) -> Option<Vec<String>> {
     is_named(executable, name).then(|| target_flags(kind, name))
 }
 
-/// Returns the flags for the targets of `package` that the executable can belong to, or `None` if `json` is not the
-/// output of `cargo metadata`. A library and a binary often have the same name, and `root_source` tells them apart.
+/// Returns the flags for the targets of `package` that the executable can belong to, or `None` if
+/// `json` is not the output of `cargo metadata`. A library and a binary often have the same name,
+/// and `root_source` tells them apart.
 pub(crate) fn of_metadata(
     json: &[u8],
     package: &str,

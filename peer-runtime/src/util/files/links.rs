@@ -1,13 +1,15 @@
-//! Redirects a symbolic link to the copy of its target, so that no peer can reach the original through it.
+//! Redirects a symbolic link to the copy of its target, so that no peer can reach the original
+//! through it.
 
 use std::path::{Component, Path, PathBuf};
 
-/// Returns the target for the copy of the link `from`, which is at `to` in the peer's directory. Returns `None` if the
-/// link leads outside of all `copied` paths.
+/// Returns the target for the copy of the link `from`, which is at `to` in the peer's directory.
+/// Returns `None` if the link leads outside of all `copied` paths.
 pub(super) fn target_of_copy(from: &Path, to: &Path, copied: &[PathBuf]) -> Option<PathBuf> {
     let target = from.parent()?.join(from.read_link().ok()?);
     let in_copy = |target: PathBuf| {
-        // One copied directory may contain another. Prefer the one that this copy of the link is in.
+        // One copied directory may contain another. Prefer the one that this copy of the link is
+        // in.
         let own = copied
             .iter()
             .filter(|root| to.starts_with(root.file_name().unwrap_or_default()));

@@ -21,12 +21,13 @@ pub(super) struct ScopeEnd {
     pub(super) handover: Option<Handover>,
     /// When the stop at the exit of the executable began.
     pub(super) last_stop: Option<Instant>,
-    /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
-    /// those that were already exiting, and those that were not stopped.
+    /// Each time that the scope began to stop peers, with the names of the peers whose exits that
+    /// stop cannot explain: those that were already exiting, and those that were not stopped.
     pub(super) stops: Vec<(Instant, Vec<Arc<str>>)>,
     /// When the code of the test first returned.
     pub(super) returned: Option<Instant>,
-    /// Whether the peers are those of a group or of the executable, which outlive the code that has started them.
+    /// Whether the peers are those of a group or of the executable, which outlive the code that has
+    /// started them.
     pub(super) is_open: bool,
     /// The latest drops of servers.
     drops: VecDeque<ServerDrop>,
@@ -36,8 +37,8 @@ pub(super) struct ScopeEnd {
     broken_waits: HashMap<String, BrokenWait>,
 }
 
-/// The end of the test or the group that owns the scope. It is chance which test starts a peer that all tests share, so
-/// such a peer passes to the executable.
+/// The end of the test or the group that owns the scope. It is chance which test starts a peer that
+/// all tests share, so such a peer passes to the executable.
 pub(crate) struct Handover {
     pub(crate) at: Instant,
     /// The policy of the executable.
@@ -56,7 +57,8 @@ impl Handover {
 /// A wait at a barrier that has failed because the scope has ended.
 struct BrokenWait {
     at: Instant,
-    /// How many of the node's broken waits have not been followed by a report, or by a wait for another test.
+    /// How many of the node's broken waits have not been followed by a report, or by a wait for
+    /// another test.
     open: usize,
 }
 
@@ -76,7 +78,8 @@ impl ScopeEnd {
         };
     }
 
-    /// Records a printed report or a lost error of `node`. Returns whether it is the first event after a broken wait.
+    /// Records a printed report or a lost error of `node`. Returns whether it is the first event
+    /// after a broken wait.
     pub(super) fn take_broken_wait(&mut self, node: &str) -> bool {
         self.broken_waits
             .get_mut(node)

@@ -1,6 +1,8 @@
-//! A crash fails its test, with its reason and its line, whatever the server has done to its process.
+//! A crash fails its test, with its reason and its line, whatever the server has done to its
+//! process.
 //!
-//! Each test runs an ignored one under the harness that it runs under itself. `ROUNDS=20` repeats each case.
+//! Each test runs an ignored one under the harness that it runs under itself. `ROUNDS=20` repeats
+//! each case.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -27,8 +29,8 @@ fn request(port: u16, steps: &str) -> std::io::Result<TcpStream> {
     client.shutdown(std::net::Shutdown::Write).map(|()| client)
 }
 
-/// Has the server perform the steps in `EARLIER` and then those in `STEPS`. Returns as soon as a client can see their
-/// effect.
+/// Has the server perform the steps in `EARLIER` and then those in `STEPS`. Returns as soon as a
+/// client can see their effect.
 async fn provoke(options: StartOptions) -> peer::Result {
     let (port, server) = (free_port()?, env!("CARGO_BIN_EXE_adoption"));
     let options = match &*variable("AS") {
@@ -45,7 +47,8 @@ async fn provoke(options: StartOptions) -> peer::Result {
     .await?;
     if !variable("EARLIER").is_empty() {
         request(port, &variable("EARLIER"))?.read_to_end(&mut Vec::new())?;
-        // After two round trips, the node has answered all that the origin sent in reaction to those steps.
+        // After two round trips, the node has answered all that the origin sent in reaction to
+        // those steps.
         for _ in 0..2 {
             assert!(
                 server

@@ -1,4 +1,5 @@
-//! A signal interrupts the socket calls of a test with a network only where it does so without a network.
+//! A signal interrupts the socket calls of a test with a network only where it does so without a
+//! network.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};

@@ -44,7 +44,8 @@ fn wrapped(fd: c_int, (number, [a, b, c, d, e]): Call) -> Outcome {
     })
 }
 
-/// Copies the first `size` bytes of a value before a page that cannot be read. Returns their address.
+/// Copies the first `size` bytes of a value before a page that cannot be read. Returns their
+/// address.
 fn cut<T>(value: &T, size: usize) -> usize {
     assert!(size <= size_of::<T>());
     // SAFETY: the mapping is new, and the bytes fit into its first page.

@@ -1,4 +1,5 @@
-//! jammdb 0.11.0 saves its data pages and its meta page with one sync, and has no checksum for the data.
+//! jammdb 0.11.0 saves its data pages and its meta page with one sync, and has no checksum for the
+//! data.
 
 use peer::exploration::{Acks, CrashState, Exploration};
 use peer::prelude::*;

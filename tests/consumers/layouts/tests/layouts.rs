@@ -1,8 +1,10 @@
-//! Each layout leaves its bundle in its target directory, and with the book's workflow in the one that this uploads. In
-//! each, a server reaches another host, the option `release` works, and the `rerun:` line rebuilds and runs the test.
+//! Each layout leaves its bundle in its target directory, and with the book's workflow in the one
+//! that this uploads. In each, a server reaches another host, the option `release` works, and the
+//! `rerun:` line rebuilds and runs the test.
 //!
-//! The layouts take turns with one build of the dependencies, so they are one test. `.ci/run installs` runs it with
-//! cargo's old layout of the build directory, and `.ci/run newest` with the new one.
+//! The layouts take turns with one build of the dependencies, so they are one test.
+//! `.ci/run installs` runs it with cargo's old layout of the build directory, and `.ci/run newest`
+//! with the new one.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -71,8 +73,8 @@ impl Checkout {
         output
     }
 
-    /// Runs the failing test without and with the workflow's variable. Returns the path that the server had, and the
-    /// command that reruns the test.
+    /// Runs the failing test without and with the workflow's variable. Returns the path that the
+    /// server had, and the command that reruns the test.
     fn check(&self, command: &str, target: &str) -> (String, String) {
         let workflow = format!("export PEER_DUMP_DIR=\"$PWD/{UPLOADED}\";");
         let (mut log, mut rerun) = (String::new(), String::new());

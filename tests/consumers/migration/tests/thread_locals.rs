@@ -1,5 +1,5 @@
-//! Plain tests whose values are dropped after tokio's thread-local is gone. A panic there would abort the executable.
-//! Only `.ci/installs lowest` runs them with a version of tokio that panics.
+//! Plain tests whose values are dropped after tokio's thread-local is gone. A panic there would
+//! abort the executable. Only `.ci/installs lowest` runs them with a version of tokio that panics.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -14,8 +14,8 @@ const LONG: Duration = Duration::from_secs(600);
 
 thread_local!(static KEPT: RefCell<Vec<Box<dyn Any>>> = const { RefCell::new(Vec::new()) });
 
-/// Returns a function that keeps a value until the thread ends. Call it first: thread-locals are destroyed in reverse
-/// order of their first use.
+/// Returns a function that keeps a value until the thread ends. Call it first: thread-locals are
+/// destroyed in reverse order of their first use.
 fn keeper() -> fn(Box<dyn Any>) {
     KEPT.with(|_| {});
     |value| KEPT.with_borrow_mut(|kept| kept.push(value))

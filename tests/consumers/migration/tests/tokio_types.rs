@@ -1,4 +1,5 @@
-//! A node whose tasks use each type of tokio that a report reads. `.ci/installs lowest` runs it with the oldest tokio.
+//! A node whose tasks use each type of tokio that a report reads. `.ci/installs lowest` runs it
+//! with the oldest tokio.
 #![cfg(target_os = "linux")]
 
 mod support;

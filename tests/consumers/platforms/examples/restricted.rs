@@ -1,4 +1,5 @@
-//! `restricted PROGRAM ARGUMENT..` runs a program without the process facilities that only Linux has.
+//! `restricted PROGRAM ARGUMENT..` runs a program without the process facilities that only Linux
+//! has.
 
 #[cfg(target_os = "linux")]
 fn main() -> peer::Result {

@@ -1,5 +1,5 @@
-//! What the report of a failure costs in cargo's default profile, and what a passing test pays for it:
-//! `cargo bench --profile dev --bench report [-- TEST]`.
+//! What the report of a failure costs in cargo's default profile, and what a passing test pays for
+//! it: `cargo bench --profile dev --bench report [-- TEST]`.
 
 use std::io::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -34,7 +34,8 @@ async fn plain(nodes: Nodes) {
     assert_eq!(nodes.len(), 3);
 }
 
-/// Five servers with 56 MiB of heap each. They answer a request, and the test keeps its connections for four seconds.
+/// Five servers with 56 MiB of heap each. They answer a request, and the test keeps its connections
+/// for four seconds.
 #[peer_test]
 async fn idle() -> peer::Result {
     let agent = ureq::Agent::config_builder()

@@ -1,4 +1,5 @@
-//! What the servers share. The variable `BUG` turns one of their bugs on, and `// <- name` marks its line.
+//! What the servers share. The variable `BUG` turns one of their bugs on, and `// <- name` marks
+//! its line.
 
 use std::time::Duration;
 

@@ -7,7 +7,8 @@ fn name() -> String {
     peer_node::name()
 }
 
-/// Doubles the next number in the mailbox `numbers`, and sends the result to an address and to a named mailbox.
+/// Doubles the next number in the mailbox `numbers`, and sends the result to an address and to a
+/// named mailbox.
 #[remote]
 async fn double(reply: Address<u32>) -> peer_node::Result {
     let number = peer_node::mailbox::<u32>("numbers").recv().await?;

@@ -1,4 +1,5 @@
-//! A server on `peer-node` works as a node. `.ci/installs` also runs this file, with each kind of install.
+//! A server on `peer-node` works as a node. `.ci/installs` also runs this file, with each kind of
+//! install.
 
 use peer::prelude::*;
 

@@ -1,4 +1,5 @@
-//! The server that `cargo test` builds contains no test code, although the tests of its package enable `faults`.
+//! The server that `cargo test` builds contains no test code, although the tests of its package
+//! enable `faults`.
 
 use object::{Object, ObjectSymbol};
 use peer::prelude::*;

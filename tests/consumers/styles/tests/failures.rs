@@ -195,7 +195,8 @@ mod others {
         );
         let state = format!("/proc/{}/stat", follower.peer.os_pid().unwrap());
         drop(upstream);
-        // The test must return right after the exit, so it cannot wait for the longer pauses of `wait_unaware`.
+        // The test must return right after the exit, so it cannot wait for the longer pauses of
+        // `wait_unaware`.
         while std::fs::read_to_string(&state).is_ok_and(|state| !state.contains(") Z ")) {
             std::thread::yield_now();
         }

@@ -1,4 +1,5 @@
-//! Threads that tests start, and pools that they share. All of these tests pass, if the tests of a module run together.
+//! Threads that tests start, and pools that they share. All of these tests pass, if the tests of a
+//! module run together.
 
 mod support;
 

@@ -1,4 +1,5 @@
-//! The encoding without processes: types that were written for JSON, for postcard, or for another build.
+//! The encoding without processes: types that were written for JSON, for postcard, or for another
+//! build.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Debug};

@@ -3,8 +3,8 @@
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-/// Binds every thread of this process and of its children to one CPU, or unbinds them. Nodes inherit the binding of the
-/// keeper, which is a child.
+/// Binds every thread of this process and of its children to one CPU, or unbinds them. Nodes
+/// inherit the binding of the keeper, which is a child.
 pub fn bind(bound: bool) -> std::io::Result<()> {
     static ALL: std::sync::OnceLock<CpuSet> = std::sync::OnceLock::new();
     let all = match ALL.get() {

@@ -2,7 +2,8 @@
 
 use super::table::Table;
 
-/// A target: `figure / against` (or `figure` alone) is at most `factor`, or at least `factor` if `at_least` is set.
+/// A target: `figure / against` (or `figure` alone) is at most `factor`, or at least `factor` if
+/// `at_least` is set.
 pub struct Mark {
     pub text: &'static str,
     pub figure: &'static str,

@@ -1,6 +1,7 @@
 //! Selects the parts of a bench to run.
 
-/// Returns the parts that `PEER_BENCH` names, separated by commas, in the order of `all`; all of them if it names none.
+/// Returns the parts that `PEER_BENCH` names, separated by commas, in the order of `all`; all of
+/// them if it names none.
 pub fn chosen(all: &[&'static str]) -> Result<Vec<&'static str>, Box<dyn std::error::Error>> {
     let chosen = std::env::var("PEER_BENCH").unwrap_or_default();
     let chosen: Vec<&str> = chosen

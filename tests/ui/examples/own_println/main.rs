@@ -1,4 +1,5 @@
-//! A `println!` that takes one argument, and that the test reaches through each way in which a file can name another.
+//! A `println!` that takes one argument, and that the test reaches through each way in which a file
+//! can name another.
 
 use peer::prelude::*;
 

@@ -17,7 +17,8 @@ const HTTP2_STREAM: &str = "hyper::proto::h2::server::H2Stream";
 /// Passes the response to an HTTP/2 request on to the caller.
 const SEND_WHEN: &str = "hyper::client::dispatch::SendWhen";
 
-/// The futures that contain a socket or an HTTP/2 stream, and either a request handler or the sender for a reply.
+/// The futures that contain a socket or an HTTP/2 stream, and either a request handler or the
+/// sender for a reply.
 pub const CARRIERS: [&str; 3] = [DISPATCHER, HTTP2_STREAM, SEND_WHEN];
 /// The types whose inner futures are request handlers.
 pub const WITH_HANDLERS: [&str; 2] = [HTTP1_SERVER, HTTP2_STREAM];

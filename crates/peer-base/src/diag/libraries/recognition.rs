@@ -14,7 +14,8 @@ pub fn matches(pattern: &str, path: &str) -> bool {
     }
 }
 
-/// A private name that an executable lacks, or whose fields have changed, although the executable has the library.
+/// A private name that an executable lacks, or whose fields have changed, although the executable
+/// has the library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Unrecognised {
     pub loss: Loss,
@@ -62,7 +63,8 @@ pub struct Containment {
 pub enum Outer {
     /// The types whose path matches one of these patterns.
     Named(&'static [&'static str]),
-    /// The types of the inner type's crate that have a field of this type. The inner type itself is one of them.
+    /// The types of the inner type's crate that have a field of this type. The inner type itself is
+    /// one of them.
     WithField(&'static str),
 }
 

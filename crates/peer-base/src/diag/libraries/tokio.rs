@@ -27,7 +27,8 @@ pub const YIELD: &str = "tokio::task::yield_now";
 
 /// The `poll` function in the vtable of each task.
 pub const POLL: &str = "7runtime4task3raw4poll";
-/// An executable with one of these functions has tasks. The workers of a multi-threaded runtime are tasks, too.
+/// An executable with one of these functions has tasks. The workers of a multi-threaded runtime are
+/// tasks, too.
 pub const SPAWNS: [&str; 5] = [
     "4task5spawn",
     "4task8blocking14spawn_blocking",
@@ -67,7 +68,8 @@ pub const STAGE: &str = "tokio::runtime::task::core::Stage";
 pub const STAGE_FUTURE: &str = "Running";
 pub const STAGE_OUTPUT: &str = "Finished";
 
-/// The flag bits in a task's state word. They are hard-coded because the debug information contains no constants.
+/// The flag bits in a task's state word. They are hard-coded because the debug information contains
+/// no constants.
 pub const RUNNING: u64 = 1;
 pub const COMPLETE: u64 = 2;
 pub const NOTIFIED: u64 = 4;
@@ -108,12 +110,14 @@ pub const CHANNEL_SENDERS: &[&str] = &["tx_count"];
 pub const CHANNEL_HEAD: &[&str] = &["rx_fields", "head"];
 /// A block of a channel's message queue.
 pub const BLOCK: &str = "tokio::sync::mpsc::block::Block";
-/// The fields of a [`BLOCK`]: its first position, the next block, the bitmap of filled slots, and the slots.
+/// The fields of a [`BLOCK`]: its first position, the next block, the bitmap of filled slots, and
+/// the slots.
 pub const BLOCK_FIELDS: [&str; 4] = ["start_index", "next", "ready_slots", "values"];
 
 // The async functions, by what they wait for.
 
-/// The futures of the public functions that wait for a [`SEMAPHORE`]. One of the patterns below must match each.
+/// The futures of the public functions that wait for a [`SEMAPHORE`]. One of the patterns below
+/// must match each.
 pub const ACQUIRERS: &[&str] = &[
     "tokio::sync::*::lock::{async_fn_env#0}",
     "tokio::sync::*::lock_owned::{async_fn_env#0}",

@@ -10,7 +10,8 @@ unsafe extern "C" {
     static __init_array_end: usize;
 }
 
-/// Returns the addresses of the executable's constructors, in execution order. Library constructors run before them.
+/// Returns the addresses of the executable's constructors, in execution order. Library constructors
+/// run before them.
 pub(crate) fn constructors() -> Vec<usize> {
     let (start, end) = (&raw const __init_array_start, &raw const __init_array_end);
     // SAFETY: between its bounds, the table holds one word for each constructor.
@@ -30,11 +31,12 @@ pub(crate) fn linker_id() -> Option<Vec<u8>> {
     found
 }
 
-/// The `dl_iterate_phdr` callback. Reads the notes of the first object, which is the executable, and ends the
-/// iteration.
+/// The `dl_iterate_phdr` callback. Reads the notes of the first object, which is the executable,
+/// and ends the iteration.
 unsafe extern "C" fn visit(info: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
-    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the executable. `found` is the
-    // pointer that `linker_id` passed. The size of each note is checked against the size of its segment.
+    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the
+    // executable. `found` is the pointer that `linker_id` passed. The size of each note is checked
+    // against the size of its segment.
     unsafe {
         let info = &*info;
         let found = &mut *found.cast::<Option<Vec<u8>>>();

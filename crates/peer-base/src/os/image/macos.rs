@@ -1,10 +1,11 @@
-//! Reads the constructors and the build id of the running Mach-O executable. `mach-o/loader.h` describes the format.
+//! Reads the constructors and the build id of the running Mach-O executable. `mach-o/loader.h`
+//! describes the format.
 
 use std::ffi::{CStr, c_char, c_ulong};
 use std::slice;
 
-/// `HEADER` is the size of `mach_header_64`, in 4-byte words. `SIZE_OF_COMMANDS` is the word index of its `sizeofcmds`
-/// field.
+/// `HEADER` is the size of `mach_header_64`, in 4-byte words. `SIZE_OF_COMMANDS` is the word index
+/// of its `sizeofcmds` field.
 const HEADER: usize = 8;
 const SIZE_OF_COMMANDS: usize = 5;
 const LC_UUID: u32 = 0x1b;
@@ -19,8 +20,8 @@ unsafe extern "C" {
     ) -> *const u8;
 }
 
-/// Returns the addresses of the executable's constructors, in execution order. The linker stores them either as
-/// pointers or as offsets.
+/// Returns the addresses of the executable's constructors, in execution order. The linker stores
+/// them either as pointers or as offsets.
 pub(crate) fn constructors() -> Vec<usize> {
     let pointers = [c"__DATA", c"__DATA_CONST"]
         .into_iter()
@@ -36,7 +37,8 @@ pub(crate) fn constructors() -> Vec<usize> {
 
 fn section(segment: &CStr, name: &CStr) -> &'static [u8] {
     let mut size = 0;
-    // SAFETY: `getsectiondata` returns null, or a pointer to `size` bytes of the executable. These bytes stay mapped.
+    // SAFETY: `getsectiondata` returns null, or a pointer to `size` bytes of the executable. These
+    // bytes stay mapped.
     unsafe {
         let start = getsectiondata(
             _NSGetMachExecuteHeader(),

@@ -1,12 +1,13 @@
 //! The signal handler that lets the origin inspect a crashing node.
 //!
-//! The handler writes the registers of the crashing thread to the console, and waits until the origin has copied the
-//! stack. Then the node dies as usual. If the server has closed the console descriptor, the node dies at once. The
-//! origin gets the exit status from the keeper in either case.
+//! The handler writes the registers of the crashing thread to the console, and waits until the
+//! origin has copied the stack. Then the node dies as usual. If the server has closed the console
+//! descriptor, the node dies at once. The origin gets the exit status from the keeper in either
+//! case.
 //!
-//! This handler also reports stack overflows in a node that runs from a constructor and never reaches `main`. The
-//! standard library installs its own overflow handler only when it calls `main`. Without a handler, such a node would
-//! die of SIGSEGV without a message.
+//! This handler also reports stack overflows in a node that runs from a constructor and never
+//! reaches `main`. The standard library installs its own overflow handler only when it calls
+//! `main`. Without a handler, such a node would die of SIGSEGV without a message.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_void};
@@ -21,11 +22,11 @@ use crate::util::timeouts::LOOK_AT_CRASH;
 /// How long a crashing node waits for its origin before it repeats the crash notice.
 const ANNOUNCE_AGAIN: Duration = Duration::from_millis(500);
 
-/// The size of the signal handler's stack, not counting the signal frame that the kernel stores there. The handler
-/// calls only simple functions such as `write`.
+/// The size of the signal handler's stack, not counting the signal frame that the kernel stores
+/// there. The handler calls only simple functions such as `write`.
 const HANDLER_STACK: usize = 16 << 10;
-/// A fault within this distance of the stack's lowest address counts as a stack overflow, since a large frame may reach
-/// that far below the stack.
+/// A fault within this distance of the stack's lowest address counts as a stack overflow, since a
+/// large frame may reach that far below the stack.
 const GUARD: usize = 64 << 10;
 
 thread_local! {
@@ -45,18 +46,19 @@ pub const CRASH_SIGNALS: [c_int; 5] = [
     libc::SIGABRT,
 ];
 
-/// The exit status of a process whose `main` panicked. The panic message already gives the source location.
+/// The exit status of a process whose `main` panicked. The panic message already gives the source
+/// location.
 const PANICKED: c_int = 101;
 
 /// The action that each crash signal had before this module installed its handler.
 static PREVIOUS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] =
     [const { OnceLock::new() }; CRASH_SIGNALS.len()];
 
-/// The pid of the process whose crashes are announced to the origin. The pid tells this process apart from its forked
-/// children, which must not announce crashes.
+/// The pid of the process whose crashes are announced to the origin. The pid tells this process
+/// apart from its forked children, which must not announce crashes.
 static WATCHED: AtomicI32 = AtomicI32::new(0);
-/// A duplicate of the console descriptor, and its inode number. Redirecting standard error does not affect the
-/// duplicate.
+/// A duplicate of the console descriptor, and its inode number. Redirecting standard error does not
+/// affect the duplicate.
 static CONSOLE: OnceLock<(BorrowedFd<'static>, Option<u64>)> = OnceLock::new();
 /// Set to 1 once the origin has copied the stack of the crashing thread.
 static IS_SEEN: AtomicU32 = AtomicU32::new(0);
@@ -67,7 +69,8 @@ const ANNOUNCED: i32 = -1;
 fn install(count: usize) {
     for (signal, previous) in CRASH_SIGNALS.iter().zip(&PREVIOUS).take(count) {
         previous.get_or_init(|| {
-            // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only async-signal-safe operations.
+            // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only
+            // async-signal-safe operations.
             unsafe {
                 let (mut action, mut previous): (libc::sigaction, libc::sigaction) =
                     (std::mem::zeroed(), std::mem::zeroed());
@@ -93,8 +96,8 @@ pub fn catch_crashes() {
 
 /// One thread's alternate stack for the signal handler. It is disabled when the thread ends.
 ///
-/// The memory comes from `malloc`, because the program's allocator may use thread state that the standard library has
-/// not yet set up.
+/// The memory comes from `malloc`, because the program's allocator may use thread state that the
+/// standard library has not yet set up.
 struct HandlerStack(*mut c_void, usize);
 
 impl Drop for HandlerStack {
@@ -118,7 +121,8 @@ pub fn watch_this_thread() {
     if !INSTALLED.load(Ordering::Relaxed) || STACK_LOW.get() != 0 {
         return;
     }
-    // SAFETY: `getauxval` takes any key, and returns 0 for a value that the kernel does not provide.
+    // SAFETY: `getauxval` takes any key, and returns 0 for a value that the kernel does not
+    // provide.
     let frame = unsafe { libc::getauxval(libc::AT_MINSIGSTKSZ) };
     let size = HANDLER_STACK + usize::try_from(frame).unwrap_or_default();
     // SAFETY: `malloc` takes any size.
@@ -126,8 +130,9 @@ pub fn watch_this_thread() {
     if stack.0.is_null() {
         return;
     }
-    // SAFETY: `pthread_getattr_np` initialises the attributes before they are read and destroyed. The handler's stack
-    // is stored in a thread local, whose destructor disables the stack before freeing it.
+    // SAFETY: `pthread_getattr_np` initialises the attributes before they are read and destroyed.
+    // The handler's stack is stored in a thread local, whose destructor disables the stack before
+    // freeing it.
     unsafe {
         let mut attributes: libc::pthread_attr_t = std::mem::zeroed();
         if libc::pthread_getattr_np(libc::pthread_self(), &raw mut attributes) != 0 {
@@ -149,8 +154,8 @@ pub fn watch_this_thread() {
 }
 
 unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
-    // SAFETY: the kernel passes a valid `info` and `context`; reading constant-initialised values, `write`, `sigaction`
-    // and `abort` are allowed in a handler.
+    // SAFETY: the kernel passes a valid `info` and `context`; reading constant-initialised values,
+    // `write`, `sigaction` and `abort` are allowed in a handler.
     unsafe {
         let (address, low) = ((*info).si_addr() as usize, STACK_LOW.get());
         let is_fault = matches!(signal, libc::SIGSEGV | libc::SIGBUS);
@@ -165,21 +170,22 @@ unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: 
         if overflows {
             libc::abort();
         }
-        // Restore the previous signal action. After this handler returns, the same fault occurs again and triggers that
-        // action.
+        // Restore the previous signal action. After this handler returns, the same fault occurs
+        // again and triggers that action.
         let at = CRASH_SIGNALS.iter().position(|number| *number == signal);
         if let Some(action) = at.and_then(|at| PREVIOUS[at].get()) {
             libc::sigaction(signal, std::ptr::from_ref(action), std::ptr::null_mut());
         }
         if (*info).si_code <= 0 {
-            // The signal came from `abort` or from another process, so no fault will recur on return. Raise the signal
-            // again explicitly.
+            // The signal came from `abort` or from another process, so no fault will recur on
+            // return. Raise the signal again explicitly.
             libc::raise(signal);
         }
     }
 }
 
-/// Captures the caller's registers. They are valid only as long as the caller's stack frame is live.
+/// Captures the caller's registers. They are valid only as long as the caller's stack frame is
+/// live.
 #[inline(always)]
 pub(super) fn own_context() -> libc::ucontext_t {
     // SAFETY: all zeroes is a valid `ucontext_t`, which `getcontext` then fills in.
@@ -218,8 +224,8 @@ pub(super) fn registers(_: &libc::ucontext_t) -> FrameRegisters {
     [0; 4]
 }
 
-/// Asks the origin to inspect this process, and waits until it has done so. Only the first crash is announced.
-/// `registers` holds the register values at the time of the fault.
+/// Asks the origin to inspect this process, and waits until it has done so. Only the first crash is
+/// announced. `registers` holds the register values at the time of the fault.
 fn announce(registers: FrameRegisters) {
     let Some((console, _)) = CONSOLE
         .get()
@@ -232,8 +238,8 @@ fn announce(registers: FrameRegisters) {
     let is_first =
         match WATCHED.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
             Ok(_) => true,
-            // Another thread has already announced a crash. This thread must wait too, or it would end the process before
-            // the origin has inspected it.
+            // Another thread has already announced a crash. This thread must wait too, or it would
+            // end the process before the origin has inspected it.
             Err(ANNOUNCED) => false,
             Err(_) => return,
         };
@@ -246,8 +252,8 @@ fn announce(registers: FrameRegisters) {
         // SAFETY: the system calls get valid pointers, and are allowed in a handler.
         unsafe {
             if is_first {
-                // Write the notice in every iteration: the origin may have missed the previous one if it was split
-                // across two reads.
+                // Write the notice in every iteration: the origin may have missed the previous one
+                // if it was split across two reads.
                 libc::write(
                     console.as_raw_fd(),
                     line.bytes().as_ptr().cast(),
@@ -296,8 +302,8 @@ pub fn expect_exit() {
     WATCHED.store(0, Ordering::Relaxed);
 }
 
-/// Whether a thread has announced a crash and still waits for the origin's answer. As a side effect, if no crash has
-/// been announced, this function turns off future announcements.
+/// Whether a thread has announced a crash and still waits for the origin's answer. As a side
+/// effect, if no crash has been announced, this function turns off future announcements.
 pub fn has_unseen_crash() -> bool {
     let before = WATCHED.compare_exchange(
         std::process::id().cast_signed(),
@@ -308,7 +314,8 @@ pub fn has_unseen_crash() -> bool {
     before == Err(ANNOUNCED) && IS_SEEN.load(Ordering::Acquire) == 0
 }
 
-/// Whether a report should show where `exit` was called with this status. This is false for success and for a panic.
+/// Whether a report should show where `exit` was called with this status. This is false for success
+/// and for a panic.
 pub fn has_exit_site(status: c_int) -> bool {
     status != 0 && status != PANICKED
 }

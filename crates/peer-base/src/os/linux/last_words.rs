@@ -1,5 +1,5 @@
-//! Saves the last output of a crashing node that reads its own console output from a pipe. A fatal signal would
-//! otherwise discard the output that is still in the pipe.
+//! Saves the last output of a crashing node that reads its own console output from a pipe. A fatal
+//! signal would otherwise discard the output that is still in the pipe.
 
 use std::ffi::{CString, c_int, c_void};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -8,8 +8,8 @@ use std::sync::OnceLock;
 /// The path of the file to write, and the descriptor from which the remaining output is read.
 static SAVED: OnceLock<(CString, c_int)> = OnceLock::new();
 
-/// Makes the crash handler write the unread contents of `output` to `file`, in the format of an Erlang crash dump.
-/// [`catch_crashes`](super::catch_crashes) must be called too.
+/// Makes the crash handler write the unread contents of `output` to `file`, in the format of an
+/// Erlang crash dump. [`catch_crashes`](super::catch_crashes) must be called too.
 pub fn save_last_words(file: CString, output: &'static OwnedFd) {
     // The node calls this function only once, so `set` cannot fail.
     let _ = SAVED.set((file, output.as_raw_fd()));
@@ -25,8 +25,9 @@ pub(super) fn save(signal: c_int) {
     slogan[end] += u8::try_from(signal / 10).unwrap_or_default();
     slogan[end + 1] += u8::try_from(signal % 10).unwrap_or_default();
     let mut buffer = [0_u8; 512];
-    // SAFETY: the pointers are valid for the given lengths, and all these functions are async-signal-safe. The `output`
-    // descriptor is non-blocking, and stays open as long as the process runs.
+    // SAFETY: the pointers are valid for the given lengths, and all these functions are
+    // async-signal-safe. The `output` descriptor is non-blocking, and stays open as long as the
+    // process runs.
     unsafe {
         let file = libc::open(
             file.as_ptr(),

@@ -11,8 +11,8 @@ impl MainThread {
         Self(Sample::read())
     }
 
-    /// Whether the main thread has blocked since this snapshot. This is an estimate from the kernel's counters. Returns
-    /// `true` if the counters are unavailable.
+    /// Whether the main thread has blocked since this snapshot. This is an estimate from the
+    /// kernel's counters. Returns `true` if the counters are unavailable.
     pub fn has_waited_since(&self) -> bool {
         self.0
             .zip(Sample::read())
@@ -42,11 +42,12 @@ impl Sample {
 
     /// Whether the thread has blocked since `before`.
     ///
-    /// A busy thread also causes a context switch when the kernel reads its code from disk. So one switch is subtracted
-    /// for each major page fault. This can subtract too much, since some faults cause no switch. A thread that is
-    /// asleep now therefore always counts as blocked.
+    /// A busy thread also causes a context switch when the kernel reads its code from disk. So one
+    /// switch is subtracted for each major page fault. This can subtract too much, since some
+    /// faults cause no switch. A thread that is asleep now therefore always counts as blocked.
     fn has_waited_since(self, before: Self) -> bool {
-        // The kernel counts a page fault only after it completes, so add one for a thread that is waiting for the disk.
+        // The kernel counts a page fault only after it completes, so add one for a thread that is
+        // waiting for the disk.
         let faults = self.major_faults + u64::from(self.state == RunState::Uninterruptible);
         self.state == RunState::Sleeping
             || self.switches + before.major_faults > before.switches + faults

@@ -1,4 +1,5 @@
-//! Writes to the executable's global offset table, through which its code calls the functions of other libraries.
+//! Writes to the executable's global offset table, through which its code calls the functions of
+//! other libraries.
 
 use std::ffi::{c_int, c_void};
 use std::ops::Range;
@@ -17,27 +18,32 @@ pub(super) unsafe fn segment(info: &libc::dl_phdr_info, kind: u32) -> Option<Ran
     Some(start..start + header.p_memsz as usize)
 }
 
-/// Makes the calls through `slot` reach `function`. Returns false if the slot cannot be made writable.
+/// Makes the calls through `slot` reach `function`. Returns false if the slot cannot be made
+/// writable.
 ///
 /// # Safety
-/// `slot` is the address of an entry of the table, and `function` has the type of the function in that entry.
+/// `slot` is the address of an entry of the table, and `function` has the type of the function in
+/// that entry.
 pub(super) unsafe fn write_slot(slot: usize, function: usize) -> bool {
     unsafe extern "C" fn first(
         info: *mut libc::dl_phdr_info,
         _: usize,
         found: *mut c_void,
     ) -> c_int {
-        // SAFETY: the loader passes a valid `info`, and `found` is the pointer that `write_slot` passed to it.
+        // SAFETY: the loader passes a valid `info`, and `found` is the pointer that `write_slot`
+        // passed to it.
         unsafe { *found.cast() = segment(&*info, libc::PT_GNU_RELRO).unwrap_or_default() };
         // The first object is the executable.
         1
     }
     let mut relro = Range::<usize>::default();
-    // SAFETY: `relro` outlives the iteration. The slot is aligned, and is made writable before it is written.
+    // SAFETY: `relro` outlives the iteration. The slot is aligned, and is made writable before it
+    // is written.
     unsafe {
         libc::dl_iterate_phdr(Some(first), (&raw mut relro).cast());
         let size = libc::sysconf(libc::_SC_PAGESIZE).unsigned_abs() as usize;
-        // The loader has made the pages of the RELRO segment read-only, except for a partial page at its end.
+        // The loader has made the pages of the RELRO segment read-only, except for a partial page
+        // at its end.
         let is_protected = (relro.start / size * size..relro.end / size * size).contains(&slot);
         let protect = |rights| {
             !is_protected || libc::mprotect((slot / size * size) as *mut c_void, size, rights) == 0

@@ -15,7 +15,8 @@ unsafe extern "C" {
 
 /// Runs `run` with the exit status when main returns or the process calls `exit`.
 pub fn at_exit_with(run: extern "C" fn(c_int, *mut c_void)) {
-    // SAFETY: `run` lives as long as the process, and the C library never dereferences the null argument.
+    // SAFETY: `run` lives as long as the process, and the C library never dereferences the null
+    // argument.
     let _ = unsafe { on_exit(run, std::ptr::null_mut()) };
 }
 
@@ -25,28 +26,30 @@ pub fn set_process_name(name: &CStr) {
     let _ = rustix::thread::set_name(name);
 }
 
-/// Lets any process of this user attach as a debugger. Returns the name of the platform's usual debugger.
+/// Lets any process of this user attach as a debugger. Returns the name of the platform's usual
+/// debugger.
 pub fn allow_debugger() -> &'static str {
-    // Some kernels let only ancestors trace a process by default. On kernels without that restriction, this call fails
-    // harmlessly.
+    // Some kernels let only ancestors trace a process by default. On kernels without that
+    // restriction, this call fails harmlessly.
     let _ = set_ptracer(PTracer::Any);
     "gdb"
 }
 
-/// Sets the scheduling weight of this session. With autogroups, the kernel divides processor time between sessions by
-/// their weights.
+/// Sets the scheduling weight of this session. With autogroups, the kernel divides processor time
+/// between sessions by their weights.
 pub fn set_session_priority(nice: i32) {
     // Often fails for lack of permission.
     let _ = fs::write(Proc::Own.path("autogroup"), nice.to_string());
 }
 
-/// Whether the kernel kills this process when its parent ends. Each thread has its own parent-death signal, and this
-/// function reads that of the calling thread.
+/// Whether the kernel kills this process when its parent ends. Each thread has its own parent-death
+/// signal, and this function reads that of the calling thread.
 pub fn dies_with_parent() -> bool {
     parent_process_death_signal() == Ok(Some(Signal::KILL))
 }
 
-/// Returns the environment variable that a node needs for [`input_of_origin`]. This back end needs none.
+/// Returns the environment variable that a node needs for [`input_of_origin`]. This back end needs
+/// none.
 pub fn terminal_variable() -> Option<Vec<u8>> {
     None
 }

@@ -1,5 +1,5 @@
-//! Copies the stacks of this process's threads. A process cannot trace itself, so a signal makes each thread copy its
-//! own stack.
+//! Copies the stacks of this process's threads. A process cannot trace itself, so a signal makes
+//! each thread copy its own stack.
 
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::FileExt;
@@ -22,22 +22,22 @@ const STACK: usize = 256 << 10;
 struct Copy {
     registers: Snapshot,
     stack: Vec<u8>,
-    /// A descriptor of `/proc/self/mem`. Reading the stack through it stops at unmapped memory, where a direct copy
-    /// would crash.
+    /// A descriptor of `/proc/self/mem`. Reading the stack through it stops at unmapped memory,
+    /// where a direct copy would crash.
     memory: RawFd,
     is_done: AtomicBool,
 }
 
 /// Serializes the requests to copy a stack.
 static TURN: Mutex<()> = Mutex::new(());
-/// The id of the thread that is asked to copy its stack. The handler checks it, because the signal for an earlier
-/// request may arrive late.
+/// The id of the thread that is asked to copy its stack. The handler checks it, because the signal
+/// for an earlier request may arrive late.
 static TID: AtomicU32 = AtomicU32::new(0);
 /// The pending request. The signalled thread claims it by swapping in a null pointer.
 static REQUEST: AtomicPtr<Copy> = AtomicPtr::new(ptr::null_mut());
 
-/// Copies the stacks of all threads of this process except the calling thread. Omits each thread that has not answered
-/// by the deadline.
+/// Copies the stacks of all threads of this process except the calling thread. Omits each thread
+/// that has not answered by the deadline.
 pub fn copy_process(deadline: Deadline) -> Option<ProcessCopy> {
     let others = Proc::Own.threads().filter(|tid| *tid != thread_id());
     let mut threads: Vec<_> = others.filter_map(|tid| copy_stack(tid, deadline)).collect();
@@ -64,8 +64,9 @@ fn sample(registers: Registers, stack: Vec<u8>) -> ThreadSample {
     }
 }
 
-/// Returns the registers of a thread, and its stack starting at the stack pointer. Returns `None` if the thread does
-/// not respond before the deadline. That happens if the thread has exited or blocks the signal.
+/// Returns the registers of a thread, and its stack starting at the stack pointer. Returns `None`
+/// if the thread does not respond before the deadline. That happens if the thread has exited or
+/// blocks the signal.
 pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
     let memory = Proc::Own.memory().ok()?;
     let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
@@ -79,9 +80,10 @@ pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
     let copy = Box::into_raw(Box::new(copy));
     TID.store(tid, Ordering::Release);
     REQUEST.store(copy, Ordering::Release);
-    // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only async-signal-safe operations. The signal
-    // goes to a thread of this process. `copy` is freed only after the handler has set `is_done`, or after this thread
-    // has removed the unclaimed request from `REQUEST`.
+    // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only async-signal-safe
+    // operations. The signal goes to a thread of this process. `copy` is freed only after the
+    // handler has set `is_done`, or after this thread has removed the unclaimed request from
+    // `REQUEST`.
     unsafe {
         let signal = libc::SIGRTMAX() - 3;
         let mut action: libc::sigaction = std::mem::zeroed();
@@ -92,7 +94,8 @@ pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
         while !(*copy).is_done.load(Ordering::Acquire) {
             if !is_sent || deadline.left().is_zero() {
                 if REQUEST.swap(ptr::null_mut(), Ordering::AcqRel).is_null() {
-                    // The thread has already claimed the request and is copying its stack, so keep waiting.
+                    // The thread has already claimed the request and is copying its stack, so keep
+                    // waiting.
                     continue;
                 }
                 drop(Box::from_raw(copy));
@@ -118,14 +121,14 @@ pub fn copy_own_stack() -> Option<ThreadSample> {
 }
 
 unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
-    // SAFETY: the kernel passes a valid context. A claimed request stays allocated until `is_done` is set. `pread` is
-    // async-signal-safe, and `errno` is restored for the interrupted code.
+    // SAFETY: the kernel passes a valid context. A claimed request stays allocated until `is_done`
+    // is set. `pread` is async-signal-safe, and `errno` is restored for the interrupted code.
     unsafe {
         if TID.load(Ordering::Acquire) != thread_id() {
             return;
         }
-        // Access the request through the raw pointer, not a reference to the whole struct: the requesting thread reads
-        // `is_done` concurrently.
+        // Access the request through the raw pointer, not a reference to the whole struct: the
+        // requesting thread reads `is_done` concurrently.
         let copy = REQUEST.swap(ptr::null_mut(), Ordering::AcqRel);
         if !copy.is_null() {
             let errno = *libc::__errno_location();

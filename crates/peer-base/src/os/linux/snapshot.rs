@@ -13,8 +13,8 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Reads the registers from the context of a signal handler. If the signal interrupted a system call, the kernel
-    /// has already reset the registers to restart that system call.
+    /// Reads the registers from the context of a signal handler. If the signal interrupted a system
+    /// call, the kernel has already reset the registers to restart that system call.
     pub fn at_signal(context: &libc::ucontext_t) -> Self {
         #[cfg(target_arch = "x86_64")]
         let call = [libc::REG_RAX, libc::REG_RDI]
@@ -29,14 +29,15 @@ impl Snapshot {
         }
     }
 
-    /// If the thread is in the system call with the number `call`, returns the first argument of that system call.
+    /// If the thread is in the system call with the number `call`, returns the first argument of
+    /// that system call.
     pub fn argument_of(&self, call: libc::c_long) -> Option<u64> {
         (self.call[0] == call as u64).then_some(self.call[1])
     }
 
     pub fn for_unwinding(&self) -> Registers {
-        // Ignore small and negative values, which are not addresses. On aarch64, a finished system call overwrites the
-        // futex address with its result, which is a count or an error code.
+        // Ignore small and negative values, which are not addresses. On aarch64, a finished system
+        // call overwrites the futex address with its result, which is a count or an error code.
         let futex = self
             .argument_of(libc::SYS_futex)
             .filter(|address| address.cast_signed() >= 4096);

@@ -1,12 +1,14 @@
-//! Runs a prologue on each new thread of `std::thread`. The standard library has no stable hook for new threads.
+//! Runs a prologue on each new thread of `std::thread`. The standard library has no stable hook for
+//! new threads.
 //!
-//! So this module replaces `pthread_create` in the executable's import table, which affects only this process. If the
-//! executable does not import the function, nothing changes.
+//! So this module replaces `pthread_create` in the executable's import table, which affects only
+//! this process. If the executable does not import the function, nothing changes.
 //!
-//! Defining a `pthread_create` symbol would have two drawbacks: it would also affect servers, and it would hide a
-//! sanitizer's version of the function.
+//! Defining a `pthread_create` symbol would have two drawbacks: it would also affect servers, and
+//! it would hide a sanitizer's version of the function.
 //!
-//! The entry is replaced only in a node without `main`, and in an executable that links the harness.
+//! The entry is replaced only in a node without `main`, and in an executable that links the
+//! harness.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};
@@ -17,7 +19,8 @@ use super::crash::{handle_stack_overflow, watch_this_thread};
 use super::offset_table::{segment, write_slot};
 use crate::util::threads::Prologue;
 
-/// The start routine of a thread. It is `C-unwind` because `pthread_exit` and `pthread_cancel` unwind through it.
+/// The start routine of a thread. It is `C-unwind` because `pthread_exit` and `pthread_cancel`
+/// unwind through it.
 type Routine = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
 type Create = unsafe extern "C" fn(
     *mut libc::pthread_t,
@@ -37,7 +40,8 @@ const DT_RELASZ: usize = 8;
 const DT_JMPREL: usize = 23;
 const DT_RELACOUNT: usize = 0x6fff_fff9;
 
-/// The kinds of relocations that store the address of an imported function: `GLOB_DAT` and `JUMP_SLOT`.
+/// The kinds of relocations that store the address of an imported function: `GLOB_DAT` and
+/// `JUMP_SLOT`.
 const IMPORTS: &[u64] = if cfg!(target_arch = "x86_64") {
     &[6, 7]
 } else if cfg!(target_arch = "aarch64") {
@@ -48,8 +52,8 @@ const IMPORTS: &[u64] = if cfg!(target_arch = "x86_64") {
 
 /// The original `pthread_create` that the executable imported.
 static CREATE: OnceLock<Create> = OnceLock::new();
-/// The start routine that the standard library uses for all its threads. Threads with another routine, such as those of
-/// C libraries, are left unchanged.
+/// The start routine that the standard library uses for all its threads. Threads with another
+/// routine, such as those of C libraries, are left unchanged.
 static OF_STD: OnceLock<Routine> = OnceLock::new();
 
 /// Returns the prologue of a new thread. It runs on the thread that spawns.
@@ -60,22 +64,24 @@ thread_local! {
     static IS_PROBING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Reports stack overflows of the threads that the standard library spawns from now on. Call it once.
+/// Reports stack overflows of the threads that the standard library spawns from now on. Call it
+/// once.
 ///
-/// Without an alternate stack, the kernel cannot run any handler after a stack overflow. The standard library provides
-/// these stacks only after it has called `main`.
+/// Without an alternate stack, the kernel cannot run any handler after a stack overflow. The
+/// standard library provides these stacks only after it has called `main`.
 pub fn report_stack_overflow() {
     handle_stack_overflow();
     on_spawn(|| Some(Box::new(watch_this_thread)));
 }
 
-/// Calls `prologue` whenever the standard library spawns a thread. Only the first call in a process has an effect.
+/// Calls `prologue` whenever the standard library spawns a thread. Only the first call in a process
+/// has an effect.
 pub fn on_spawn(prologue: fn() -> Option<Prologue>) {
     if ON_SPAWN.set(prologue).is_err() {
         return;
     }
-    // SAFETY: `NAME` is a C string, and the C library's function of that name has the type `Create`. `replace_import`
-    // ignores its data pointer, so that pointer may be null.
+    // SAFETY: `NAME` is a C string, and the C library's function of that name has the type
+    // `Create`. `replace_import` ignores its data pointer, so that pointer may be null.
     unsafe {
         let found = libc::dlsym(libc::RTLD_DEFAULT, NAME.as_ptr());
         if found.is_null() || IMPORTS.is_empty() {
@@ -121,7 +127,8 @@ unsafe extern "C" fn create(
         routine,
         argument,
     }));
-    // SAFETY: `start` takes the box if the thread was created. Otherwise nothing else refers to the box.
+    // SAFETY: `start` takes the box if the thread was created. Otherwise nothing else refers to the
+    // box.
     unsafe {
         let result = create(thread, attributes, start, launch.cast());
         if result != 0 {
@@ -150,8 +157,8 @@ unsafe extern "C-unwind" fn start(launch: *mut c_void) -> *mut c_void {
     }
 }
 
-/// The return values of [`replace_import`]. Both are nonzero, so `dl_iterate_phdr` stops after the first object, which
-/// is the executable.
+/// The return values of [`replace_import`]. Both are nonzero, so `dl_iterate_phdr` stops after the
+/// first object, which is the executable.
 const REPLACED: c_int = 1;
 const UNCHANGED: c_int = 2;
 
@@ -160,8 +167,9 @@ unsafe extern "C" fn replace_import(
     _: usize,
     _: *mut c_void,
 ) -> c_int {
-    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the executable. Each import
-    // table slot holds a pointer to a function with the same type as `create`.
+    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the
+    // executable. Each import table slot holds a pointer to a function with the same type as
+    // `create`.
     unsafe {
         let base = (*info).dlpi_addr as usize;
         let slots =
@@ -181,13 +189,14 @@ unsafe extern "C" fn replace_import(
     }
 }
 
-/// Returns the addresses of the import table slots in which the loader has stored the address of [`NAME`].
+/// Returns the addresses of the import table slots in which the loader has stored the address of
+/// [`NAME`].
 ///
 /// # Safety
 /// `dynamic` is the address of the dynamic section of a 64-bit executable that is loaded at `base`.
 unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
-    // SAFETY: the dynamic section is a list of tag-value pairs that ends with the tag 0. The tables that it points to
-    // are valid, since the loader has already used them.
+    // SAFETY: the dynamic section is a list of tag-value pairs that ends with the tag 0. The tables
+    // that it points to are valid, since the loader has already used them.
     unsafe {
         let entries = (0..)
             .map(|at| (dynamic as *const [usize; 2]).add(at).read())
@@ -198,7 +207,8 @@ unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
                 .find(|[tag, _]| *tag == wanted)
                 .map(|[_, value]| value)
         };
-        // The loader has already added `base` to these addresses, unless the dynamic section is read-only.
+        // The loader has already added `base` to these addresses, unless the dynamic section is
+        // read-only.
         let address = |tag| value(tag).map(|value| if value < base { base + value } else { value });
         let table = |start, bytes| {
             Some(slice::from_raw_parts(
@@ -210,7 +220,8 @@ unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
             address(DT_SYMTAB)? as *const libc::Elf64_Sym,
             address(DT_STRTAB)? as *const c_char,
         );
-        // Skip the relative relocations, which have no symbol. They come first and make up most of the table.
+        // Skip the relative relocations, which have no symbol. They come first and make up most of
+        // the table.
         let of_data =
             table(DT_RELA, DT_RELASZ).and_then(|all| all.get(value(DT_RELACOUNT).unwrap_or(0)..));
         let relocations = of_data

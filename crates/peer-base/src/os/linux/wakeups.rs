@@ -8,15 +8,17 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::event::{EventfdFlags, eventfd};
 
-/// The data of every epoll event. Events need not be told apart, since each only means that there may be work.
+/// The data of every epoll event. Events need not be told apart, since each only means that there
+/// may be work.
 const EVENT: EventData = EventData::new_u64(0);
-/// The epoll flags for incoming data. They are edge-triggered, so that new bytes wake only one thread.
+/// The epoll flags for incoming data. They are edge-triggered, so that new bytes wake only one
+/// thread.
 const ARRIVAL: EventFlags = EventFlags::IN
     .union(EventFlags::RDHUP)
     .union(EventFlags::ET);
 
-/// Lets threads wait, and wakes one of them on request. The caller chooses whether the wake-up happens immediately, or
-/// when a connection has input.
+/// Lets threads wait, and wakes one of them on request. The caller chooses whether the wake-up
+/// happens immediately, or when a connection has input.
 pub struct Wakeups {
     epoll: OwnedFd,
     connection: OwnedFd,
@@ -25,8 +27,8 @@ pub struct Wakeups {
 }
 
 impl Wakeups {
-    /// Creates an instance whose first wait returns immediately. Each descriptor that the instance keeps is duplicated
-    /// with `copy`, which lets the caller choose the descriptor numbers.
+    /// Creates an instance whose first wait returns immediately. Each descriptor that the instance
+    /// keeps is duplicated with `copy`, which lets the caller choose the descriptor numbers.
     pub fn new(
         connection: BorrowedFd<'_>,
         copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>,
@@ -47,7 +49,8 @@ impl Wakeups {
 
     /// Waits for a wake-up. It may return early.
     pub fn wait(&self) {
-        // The error is ignored: the wait fails if a signal interrupts it, and returning early is allowed.
+        // The error is ignored: the wait fails if a signal interrupts it, and returning early is
+        // allowed.
         let _ = epoll::wait(&self.epoll, &mut [MaybeUninit::uninit()], None);
     }
 
@@ -77,7 +80,8 @@ impl Wakeups {
     }
 }
 
-/// Wakes one waiting thread whenever bytes arrive on a stream. All methods must be given the same stream.
+/// Wakes one waiting thread whenever bytes arrive on a stream. All methods must be given the same
+/// stream.
 pub struct Arrivals(OwnedFd);
 
 impl Arrivals {
@@ -87,8 +91,8 @@ impl Arrivals {
         Ok(Self(epoll))
     }
 
-    /// Waits for input, and returns whether the end of the stream has also arrived. Fails if a signal interrupts the
-    /// wait.
+    /// Waits for input, and returns whether the end of the stream has also arrived. Fails if a
+    /// signal interrupts the wait.
     pub fn wait(&self, _: &TcpStream) -> io::Result<bool> {
         let mut events = [MaybeUninit::uninit()];
         Ok(
@@ -96,18 +100,20 @@ impl Arrivals {
         )
     }
 
-    /// Triggers another wake-up if the stream is still readable. It stays readable if a read did not consume all bytes,
-    /// or did not reach a pending end of stream.
+    /// Triggers another wake-up if the stream is still readable. It stays readable if a read did
+    /// not consume all bytes, or did not reach a pending end of stream.
     pub fn repeat(&self, stream: &TcpStream) {
         // `epoll::modify` cannot fail for a registered descriptor.
         let _ = epoll::modify(&self.0, stream, EVENT, ARRIVAL);
     }
 }
 
-/// Immediately acknowledges the data that a TCP connection has received. The kernel would otherwise delay the
-/// acknowledgement by 40 ms, and Erlang waits for the acknowledgement before sending the next message. The socket
-/// option `TCP_QUICKACK`, which this function sets, lasts for only one read.
+/// Immediately acknowledges the data that a TCP connection has received. The kernel would otherwise
+/// delay the acknowledgement by 40 ms, and Erlang waits for the acknowledgement before sending the
+/// next message. The socket option `TCP_QUICKACK`, which this function sets, lasts for only one
+/// read.
 pub fn acknowledge(socket: &OwnedFd) {
-    // This fails if the connection has ended. The error is ignored, since the next read reports the end.
+    // This fails if the connection has ended. The error is ignored, since the next read reports the
+    // end.
     let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);
 }

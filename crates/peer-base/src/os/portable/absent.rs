@@ -1,4 +1,5 @@
-//! Stubs for the features that POSIX does not provide. The user guide's page on platforms lists the consequences.
+//! Stubs for the features that POSIX does not provide. The user guide's page on platforms lists the
+//! consequences.
 
 use std::ffi::{CStr, CString};
 use std::os::fd::{BorrowedFd, OwnedFd};

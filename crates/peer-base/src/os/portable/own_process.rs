@@ -11,8 +11,8 @@ const TERMINAL: &str = "PEER_TERMINAL";
 
 type ExitHandler = extern "C" fn(c_int, *mut c_void);
 
-/// Registers `run` as an exit handler. POSIX does not pass the exit status to such a handler, so `run` always receives
-/// 0.
+/// Registers `run` as an exit handler. POSIX does not pass the exit status to such a handler, so
+/// `run` always receives 0.
 pub fn at_exit_with(run: ExitHandler) {
     static HANDLERS: Mutex<Vec<ExitHandler>> = Mutex::new(Vec::new());
     extern "C" fn run_latest() {

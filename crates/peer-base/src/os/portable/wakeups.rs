@@ -1,4 +1,5 @@
-//! Wakes the threads that share a connection. Without epoll, some threads wake up although there is no work for them.
+//! Wakes the threads that share a connection. Without epoll, some threads wake up although there is
+//! no work for them.
 
 use std::io;
 use std::net::TcpStream;

@@ -10,8 +10,8 @@ use crate::os::procfs::{self, Proc, RunState, Stat};
 use crate::os::unix::valgrind;
 use crate::util::name;
 
-/// The kernel flags that mark an exiting thread. `PF_EXITING` is set before the thread's files are closed. A fatal
-/// signal sets `PF_SIGNALED` even earlier.
+/// The kernel flags that mark an exiting thread. `PF_EXITING` is set before the thread's files are
+/// closed. A fatal signal sets `PF_SIGNALED` even earlier.
 const EXITING: u64 = 0x4 | 0x400;
 
 /// A snapshot of a process's entry in `/proc`.
@@ -65,8 +65,8 @@ impl Seen {
         self.state == RunState::Stopped && self.stands_still()
     }
 
-    /// Whether SIGSTOP has taken effect, meaning that no thread of the process runs. A thread in an uninterruptible
-    /// wait counts as stopped, since it will stop before it returns to user space.
+    /// Whether SIGSTOP has taken effect, meaning that no thread of the process runs. A thread in an
+    /// uninterruptible wait counts as stopped, since it will stop before it returns to user space.
     pub fn stands_still(&self) -> bool {
         let still = |state| {
             !matches!(
@@ -100,16 +100,16 @@ impl Activity {
     }
 }
 
-/// Whether a process is exiting or has exited. This becomes true before any other process can notice the exit, because
-/// the kernel sets the exiting flag before it closes the process's files.
+/// Whether a process is exiting or has exited. This becomes true before any other process can
+/// notice the exit, because the kernel sets the exiting flag before it closes the process's files.
 pub fn is_exiting(pid: u32) -> bool {
     match Proc::Id(pid).stat() {
         // Check all threads, since the main thread may exit long before the others.
         Ok(stat) => {
             is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat))
         }
-        // These two errors mean that the process was reaped before or during the read. Any other error says nothing
-        // about the process.
+        // These two errors mean that the process was reaped before or during the read. Any other
+        // error says nothing about the process.
         Err(error) => matches!(
             error.raw_os_error().map(Errno::from_raw_os_error),
             Some(Errno::NOENT | Errno::SRCH)
@@ -117,7 +117,8 @@ pub fn is_exiting(pid: u32) -> bool {
     }
 }
 
-/// Returns the CPU time of a process, if one of its threads is running, is ready to run, or waits for a disk.
+/// Returns the CPU time of a process, if one of its threads is running, is ready to run, or waits
+/// for a disk.
 pub fn busy(pid: u32) -> Option<Duration> {
     thread_stats(pid)
         .any(|stat| {
@@ -154,8 +155,8 @@ fn thread_stats(pid: u32) -> impl Iterator<Item = Stat> {
         .filter_map(move |tid| Proc::Task(pid, tid).stat().ok())
 }
 
-/// Whether the thread with this `stat` file is exiting. A pending SIGKILL counts, since the kernel ends a process by
-/// making SIGKILL pending in each of its threads.
+/// Whether the thread with this `stat` file is exiting. A pending SIGKILL counts, since the kernel
+/// ends a process by making SIGKILL pending in each of its threads.
 pub fn is_thread_exiting(stat: &Stat) -> bool {
     let [flags, pending] =
         [Stat::FLAGS, Stat::PENDING_SIGNALS].map(|field| stat.number(field).unwrap_or(0));
@@ -166,8 +167,8 @@ pub fn all() -> impl Iterator<Item = u32> {
     procfs::pids().into_iter()
 }
 
-/// Returns the start time of a process, in whole seconds. All processes of a run compute the same value for a given
-/// pid.
+/// Returns the start time of a process, in whole seconds. All processes of a run compute the same
+/// value for a given pid.
 pub fn start_time(pid: u32) -> SystemTime {
     let boot = procfs::counters("stat").number("btime").unwrap_or_default();
     // The kernel counts hundredths of a second on every machine that `peer` supports.
@@ -186,8 +187,8 @@ pub fn is_traced(pid: u32) -> bool {
         .is_ok_and(|status| status.number("TracerPid").is_some_and(|pid| pid != 0))
 }
 
-/// Reads the umask of this process from `/proc`. The `umask` system call is avoided, because it also changes the mask
-/// for all threads.
+/// Reads the umask of this process from `/proc`. The `umask` system call is avoided, because it
+/// also changes the mask for all threads.
 pub fn own_umask() -> Option<u32> {
     Proc::Own
         .status()
@@ -226,12 +227,12 @@ pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
     Proc::Id(pid).strings("cmdline").unwrap_or_default()
 }
 
-/// Returns the environment that a process received in its last `exec`, as `NAME=value` entries. Returns `None` while an
-/// `exec` is in progress.
+/// Returns the environment that a process received in its last `exec`, as `NAME=value` entries.
+/// Returns `None` while an `exec` is in progress.
 #[cfg(not(linux_backend))]
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
-    // The memory layout reveals a concurrent `exec`: the stack address changes with each program, and the code address
-    // is 0 until the program is loaded.
+    // The memory layout reveals a concurrent `exec`: the stack address changes with each program,
+    // and the code address is 0 until the program is loaded.
     let layout = || {
         let stat = Proc::Id(pid).stat().ok()?;
         Some((
@@ -252,10 +253,11 @@ pub fn executable(pid: u32) -> PathBuf {
     Proc::Id(pid).path("exe")
 }
 
-/// Returns a path to the running executable. The path leads to the same file even after a rebuild has replaced the
-/// executable on disk. New processes therefore run the same version as this one.
+/// Returns a path to the running executable. The path leads to the same file even after a rebuild
+/// has replaced the executable on disk. New processes therefore run the same version as this one.
 pub fn own_executable() -> &'static Path {
-    // Under valgrind, executing `/proc/self/exe` would run valgrind's tool, so use the real path there.
+    // Under valgrind, executing `/proc/self/exe` would run valgrind's tool, so use the real path
+    // there.
     static UNDER_VALGRIND: LazyLock<Option<PathBuf>> =
         LazyLock::new(|| valgrind::is_running().then(name::own_path));
     UNDER_VALGRIND

@@ -1,4 +1,5 @@
-//! Reads the process table of macOS through libproc and sysctl(3). Both deny access to the processes of other users.
+//! Reads the process table of macOS through libproc and sysctl(3). Both deny access to the
+//! processes of other users.
 
 use std::ffi::{OsString, c_int};
 use std::io;
@@ -25,7 +26,8 @@ pub struct Seen {
     /// The session id, or 0 once the process has exited.
     pub session: u32,
     state: u32,
-    /// The start time, in microseconds since 1970. Together with the pid, it identifies the process.
+    /// The start time, in microseconds since 1970. Together with the pid, it identifies the
+    /// process.
     pub started: u64,
 }
 
@@ -97,7 +99,8 @@ pub fn can_inspect(_: u32) -> bool {
 
 pub fn all() -> impl Iterator<Item = u32> {
     let mut pids = vec![0_u32; PIDS];
-    // SAFETY: `proc_listallpids` receives the size of the buffer in bytes. It returns the number of pids.
+    // SAFETY: `proc_listallpids` receives the size of the buffer in bytes. It returns the number of
+    // pids.
     let count = unsafe {
         libc::proc_listallpids(pids.as_mut_ptr().cast(), size_of_val(&pids[..]) as c_int)
     };
@@ -128,10 +131,11 @@ pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
     arguments_and_environment(pid).unwrap_or_default().0
 }
 
-/// Returns the environment of a process. It is empty for a program that System Integrity Protection restricts.
+/// Returns the environment of a process. It is empty for a program that System Integrity Protection
+/// restricts.
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
-    // If the `sysctl` fails, return an empty environment only if the process is exiting. Otherwise return `None`, since
-    // the `sysctl` also fails during an `exec`.
+    // If the `sysctl` fails, return an empty environment only if the process is exiting. Otherwise
+    // return `None`, since the `sysctl` also fails during an `exec`.
     arguments_and_environment(pid)
         .map(|(_, environment)| environment)
         .or_else(|| is_exiting(pid).then(Vec::new))
@@ -139,10 +143,12 @@ pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
 
 type Strings = Vec<Vec<u8>>;
 
-/// `KERN_PROCARGS2` returns the number of arguments, the path of the executable, zeroes, and then C strings.
+/// `KERN_PROCARGS2` returns the number of arguments, the path of the executable, zeroes, and then C
+/// strings.
 fn arguments_and_environment(pid: u32) -> Option<(Strings, Strings)> {
     let mut name = [libc::CTL_KERN, libc::KERN_PROCARGS2, pid.cast_signed()];
-    // SAFETY: `sysconf` accepts any name. The size is `ARG_MAX` because `sysctl` would reject a larger buffer.
+    // SAFETY: `sysconf` accepts any name. The size is `ARG_MAX` because `sysctl` would reject a
+    // larger buffer.
     let mut size = usize::try_from(unsafe { libc::sysconf(libc::_SC_ARG_MAX) }).ok()?;
     let mut buffer = vec![0_u8; size];
     // SAFETY: the kernel writes at most `size` bytes, and sets `size` to their number.
@@ -176,7 +182,8 @@ fn arguments_and_environment(pid: u32) -> Option<(Strings, Strings)> {
 
 pub fn executable(pid: u32) -> PathBuf {
     let mut path = vec![0_u8; libc::PROC_PIDPATHINFO_MAXSIZE as usize];
-    // SAFETY: `proc_pidpath` receives the size of the buffer. It returns the length of the path, or 0.
+    // SAFETY: `proc_pidpath` receives the size of the buffer. It returns the length of the path,
+    // or 0.
     let length = unsafe {
         libc::proc_pidpath(
             pid.cast_signed(),
@@ -188,7 +195,8 @@ pub fn executable(pid: u32) -> PathBuf {
     OsString::from_vec(path).into()
 }
 
-/// Returns `None`, because the only system call that reads the umask also changes it for all threads.
+/// Returns `None`, because the only system call that reads the umask also changes it for all
+/// threads.
 pub fn own_umask() -> Option<u32> {
     None
 }
@@ -197,8 +205,8 @@ pub fn changed_signals() -> Option<u64> {
     None
 }
 
-/// Returns the path of this executable. After a rebuild, the path leads to the new file. A node that is started from
-/// that file has a different build id, which reveals the mismatch.
+/// Returns the path of this executable. After a rebuild, the path leads to the new file. A node
+/// that is started from that file has a different build id, which reveals the mismatch.
 pub fn own_executable() -> &'static Path {
     static OWN: LazyLock<PathBuf> = LazyLock::new(|| {
         // The kernel has no path for a deleted file.

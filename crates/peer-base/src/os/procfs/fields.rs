@@ -1,4 +1,5 @@
-//! Files with one named value on each line, such as `status`, `fdinfo`, `limits`, `meminfo` and `vmstat`.
+//! Files with one named value on each line, such as `status`, `fdinfo`, `limits`, `meminfo` and
+//! `vmstat`.
 
 use super::run_state::RunState;
 

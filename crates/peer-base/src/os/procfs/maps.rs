@@ -5,7 +5,8 @@
 pub struct Mapping<'a> {
     pub start: u64,
     pub end: u64,
-    /// Four letters, such as `r-xp`. The last is `s` for a shared mapping, and `p` for a private one.
+    /// Four letters, such as `r-xp`. The last is `s` for a shared mapping, and `p` for a private
+    /// one.
     pub permissions: &'a str,
     /// The other columns. They are parsed on demand, since most searches skip most lines.
     rest: &'a str,

@@ -1,4 +1,5 @@
-//! The sockets of a network namespace, from `net/tcp` and `net/tcp6`. The tables of UDP have the same columns.
+//! The sockets of a network namespace, from `net/tcp` and `net/tcp6`. The tables of UDP have the
+//! same columns.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, Read};
@@ -33,13 +34,16 @@ pub struct TcpRow {
     pub local: SocketAddr,
     pub remote: SocketAddr,
     pub state: TcpState,
-    /// The number of unread bytes. For a listening socket, the number of connections that it has not yet accepted.
+    /// The number of unread bytes. For a listening socket, the number of connections that it has
+    /// not yet accepted.
     pub queued: u64,
-    /// The socket's inode number, or 0 if no process has the socket open, for example before it is accepted.
+    /// The socket's inode number, or 0 if no process has the socket open, for example before it is
+    /// accepted.
     pub inode: u64,
 }
 
-/// Parses a row such as `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
+/// Parses a row such as
+/// `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
 pub(super) fn row(line: &str) -> Option<TcpRow> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let (local, remote) = (fields.next()?, fields.next()?);
@@ -69,9 +73,9 @@ pub(super) fn row(line: &str) -> Option<TcpRow> {
 
 /// Lists the closed connections in the table that `open` returns. `now` reads the clock.
 ///
-/// A row has only an age, which the kernel computes during the `read` that returns the row. If this thread is delayed
-/// between its look at the clock and that moment, the connection seems to have closed earlier, but never later. So the
-/// latest time of several readings is the best one.
+/// A row has only an age, which the kernel computes during the `read` that returns the row. If this
+/// thread is delayed between its look at the clock and that moment, the connection seems to have
+/// closed earlier, but never later. So the latest time of several readings is the best one.
 pub(super) fn closed<R: Read>(
     open: impl Fn() -> io::Result<R>,
     now: impl Fn() -> Instant,
@@ -107,7 +111,8 @@ fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<Closed> {
     all
 }
 
-/// Parses the row of a closed connection. Returns both addresses, and at most how long ago it was closed.
+/// Parses the row of a closed connection. Returns both addresses, and at most how long ago it was
+/// closed.
 fn closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let (local, remote) = (fields.next()?, fields.next()?);
@@ -142,7 +147,8 @@ mod tests {
 
     use super::*;
 
-    /// A table whose connections were closed at tick 0. Each `read` takes some ticks, and then returns one row.
+    /// A table whose connections were closed at tick 0. Each `read` takes some ticks, and then
+    /// returns one row.
     struct SlowTable<'a> {
         clock: &'a Cell<u32>,
         delays: &'a [u32],

@@ -11,25 +11,27 @@ use crate::os::{image, processes};
 
 /// The lowest bits of every id. In the releases up to 5c6e9f81, those bits are a part of the hash.
 ///
-/// The boot specification, the hello and each mailbox address have a build id, and older releases pass it on unchanged.
-/// So the mark tells what a process understands without a change of those messages.
+/// The boot specification, the hello and each mailbox address have a build id, and older releases
+/// pass it on unchanged. So the mark tells what a process understands without a change of those
+/// messages.
 const MARK: u128 = 0x7661_6c75_6573;
 const MARK_MASK: u128 = (1 << 48) - 1;
 
-/// Whether the build with this id knows the encoding of users' values, and the messages that came with it.
+/// Whether the build with this id knows the encoding of users' values, and the messages that came
+/// with it.
 pub fn reads_values(build: u128) -> bool {
     build & MARK_MASK == MARK
 }
 
-/// Returns a hash of the build id that the linker wrote into this executable. If there is no such id, hashes the whole
-/// file.
+/// Returns a hash of the build id that the linker wrote into this executable. If there is no such
+/// id, hashes the whole file.
 pub fn build_id() -> u128 {
     static ID: OnceLock<u128> = OnceLock::new();
     let id = ID.get_or_init(|| {
         match image::linker_id().or_else(|| std::fs::read(processes::own_executable()).ok()) {
             Some(bytes) => hash(&bytes),
-            // The build cannot be identified, so use a random id that matches no other process. Remote calls then identify
-            // all functions by name.
+            // The build cannot be identified, so use a random id that matches no other process.
+            // Remote calls then identify all functions by name.
             None => UnwrapErr(SysRng).random::<u128>(),
         }
     });

@@ -1,24 +1,28 @@
-//! The notice that a crashing node writes to its console. It tells the origin where to find the crashing thread's
-//! stack.
+//! The notice that a crashing node writes to its console. It tells the origin where to find the
+//! crashing thread's stack.
 //!
 //! After writing the notice, the node waits until the origin has inspected the node.
 //!
-//! The notice cannot use the control connection, because the crashing thread may hold that connection's lock. The
-//! origin does not display the notice as console output.
+//! The notice cannot use the control connection, because the crashing thread may hold that
+//! connection's lock. The origin does not display the notice as console output.
 
 use std::borrow::Cow;
 use std::fmt::Write;
 use std::ops::Range;
 
-/// The prefix of a notice line. It starts with a control character that programs do not normally print.
+/// The prefix of a notice line. It starts with a control character that programs do not normally
+/// print.
 const MARK: &str = "\x1epeer looks at ";
-/// An upper bound on the length of a notice line. Each of its four numbers has at most 16 hex digits.
+/// An upper bound on the length of a notice line. Each of its four numbers has at most 16 hex
+/// digits.
 const LONGEST: usize = 96;
 
-/// The program counter, the stack pointer, the frame pointer, and the link register if the processor has one.
+/// The program counter, the stack pointer, the frame pointer, and the link register if the
+/// processor has one.
 pub type FrameRegisters = [u64; 4];
 
-/// The registers of a crashing thread. After sending this notice, the node waits for `ToPeer::Seen`.
+/// The registers of a crashing thread. After sending this notice, the node waits for
+/// `ToPeer::Seen`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CrashNotice {
     pub registers: FrameRegisters,
@@ -64,8 +68,8 @@ impl CrashNotice {
 
     /// Finds a notice in a node's output. Returns its byte range and the parsed notice.
     pub fn find(printed: &[u8]) -> Option<(Range<usize>, Self)> {
-        // Return early if the first byte of `MARK` is absent, since all console output passes through here. Without
-        // optimization, `contains` is much faster than the search below.
+        // Return early if the first byte of `MARK` is absent, since all console output passes
+        // through here. Without optimization, `contains` is much faster than the search below.
         if !printed.contains(&MARK.as_bytes()[0]) {
             return None;
         }
@@ -95,7 +99,8 @@ pub struct NoticeJoiner {
 }
 
 impl NoticeJoiner {
-    /// Returns the output that can be passed on. Holds back trailing bytes that may be the beginning of a notice.
+    /// Returns the output that can be passed on. Holds back trailing bytes that may be the
+    /// beginning of a notice.
     pub fn push<'a>(&mut self, printed: &'a [u8]) -> Cow<'a, [u8]> {
         if self.held.is_empty() && unfinished_notice(printed).is_none() {
             return printed.into();
@@ -105,7 +110,8 @@ impl NoticeJoiner {
         joined.into()
     }
 
-    /// Returns the bytes that are held back. Once the console has closed, they count as ordinary output.
+    /// Returns the bytes that are held back. Once the console has closed, they count as ordinary
+    /// output.
     pub fn rest(&self) -> &[u8] {
         &self.held
     }

@@ -8,7 +8,7 @@ pub fn exit_now(status: i32) -> ! {
 
 /// Runs `run` when `main` returns or the process calls `exit`. Forked children inherit the handler.
 pub fn at_exit(run: extern "C" fn()) {
-    // SAFETY: `run` takes no arguments, and lives as long as the process. Registration fails only if memory is
-    // exhausted.
+    // SAFETY: `run` takes no arguments, and lives as long as the process. Registration fails only
+    // if memory is exhausted.
     let _ = unsafe { libc::atexit(run) };
 }

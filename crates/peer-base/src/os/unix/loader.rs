@@ -1,9 +1,10 @@
-//! Support for running this executable from a *portable copy*: a folder that contains the executable, its dynamic
-//! loader and its shared libraries. A portable copy is used in containers, and on hosts that lack these libraries.
+//! Support for running this executable from a *portable copy*: a folder that contains the
+//! executable, its dynamic loader and its shared libraries. A portable copy is used in containers,
+//! and on hosts that lack these libraries.
 //!
-//! The loader finds the libraries through `LD_LIBRARY_PATH`. The host's own programs must not inherit this setting. So
-//! each process that runs this executable removes the setting at startup. It passes the setting on only when it starts
-//! this executable again.
+//! The loader finds the libraries through `LD_LIBRARY_PATH`. The host's own programs must not
+//! inherit this setting. So each process that runs this executable removes the setting at startup.
+//! It passes the setting on only when it starts this executable again.
 
 use std::ffi::OsString;
 use std::sync::OnceLock;
@@ -16,7 +17,8 @@ pub const PORTABLE: &str = "/peer-portable";
 pub const EXECUTABLE: &str = "node";
 /// The name of the loader in a portable copy.
 pub const LOADER: &str = "ld.so";
-/// The environment variable that lists library directories. The folder of the portable copy is its first entry.
+/// The environment variable that lists library directories. The folder of the portable copy is its
+/// first entry.
 pub const LIBRARY_PATH: &str = "LD_LIBRARY_PATH";
 
 static FOLDER: OnceLock<String> = OnceLock::new();
@@ -30,8 +32,8 @@ pub fn library_path(folder: &str, previous: Option<OsString>) -> OsString {
     path
 }
 
-/// Removes the portable copy from `LD_LIBRARY_PATH`, which restores the previous value for this process and its
-/// children.
+/// Removes the portable copy from `LD_LIBRARY_PATH`, which restores the previous value for this
+/// process and its children.
 pub fn hide_variable(start: &Start) {
     let Ok(path) = std::env::var(LIBRARY_PATH) else {
         return;
@@ -46,8 +48,8 @@ pub fn hide_variable(start: &Start) {
     }
 }
 
-/// Returns the name and value of the environment variable that must be set to start this executable again. Returns
-/// `None` if this process does not run from a portable copy.
+/// Returns the name and value of the environment variable that must be set to start this executable
+/// again. Returns `None` if this process does not run from a portable copy.
 pub fn variable() -> Option<(&'static str, &'static str)> {
     Some((LIBRARY_PATH, FOLDER.get()?))
 }

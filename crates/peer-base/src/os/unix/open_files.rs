@@ -1,8 +1,9 @@
 //! The soft limit on open files (`RLIMIT_NOFILE`). Only this module changes it.
 //!
-//! One test process holds the descriptors of all its tests and their peers, so a limit that suits each server can be
-//! too low for it. The limit rises only when that is needed, because the children that a test spawns itself inherit it.
-//! The keeper gives each of its children the limit that the user chose.
+//! One test process holds the descriptors of all its tests and their peers, so a limit that suits
+//! each server can be too low for it. The limit rises only when that is needed, because the
+//! children that a test spawns itself inherit it. The keeper gives each of its children the limit
+//! that the user chose.
 
 use std::os::fd::RawFd;
 
@@ -10,10 +11,12 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::util::mutex::Mutex;
 
-/// The limit is kept at this multiple of the descriptors in use. The rest is for the test's own files and sockets.
+/// The limit is kept at this multiple of the descriptors in use. The rest is for the test's own
+/// files and sockets.
 const ROOM: u64 = 4;
 
-/// How many consecutive descriptor numbers must be free to show that the numbers in use end below them.
+/// How many consecutive descriptor numbers must be free to show that the numbers in use end below
+/// them.
 const SAMPLE: usize = 16;
 
 /// A limit that is high enough for any keeper.
@@ -24,7 +27,8 @@ static SOFT: Mutex<Soft> = Mutex::new(Soft {
     known: 0,
 });
 
-/// What this process knows about its soft limit. A limit other than `known` was set by the user's code.
+/// What this process knows about its soft limit. A limit other than `known` was set by the user's
+/// code.
 struct Soft {
     /// The limit that the user chose.
     chosen: u64,
@@ -41,15 +45,16 @@ impl Soft {
         }
     }
 
-    /// Raises the limit from `current` towards `wanted`. `set` returns whether the kernel accepts a limit.
+    /// Raises the limit from `current` towards `wanted`. `set` returns whether the kernel accepts a
+    /// limit.
     fn raise(
         &mut self,
         (current, hard): (u64, u64),
         wanted: u64,
         mut set: impl FnMut(u64) -> bool,
     ) {
-        // Avoid the values that user code is likely to set, the hard limit and round numbers, so that such a change is
-        // noticed.
+        // Avoid the values that user code is likely to set, the hard limit and round numbers, so
+        // that such a change is noticed.
         let mut limit = (wanted | 1).min(hard.saturating_sub(1));
         while limit > current {
             if set(limit) {
@@ -71,8 +76,8 @@ fn limits() -> (u64, u64) {
     (current.unwrap_or(u64::MAX), maximum.unwrap_or(u64::MAX))
 }
 
-/// Sets the soft limit, at most to the hard limit, and returns whether that succeeded. It makes only system calls, so a
-/// child may call it before `execve`.
+/// Sets the soft limit, at most to the hard limit, and returns whether that succeeded. It makes
+/// only system calls, so a child may call it before `execve`.
 pub fn set(soft: u64) -> bool {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let current = Some(soft.min(maximum.unwrap_or(u64::MAX))).filter(|soft| *soft != u64::MAX);
@@ -94,12 +99,13 @@ pub fn chosen() -> u64 {
     soft.chosen(limits().0)
 }
 
-/// Raises the limit if a quarter of it is in use, unless the user's code has set it. Call it before opening descriptors
-/// whose number grows with the number of tests, peers or ports.
+/// Raises the limit if a quarter of it is in use, unless the user's code has set it. Call it before
+/// opening descriptors whose number grows with the number of tests, peers or ports.
 pub fn make_room() {
     let mut soft = SOFT.lock();
     let limits @ (current, _) = limits();
-    // The kernel assigns the lowest free number, so a high number in use shows that many descriptors are open.
+    // The kernel assigns the lowest free number, so a high number in use shows that many
+    // descriptors are open.
     if current == soft.known && (current / ROOM..).take(SAMPLE).any(is_open) {
         soft.raise(limits, current.saturating_mul(ROOM), set);
     }

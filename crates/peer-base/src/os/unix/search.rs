@@ -1,5 +1,5 @@
-//! Searches byte strings with the C library's `memmem`. Users build this crate without optimization, so Rust code would
-//! be far slower.
+//! Searches byte strings with the C library's `memmem`. Users build this crate without
+//! optimization, so Rust code would be far slower.
 
 /// Returns the offset of the first occurrence of `part` in `bytes`.
 pub fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {

@@ -20,7 +20,8 @@ pub fn create_or_open(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether `path` is a directory, not a link, that belongs to this user and that others cannot enter.
+/// Whether `path` is a directory, not a link, that belongs to this user and that others cannot
+/// enter.
 pub fn is_secure(path: &Path) -> bool {
     is_own(path) && fs::metadata(path).is_ok_and(|found| found.mode() & 0o077 == 0)
 }
@@ -52,8 +53,8 @@ mod tests {
 
         fs::set_permissions(&own, Permissions::from_mode(0o770)).unwrap();
         assert!(create_or_open(&own).is_err());
-        // Test a directory of another user. Root can create one with `chown`, and any other user can use `/`, which
-        // root owns.
+        // Test a directory of another user. Root can create one with `chown`, and any other user
+        // can use `/`, which root owns.
         if rustix::process::geteuid().is_root() {
             fs::set_permissions(&own, Permissions::from_mode(MODE)).unwrap();
             std::os::unix::fs::chown(&own, Some(4711), None).unwrap();

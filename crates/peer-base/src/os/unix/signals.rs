@@ -2,29 +2,30 @@
 
 use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGQUIT, SIGSEGV, SIGSYS, SIGTRAP, SIGXCPU, SIGXFSZ};
 
-/// Ignores SIGPIPE, so that writing to a closed pipe is an error. The standard library does the same before every Rust
-/// `main`.
+/// Ignores SIGPIPE, so that writing to a closed pipe is an error. The standard library does the
+/// same before every Rust `main`.
 pub fn ignore_sigpipe() {
     // SAFETY: SIG_IGN runs no code.
     unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
 }
 
-/// Resets signals to their default actions. `changed` is a bit set of the signals to reset, and `None` selects all
-/// signals. Without the reset, a signal that a parent such as `nohup` ignored would stay ignored in all descendants.
+/// Resets signals to their default actions. `changed` is a bit set of the signals to reset, and
+/// `None` selects all signals. Without the reset, a signal that a parent such as `nohup` ignored
+/// would stay ignored in all descendants.
 pub fn reset_signals(changed: Option<u64>) {
     for signal in
         (1..=64).filter(|signal| changed.is_none_or(|changed| changed >> (signal - 1) & 1 == 1))
     {
-        // SAFETY: SIG_DFL runs no code. The C library rejects invalid signal numbers, and the signals that it reserves
-        // for itself.
+        // SAFETY: SIG_DFL runs no code. The C library rejects invalid signal numbers, and the
+        // signals that it reserves for itself.
         unsafe { libc::signal(signal, libc::SIG_DFL) };
     }
 }
 
 /// Whether this process handles or ignores `signal`. Otherwise the default action applies.
 pub fn handles(signal: rustix::process::Signal) -> bool {
-    // SAFETY: all zeroes is a valid `sigaction`, which the call fills in. With a null new action, the call changes
-    // nothing.
+    // SAFETY: all zeroes is a valid `sigaction`, which the call fills in. With a null new action,
+    // the call changes nothing.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         libc::sigaction(signal.as_raw(), std::ptr::null(), &raw mut action) == 0

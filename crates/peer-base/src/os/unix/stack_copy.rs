@@ -1,5 +1,5 @@
-//! Copies of thread stacks, as plain data. A node sends these copies if its origin cannot read the stacks with
-//! `ptrace`.
+//! Copies of thread stacks, as plain data. A node sends these copies if its origin cannot read the
+//! stacks with `ptrace`.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,8 +11,8 @@ use crate::os::procfs;
 pub struct Registers {
     pub pc: u64,
     pub sp: u64,
-    /// The registers in the order that framehop expects: `rip`, `rsp`, `rbp` on x86_64, and `lr`, `sp`, `fp` on
-    /// aarch64.
+    /// The registers in the order that framehop expects: `rip`, `rsp`, `rbp` on x86_64, and `lr`,
+    /// `sp`, `fp` on aarch64.
     pub unwind: [u64; 3],
     /// The address of the futex on which the thread is blocked, if any.
     pub futex: Option<u64>,
@@ -52,7 +52,8 @@ impl Registers {
     }
 }
 
-/// Copies of a process's thread stacks, taken by the process itself, with the data needed to unwind them.
+/// Copies of a process's thread stacks, taken by the process itself, with the data needed to unwind
+/// them.
 #[derive(Serialize, Deserialize)]
 pub struct ProcessCopy {
     pub threads: Vec<ThreadSample>,
@@ -71,7 +72,8 @@ pub struct ThreadSample {
     #[serde(skip)]
     pub tid: Option<u32>,
     pub registers: Registers,
-    /// The address of the first byte of `stack`: the stack pointer, or the first readable address above it.
+    /// The address of the first byte of `stack`: the stack pointer, or the first readable address
+    /// above it.
     pub start: u64,
     pub stack: Vec<u8>,
 }
@@ -86,8 +88,9 @@ impl ThreadSample {
     }
 }
 
-/// Returns the end of the stack that contains `address`, given the text of `/proc/PID/maps`. Unreadable mappings are
-/// skipped, because after a stack overflow `address` lies in the guard mapping below the stack.
+/// Returns the end of the stack that contains `address`, given the text of `/proc/PID/maps`.
+/// Unreadable mappings are skipped, because after a stack overflow `address` lies in the guard
+/// mapping below the stack.
 pub fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
     let mut above = procfs::mappings(maps).skip_while(|mapping| mapping.end <= address);
     Some(

@@ -1,8 +1,8 @@
-//! Runs code before `main`, in a constructor of this executable. That code can access the command-line arguments and
-//! run the remaining constructors.
+//! Runs code before `main`, in a constructor of this executable. That code can access the
+//! command-line arguments and run the remaining constructors.
 //!
-//! The `ctor` crate is not used, because it provides neither: a node must hide one of its arguments, and a node without
-//! `main` must run the constructors that follow its own.
+//! The `ctor` crate is not used, because it provides neither: a node must hide one of its
+//! arguments, and a node without `main` must run the constructors that follow its own.
 
 use std::ffi::{CStr, OsString, c_char, c_int};
 use std::os::unix::ffi::OsStringExt;
@@ -12,9 +12,9 @@ use crate::os::image;
 /// A function that the loader calls before main, with the arguments of main.
 pub type Constructor = extern "C" fn(c_int, *mut *mut c_char, *const *const c_char);
 
-/// Runs a function before `main`. On Linux, the function runs after the standard library's constructor (priority 99),
-/// which stores the arguments. The function runs before all constructors that have no priority, so that the console
-/// captures the output of those constructors.
+/// Runs a function before `main`. On Linux, the function runs after the standard library's
+/// constructor (priority 99), which stores the arguments. The function runs before all constructors
+/// that have no priority, so that the console captures the output of those constructors.
 #[macro_export]
 #[doc(hidden)]
 macro_rules! before_main {
@@ -44,7 +44,8 @@ macro_rules! before_main {
 }
 pub use before_main;
 
-/// The arguments that the loader passed to a constructor. Holding a `Start` proves that `main` has not begun.
+/// The arguments that the loader passed to a constructor. Holding a `Start` proves that `main` has
+/// not begun.
 #[derive(Debug)]
 pub struct Start {
     argc: c_int,
@@ -77,7 +78,8 @@ impl Start {
         }
     }
 
-    /// Returns the command-line arguments. With musl, `std::env::args` does not have them until `main` starts.
+    /// Returns the command-line arguments. With musl, `std::env::args` does not have them until
+    /// `main` starts.
     pub fn args(&self) -> Vec<OsString> {
         // SAFETY: `argv` has `argc` pointers.
         let pointers = (0..usize::try_from(self.argc).unwrap_or_default())
@@ -96,26 +98,27 @@ impl Start {
         if self.argv.is_null() {
             return;
         }
-        // Shift the later arguments and the final null pointer down. `std` stops at a null pointer, so `argc` need not
-        // change.
+        // Shift the later arguments and the final null pointer down. `std` stops at a null pointer,
+        // so `argc` need not change.
         for at in index..count {
-            // SAFETY: before `main` there is only one thread, and `argv[0..=argc]` is a valid array whose last element
-            // is null.
+            // SAFETY: before `main` there is only one thread, and `argv[0..=argc]` is a valid array
+            // whose last element is null.
             unsafe { self.argv.add(at).write(self.argv.add(at + 1).read()) };
         }
     }
 
-    /// Runs the constructors that the loader would run after the current one. Use this in a process that never returns
-    /// from the current constructor. Every node needs these constructors, because they initialize the static objects of
-    /// linked C++ libraries and the tables of other crates.
+    /// Runs the constructors that the loader would run after the current one. Use this in a process
+    /// that never returns from the current constructor. Every node needs these constructors,
+    /// because they initialize the static objects of linked C++ libraries and the tables of other
+    /// crates.
     pub fn run_later_constructors(&self) {
         for address in image::constructors()
             .into_iter()
             .skip_while(|address| *address != self.own as usize)
             .skip(1)
         {
-            // SAFETY: `address` is a constructor of this executable. The loader would call it next, with the same
-            // arguments.
+            // SAFETY: `address` is a constructor of this executable. The loader would call it next,
+            // with the same arguments.
             unsafe {
                 std::mem::transmute::<usize, Constructor>(address)(self.argc, self.argv, self.envp)
             };
@@ -123,15 +126,16 @@ impl Start {
     }
 }
 
-/// Finds the arguments of `main` on the initial stack, since musl does not pass them to constructors. Returns no
-/// arguments if the environment has been modified.
+/// Finds the arguments of `main` on the initial stack, since musl does not pass them to
+/// constructors. Returns no arguments if the environment has been modified.
 fn initial_stack() -> (c_int, *mut *mut c_char, *const *const c_char) {
     unsafe extern "C" {
         static environ: *mut *mut c_char;
     }
     let mut count = 0;
-    // SAFETY: if `environ` points above this stack frame, it points into the initial stack. There, the System V ABI
-    // places the argument count, the argument pointers and a null pointer directly before the environment.
+    // SAFETY: if `environ` points above this stack frame, it points into the initial stack. There,
+    // the System V ABI places the argument count, the argument pointers and a null pointer directly
+    // before the environment.
     unsafe {
         if environ.addr() < (&raw const count).addr() {
             return (0, std::ptr::null_mut(), environ.cast());

@@ -1,5 +1,5 @@
-//! Support for running under valgrind. The process's executable is then valgrind's tool, and `LD_PRELOAD` contains
-//! valgrind's libraries.
+//! Support for running under valgrind. The process's executable is then valgrind's tool, and
+//! `LD_PRELOAD` contains valgrind's libraries.
 
 use std::ffi::{OsStr, OsString};
 use std::sync::LazyLock;
@@ -14,8 +14,8 @@ pub fn is_running() -> bool {
     *IS_RUNNING
 }
 
-/// Removes valgrind's additions from an environment variable, for a new process that will not run under valgrind.
-/// Returns `None` if nothing else remains.
+/// Removes valgrind's additions from an environment variable, for a new process that will not run
+/// under valgrind. Returns `None` if nothing else remains.
 pub fn without_valgrind(name: &OsStr, value: OsString) -> Option<OsString> {
     let Some(libraries) = value.to_str().filter(|_| name == PRELOAD && is_running()) else {
         return Some(value);

@@ -11,16 +11,17 @@ struct Observed<'a> {
 
 const TABLE: RawWakerVTable = RawWakerVTable::new(clone, wake_by_ref, wake_by_ref, |_| {});
 
-/// Calls `poll` with a waker that calls `on_clone` whenever it is cloned. Each such clone is a plain clone of `waker`.
+/// Calls `poll` with a waker that calls `on_clone` whenever it is cloned. Each such clone is a
+/// plain clone of `waker`.
 pub fn poll_observed<T>(
     waker: &Waker,
     on_clone: &(dyn Fn() + Sync),
     poll: impl FnOnce(&mut Context<'_>) -> T,
 ) -> T {
     let observed = Observed { waker, on_clone };
-    // SAFETY: the functions in `TABLE` keep the contract of `RawWaker`, also when other threads clone the waker.
-    // `observed` outlives the waker, since the waker is only lent to `poll`. Clones of the waker do not refer to
-    // `observed`.
+    // SAFETY: the functions in `TABLE` keep the contract of `RawWaker`, also when other threads
+    // clone the waker. `observed` outlives the waker, since the waker is only lent to `poll`.
+    // Clones of the waker do not refer to `observed`.
     let waker = unsafe { Waker::from_raw(RawWaker::new((&raw const observed).cast(), &TABLE)) };
     poll(&mut Context::from_waker(&waker))
 }

@@ -1,4 +1,5 @@
-//! Draws a round of version 5. It adds these to a [variation](super::variation), and keeps to the same limits:
+//! Draws a round of version 5. It adds these to a [variation](super::variation), and keeps to the
+//! same limits:
 //!
 //! | addition | an example of a bug that needs it |
 //! |---|---|
@@ -24,7 +25,8 @@ use crate::nemesis::schedule::{Action, Event, Schedule, Step, Target};
 
 /// The least time in which the faults of a varied round may begin.
 pub(crate) const SHORTEST_ROUND: Duration = Duration::from_secs(5);
-/// A long round takes this many times the test's duration, and fast clients pause for this many times less.
+/// A long round takes this many times the test's duration, and fast clients pause for this many
+/// times less.
 const FACTOR: u32 = 4;
 /// How many crashes follow a fault on its node, and how soon each does.
 const CRASHES: usize = 3;
@@ -41,8 +43,8 @@ pub(crate) struct Terms {
     pub(crate) may_tear: bool,
 }
 
-/// Returns the schedule of one round, and the time in which its faults may begin. Without a guide, the seed alone decides
-/// both.
+/// Returns the schedule of one round, and the time in which its faults may begin. Without a guide,
+/// the seed alone decides both.
 pub(crate) fn draw(
     menu: &Menu,
     seed: u64,
@@ -57,7 +59,8 @@ pub(crate) fn draw(
     };
     let [is_long, is_fast, is_patient, tears, pairs, holds, ambushes] =
         [0.06, 0.3, 0.5, 0.6, 0.4, 0.5, 0.85].map(|chance| round.dice.happens(chance));
-    // A trigger would disturb the timing of a pair, and another lane the writes that a recovery has to catch up with.
+    // A trigger would disturb the timing of a pair, and another lane the writes that a recovery has
+    // to catch up with.
     let holds = holds
         && !pairs
         && round
@@ -120,7 +123,8 @@ pub(crate) fn draw(
 }
 
 impl Round<'_> {
-    /// Adds faults on the same node to each step: one during it, or crashes just after it. The steps must not overlap.
+    /// Adds faults on the same node to each step: one during it, or crashes just after it. The
+    /// steps must not overlap.
     fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
         let (mut all, mut shift) = (Vec::new(), Duration::ZERO);
         for step in steps {
@@ -173,8 +177,8 @@ impl Round<'_> {
         })
     }
 
-    /// Returns a fault that begins during `first`. A node that is stopped and cut off runs again before it is reconnected,
-    /// so that it acts on what it knew before.
+    /// Returns a fault that begins during `first`. A node that is stopped and cut off runs again
+    /// before it is reconnected, so that it acts on what it knew before.
     fn nested(&mut self, first: &Step) -> Result<Option<Step>, BadFault> {
         if first.action.ends_process() || self.dice.happens(0.15) {
             return Ok(None);
@@ -203,7 +207,8 @@ impl Round<'_> {
         }))
     }
 
-    /// Returns crashes that follow `first` and each other quickly, so that a recovery reads what the last one has written.
+    /// Returns crashes that follow `first` and each other quickly, so that a recovery reads what
+    /// the last one has written.
     fn crashes(&mut self, first: &Step) -> Result<Vec<Step>, BadFault> {
         let mut crashes: Vec<Step> = Vec::new();
         // A test that has set its gaps may need them for a recovery.
@@ -225,7 +230,8 @@ impl Round<'_> {
         Ok(crashes)
     }
 
-    /// Arms triggers on learned syncs. Rare syncs come with the election as a fault begins, or with the recovery after it.
+    /// Arms triggers on learned syncs. Rare syncs come with the election as a fault begins, or with
+    /// the recovery after it.
     fn sync_triggers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
         let (menu, mut triggers) = (self.menu, Vec::new());
         let weight = |fault: &Fault| match fault.action {
@@ -263,7 +269,8 @@ impl Round<'_> {
     }
 }
 
-/// Whether the test itself could aim `fault` at the nodes of `first` at that time, and the fault adds no lasting harm.
+/// Whether the test itself could aim `fault` at the nodes of `first` at that time, and the fault
+/// adds no lasting harm.
 fn may_follow(fault: &Fault, first: &Step, at: Duration) -> bool {
     let can_aim = match (&fault.aim, &first.target) {
         // Later, that node may have another role.

@@ -74,7 +74,8 @@ pub(crate) fn faults<'a>(
     faults.extend(has_network.then(Fault::partition));
     faults.extend(has_disks.then(|| Fault::power_off().of_all()));
     for role in roles.filter(|_| drawing >= Drawing::WithRoles) {
-        // The test has not asked for these faults, so it must not fail because their role is vacant.
+        // The test has not asked for these faults, so it must not fail because their role is
+        // vacant.
         let cut_off = if has_network {
             Fault::isolate()
         } else {

@@ -1,14 +1,16 @@
-//! Learns from the rounds of a campaign which log messages and syncs make good triggers, and which faults lead somewhere
-//! new.
+//! Learns from the rounds of a campaign which log messages and syncs make good triggers, and which
+//! faults lead somewhere new.
 //!
-//! A message is a candidate if it is rare and follows faults, as the messages of an election or a recovery do. The best
-//! candidates appear in most rounds, but seldom in each. A round with a trigger also gets a fault that its message has
-//! followed. The messages of every boot rank last.
+//! A message is a candidate if it is rare and follows faults, as the messages of an election or a
+//! recovery do. The best candidates appear in most rounds, but seldom in each. A round with a
+//! trigger also gets a fault that its message has followed. The messages of every boot rank last.
 //!
-//! A store syncs few kinds of files. So the triggers visit each kind, before and after its sync, and the rare ones more often.
+//! A store syncs few kinds of files. So the triggers visit each kind, before and after its sync,
+//! and the rare ones more often.
 //!
-//! A fault has led somewhere new if a rare message, or an order of two such messages, appears for the first time while it
-//! is in effect or just after it. The chances of faults and triggers grow with how often they have done that.
+//! A fault has led somewhere new if a rare message, or an order of two such messages, appears for
+//! the first time while it is in effect or just after it. The chances of faults and triggers grow
+//! with how often they have done that.
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -27,7 +29,8 @@ const KNOWN: usize = 100_000;
 const EVERY_BOOT: f64 = 0.75;
 /// The weight of such a message is multiplied by this. A boot may have a hundred of them.
 const OF_BOOT: f64 = 0.002;
-/// A choice of a sync counts as this part of a visit, so that one that never comes makes room for the others.
+/// A choice of a sync counts as this part of a visit, so that one that never comes makes room for
+/// the others.
 const CHOICE: f64 = 0.3;
 /// Each round keeps this share of the earlier scores, because what was new becomes familiar.
 const MEMORY: f64 = 0.95;
@@ -116,7 +119,8 @@ impl Guide {
         self.faults.get(fault).copied().unwrap_or_default().weight()
     }
 
-    /// Chooses the text of a trigger. The choice counts as a use, so a message that no longer appears loses weight.
+    /// Chooses the text of a trigger. The choice counts as a use, so a message that no longer
+    /// appears loses weight.
     pub(in crate::nemesis) fn text(&mut self, dice: &mut Dice) -> Option<String> {
         let chosen = dice.weighted(self.messages.values().map(Message::weight))?;
         let (text, message) = self.messages.iter_mut().nth(chosen)?;
@@ -141,7 +145,8 @@ impl Guide {
         !self.syncs.is_empty()
     }
 
-    /// Returns how often the message with this text has followed such a fault, for each use of that fault.
+    /// Returns how often the message with this text has followed such a fault, for each use of that
+    /// fault.
     pub(super) fn follows(&self, text: &str, fault: &Kind) -> f64 {
         let followed = self
             .messages
@@ -279,7 +284,8 @@ mod tests {
         Injection::example(&schedule, 0, Duration::from_secs(second))
     }
 
-    /// Each line begins with its time in milliseconds. All are of the node with this rank, and the faults hit rank 0.
+    /// Each line begins with its time in milliseconds. All are of the node with this rank, and the
+    /// faults hit rank 0.
     fn learn(
         guide: &mut Guide,
         rank: usize,

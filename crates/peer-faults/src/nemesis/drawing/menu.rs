@@ -44,8 +44,8 @@ pub(crate) struct Menu {
 }
 
 impl Menu {
-    /// Generates each lane and each trigger on its own, and merges them. Also returns the lane of each step that is to
-    /// overlap another lane.
+    /// Generates each lane and each trigger on its own, and merges them. Also returns the lane of
+    /// each step that is to overlap another lane.
     pub(crate) fn draw(
         &self,
         seed: u64,
@@ -108,7 +108,8 @@ impl Menu {
             .unwrap_or(LASTING)
     }
 
-    /// Fails if the fault is invalid, or could hit a node that cannot take it. The result is the same for every seed.
+    /// Fails if the fault is invalid, or could hit a node that cannot take it. The result is the
+    /// same for every seed.
     fn validate(
         &self,
         fault: &Fault,
@@ -132,7 +133,8 @@ impl Menu {
         })
     }
 
-    /// Generates the steps of a trigger. It is armed at the start, and again after each gap and duration.
+    /// Generates the steps of a trigger. It is armed at the start, and again after each gap and
+    /// duration.
     fn armings(
         &self,
         fault: &Fault,
@@ -157,8 +159,8 @@ impl Menu {
         Ok(steps)
     }
 
-    /// Generates a lane in rounds, each of which contains every fault once. Stops when the next fault does not fit
-    /// into `duration`, but always completes the first round.
+    /// Generates a lane in rounds, each of which contains every fault once. Stops when the next
+    /// fault does not fit into `duration`, but always completes the first round.
     fn lane(
         &self,
         faults: &[Fault],
@@ -166,8 +168,8 @@ impl Menu {
         duration: Duration,
         check: impl Fn(&Step) -> Result<(), BadFault>,
     ) -> Result<Schedule, DrawError> {
-        // Validate every fault first, so that an invalid fault is rejected with any seed, even if the schedule would
-        // omit it.
+        // Validate every fault first, so that an invalid fault is rejected with any seed, even if
+        // the schedule would omit it.
         faults
             .iter()
             .try_for_each(|fault| self.validate(fault, &mut dice, &check))?;
@@ -188,7 +190,8 @@ impl Menu {
                 .rest
                 .checked_sub(step.end() - now)
                 .filter(|rest| *rest >= self.gaps().start);
-            // Always complete the first round, so that a test cannot pass without running each of its faults.
+            // Always complete the first round, so that a test cannot pass without running each of
+            // its faults.
             if rest.is_none() && schedule.steps.len() >= faults.len() {
                 break;
             }
@@ -309,8 +312,8 @@ mod tests {
         ]
     }
 
-    /// Users save seeds to reproduce failures. If this test fails, fix the code instead of updating the expected
-    /// schedule.
+    /// Users save seeds to reproduce failures. If this test fails, fix the code instead of updating
+    /// the expected schedule.
     #[test]
     fn a_seed_gives_the_same_schedule_in_every_release() {
         let pinned = "peer schedule 1\n\

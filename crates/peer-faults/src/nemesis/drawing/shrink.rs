@@ -1,9 +1,9 @@
-//! Searches for a schedule with few faults that fails a test in almost every run. This module only decides which runs to
-//! make, and several of them can be under way at once.
+//! Searches for a schedule with few faults that fails a test in almost every run. This module only
+//! decides which runs to make, and several of them can be under way at once.
 //!
-//! A *probe* runs a part of the best schedule so far. Runs are not deterministic, so each part is probed with ever more
-//! passes. The probes that promise most for their time come first. *Measurements* then run the result, and add passes if
-//! it does not fail.
+//! A *probe* runs a part of the best schedule so far. Runs are not deterministic, so each part is
+//! probed with ever more passes. The probes that promise most for their time come first.
+//! *Measurements* then run the result, and add passes if it does not fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -96,7 +96,8 @@ pub(crate) struct Shrinker {
 }
 
 impl Shrinker {
-    /// `suspects` are the faults of `planned` that began before its failure. The others are dropped without a run.
+    /// `suspects` are the faults of `planned` that began before its failure. The others are dropped
+    /// without a run.
     pub(crate) fn new(planned: &Schedule, suspects: &[Injection], timing: Timing) -> Self {
         let (mut whole, mut delays) = (planned.clone(), BTreeMap::new());
         for Injection {
@@ -249,8 +250,9 @@ impl Shrinker {
             .map(|(tries, part)| (part, tries))
     }
 
-    /// Relates the faults that a probe plays to those that it would remove. The last faults before the failure are the
-    /// most likely causes. The empty schedule comes last, because the test has passed with other faults.
+    /// Relates the faults that a probe plays to those that it would remove. The last faults before
+    /// the failure are the most likely causes. The empty schedule comes last, because the test has
+    /// passed with other faults.
     fn cost(&self, part: &Part, passes: u32) -> usize {
         let Some(skipped) = self
             .recent
@@ -263,7 +265,8 @@ impl Shrinker {
         passes as usize * kept * (1 + skipped) * all * 4 / (4 * (all - kept)).max(1)
     }
 
-    /// Returns each short series of steps, each half, quarter and so on, and what remains without it.
+    /// Returns each short series of steps, each half, quarter and so on, and what remains without
+    /// it.
     fn parts(&self) -> Vec<Part> {
         let part = |steps: BTreeSet<usize>| Part { steps, ..self.best };
         let mut parts = vec![

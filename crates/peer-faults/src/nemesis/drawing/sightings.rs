@@ -21,7 +21,8 @@ const LINE_BYTES: usize = 500;
 const PATTERNS: usize = 50;
 /// A rare message appears at most this often per node and fault.
 const RARE: usize = 2;
-/// A word with up to so many values names a state, as in "became leader", and each value makes its own message.
+/// A word with up to so many values names a state, as in "became leader", and each value makes its
+/// own message.
 const STATES: usize = 8;
 /// How long after its end a fault may still cause a message.
 const AFTERMATH: Duration = Duration::from_secs(1);
@@ -218,7 +219,8 @@ fn rare(lines: &[LogEntry], injected: &[Injection]) -> Vec<Rare> {
     rare
 }
 
-/// Returns the longest run of words that all these lines have in their message. Words with digits are values.
+/// Returns the longest run of words that all these lines have in their message. Words with digits
+/// are values.
 fn shared_text(group: &[&LogEntry]) -> Option<String> {
     let message = Logged::of(&group[0].text).message;
     let words: Vec<&str> = message.split(' ').collect();

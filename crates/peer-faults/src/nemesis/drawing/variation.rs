@@ -1,9 +1,10 @@
 //! Varies the faults of a test for one round of a campaign.
 //!
-//! A round leaves some faults out and repeats others, because a bug that needs many faults of one kind is rare in an
-//! even mix (Groce et al., "Swarm Testing", 2012). It must not blame a system for what its test never asked of it. So it
-//! keeps to the kinds, the targets and the ranges of time that the test has set, and it lets a fault overlap others only
-//! if that destroys nothing that the test's own faults spare.
+//! A round leaves some faults out and repeats others, because a bug that needs many faults of one
+//! kind is rare in an even mix (Groce et al., "Swarm Testing", 2012). It must not blame a system
+//! for what its test never asked of it. So it keeps to the kinds, the targets and the ranges of
+//! time that the test has set, and it lets a fault overlap others only if that destroys nothing
+//! that the test's own faults spare.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,10 +16,12 @@ use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
 use crate::nemesis::schedule::{Action, Event, Schedule, Step, Target};
 
-/// What a round chooses from where the test has left the default: from an instant restart to a long outage.
+/// What a round chooses from where the test has left the default: from an instant restart to a long
+/// outage.
 const LASTINGS: [Range<Duration>; 4] = [BRIEF, LASTING, LASTING, millis(2000, 4000)];
 pub(super) const BRIEF: Range<Duration> = millis(0, 300);
-/// After this time, an episode takes no further faults. A cluster without any rest accepts no writes that it could lose.
+/// After this time, an episode takes no further faults. A cluster without any rest accepts no
+/// writes that it could lose.
 const EPISODE: Duration = Duration::from_secs(5);
 const SHORT_GAPS: Range<Duration> = millis(0, 200);
 const DELAYS: [Range<Duration>; 4] = [millis(0, 0), millis(0, 10), millis(0, 50), millis(0, 300)];
@@ -68,8 +71,8 @@ pub(crate) fn draw(
     Ok(schedule)
 }
 
-/// Postpones steps until `gap` after their episode: those that would prolong a long episode beyond its first fault, and
-/// each second destructive one.
+/// Postpones steps until `gap` after their episode: those that would prolong a long episode beyond
+/// its first fault, and each second destructive one.
 fn add_rests(steps: &mut [Step], gap: Duration, is_destructive: impl Fn(&Step) -> bool) {
     let ([mut shift, mut closes, mut end], mut has_destructive) = ([Duration::ZERO; 3], false);
     for step in steps {
@@ -142,7 +145,8 @@ pub(crate) struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// Returns some of these faults, each once or twice. At least one of them needs no event, if there is such a fault.
+    /// Returns some of these faults, each once or twice. At least one of them needs no event, if
+    /// there is such a fault.
     fn mix(&mut self, faults: &[Fault]) -> Vec<Fault> {
         let best = faults
             .iter()
@@ -196,8 +200,8 @@ impl Round<'_> {
         ])
     }
 
-    /// Chooses a message that the guide has learned. Returns one of `faults` that this message follows, and one or two of
-    /// them as its triggers.
+    /// Chooses a message that the guide has learned. Returns one of `faults` that this message
+    /// follows, and one or two of them as its triggers.
     fn ambush(&mut self, faults: &[&Fault]) -> Option<(Option<Fault>, Vec<Fault>)> {
         let guide = self.guide.as_deref_mut()?;
         let text = guide.text(&mut self.dice)?;
@@ -243,7 +247,8 @@ impl Menu {
         }
     }
 
-    /// Whether the fault destroys nothing, or no more than a fault that the test injects into all nodes at once.
+    /// Whether the fault destroys nothing, or no more than a fault that the test injects into all
+    /// nodes at once.
     pub(super) fn may_overlap(&self, fault: &Fault) -> bool {
         let mut of_all = self
             .lanes

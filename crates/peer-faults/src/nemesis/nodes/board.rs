@@ -1,4 +1,5 @@
-//! The faults that have begun and are not yet healed. The player and the running faults coordinate through this state.
+//! The faults that have begun and are not yet healed. The player and the running faults coordinate
+//! through this state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,8 +55,9 @@ impl Faults {
             .map(|(_, entry)| entry)
     }
 
-    /// Whether the next fault may begin although some of the lingering faults are not healed. It may begin while a node
-    /// boots. But a custom fault follows another only after its nodes are back, as membership changes require.
+    /// Whether the next fault may begin although some of the lingering faults are not healed. It
+    /// may begin while a node boots. But a custom fault follows another only after its nodes are
+    /// back, as membership changes require.
     pub(crate) fn admit(&self, during: &BTreeSet<usize>, is_custom: bool) -> bool {
         let waits_for_trigger = is_custom
             && self

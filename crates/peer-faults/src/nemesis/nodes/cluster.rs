@@ -106,8 +106,8 @@ impl Cluster {
         self.check_devices(target, "disk", |node| node.handle.has_disk())
     }
 
-    /// Checks that the target's nodes have the start option `device`. A role or an event may select any node, so one
-    /// such node is enough for them.
+    /// Checks that the target's nodes have the start option `device`. A role or an event may select
+    /// any node, so one such node is enough for them.
     fn check_devices(
         &self,
         target: &Target,
@@ -171,8 +171,8 @@ impl Cluster {
         self.nodes.iter().all(|node| node.handle.has_disk())
     }
 
-    /// Injects a network fault. The fault records its own time span on the report's timeline. Returns `None` if
-    /// `action` is not a network fault.
+    /// Injects a network fault. The fault records its own time span on the report's timeline.
+    /// Returns `None` if `action` is not a network fault.
     pub(super) async fn disturb_network(
         &self,
         action: &Action,
@@ -213,8 +213,9 @@ impl Cluster {
         }))
     }
 
-    /// Returns the nodes in `hit`, and the others. The network cannot separate nodes that share an address. If `hit`
-    /// would, its side takes whole addresses, those with most of its nodes first, and at most half of all addresses.
+    /// Returns the nodes in `hit`, and the others. The network cannot separate nodes that share an
+    /// address. If `hit` would, its side takes whole addresses, those with most of its nodes first,
+    /// and at most half of all addresses.
     fn sides(&self, hit: &[Peer]) -> [Vec<Peer>; 2] {
         let outsiders = hit.iter().filter(|node| self.rank_of(node).is_none());
         let all: Vec<Peer> = self.nodes.iter().chain(outsiders).cloned().collect();
@@ -263,8 +264,8 @@ fn by_address(nodes: &[Peer]) -> Vec<Vec<&Peer>> {
     groups
 }
 
-/// Returns the fewest neighbours on either side with which a node of a ring reaches a majority, or `None` if it would
-/// then reach all nodes.
+/// Returns the fewest neighbours on either side with which a node of a ring reaches a majority, or
+/// `None` if it would then reach all nodes.
 fn ring_reach(nodes: usize) -> Option<usize> {
     let reach = (nodes / 2).div_ceil(2);
     (2 * reach + 1 < nodes && reach > 0).then_some(reach)

@@ -9,8 +9,8 @@ use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::incident::{Incident, Judged};
 use peer_runtime::verdicts::verdict::Context;
 
-/// Returns the first failure of any of the `nodes`. Returns `None` if none has begun by the time the future from
-/// `is_over` completes.
+/// Returns the first failure of any of the `nodes`. Returns `None` if none has begun by the time
+/// the future from `is_over` completes.
 pub(crate) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> F>(
     nodes: &[Peer],
     scope: &Scope,
@@ -35,8 +35,8 @@ pub(crate) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> 
     }
 }
 
-/// The time from which the incidents of `node` count: the start of its current process, or of the test if that is later.
-/// A crash from which the node is still down counts in any case.
+/// The time from which the incidents of `node` count: the start of its current process, or of the
+/// test if that is later. A crash from which the node is still down counts in any case.
 fn beginning(node: &Peer, test: &Scope) -> Instant {
     let process = node.handle.current();
     let since = process.identity.since.max(test.since());
@@ -64,7 +64,8 @@ async fn failure_of(
         });
         own.min_by_key(|it| it.kind().is_some())
     };
-    // A report may be the beginning of a crash, and the workload may be about to read an exit or to receive a panic.
+    // A report may be the beginning of a crash, and the workload may be about to read an exit or to
+    // receive a panic.
     let settled = async || {
         node.handle.current().life.finish_crash().await;
         io_thread::run(io_thread::arrived()).await;
@@ -84,7 +85,8 @@ async fn failure_of(
     }
 }
 
-/// Whether this is a traceback without its last line, which may show that it is only a `KeyboardInterrupt`.
+/// Whether this is a traceback without its last line, which may show that it is only a
+/// `KeyboardInterrupt`.
 fn is_unfinished(incident: &Incident) -> bool {
     let Incident::Printed(printed) = incident else {
         return false;

@@ -58,7 +58,8 @@ pub(crate) fn matches(pattern: &Pattern, path: &Path) -> bool {
     pattern.matches_path_with(path, OPTIONS)
 }
 
-/// Damages one of the files that match `pattern`. The same seed and the same files give the same damage.
+/// Damages one of the files that match `pattern`. The same seed and the same files give the same
+/// damage.
 pub(super) fn inflict(
     directory: &Path,
     pattern: &Pattern,
@@ -87,8 +88,8 @@ pub(super) fn inflict(
     }))
 }
 
-/// Returns the files that can be damaged, sorted by their relative paths. Follows no symbolic link, and enters no other
-/// file system.
+/// Returns the files that can be damaged, sorted by their relative paths. Follows no symbolic link,
+/// and enters no other file system.
 fn candidates(root: &Path, pattern: &Pattern) -> io::Result<(Vec<(PathBuf, Metadata)>, Miss)> {
     let top = fs::symlink_metadata(root).map_err(about(root))?;
     if !top.is_dir() {
@@ -131,7 +132,8 @@ fn apply(path: &Path, listed: &Metadata, change: FileChange) -> io::Result<()> {
     }
 }
 
-/// Opens the file that was listed, even if it is read-only. Fails if another process has replaced it since.
+/// Opens the file that was listed, even if it is read-only. Fails if another process has replaced
+/// it since.
 fn open_for_writing(path: &Path, listed: &Metadata) -> io::Result<File> {
     let open = |writes| {
         let file = File::options()

@@ -22,7 +22,8 @@ struct Effect<T> {
     what: T,
 }
 
-/// What all power losses have found: whether any affected node had files, and whether any had synced.
+/// What all power losses have found: whether any affected node had files, and whether any had
+/// synced.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Losses {
     pub(crate) had_files: bool,
@@ -38,7 +39,8 @@ pub(crate) struct Evidence<'a> {
     /// The power losses of the last episode that had any.
     last_losses: Vec<Effect<PowerLoss>>,
     damages: Vec<Effect<Damage>>,
-    /// For each configured fault that damages files: its last attempt, or `None` once it has damaged a file.
+    /// For each configured fault that damages files: its last attempt, or `None` once it has
+    /// damaged a file.
     misses: BTreeMap<String, Option<Effect<Miss>>>,
 }
 
@@ -96,7 +98,8 @@ impl<'a> Evidence<'a> {
         self.episode.values()
     }
 
-    /// Whether the last episode lost or damaged data, so that more time is unlikely to help the cluster.
+    /// Whether the last episode lost or damaged data, so that more time is unlikely to help the
+    /// cluster.
     pub(crate) fn has_destroyed_data(&self) -> bool {
         let lost = self
             .last_losses

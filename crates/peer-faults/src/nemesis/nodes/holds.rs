@@ -32,7 +32,8 @@ pub(crate) struct Holds {
 }
 
 impl Holds {
-    /// Whether a fault may hit the node. A node that the workload has stopped, or that has exited, stays as it is.
+    /// Whether a fault may hit the node. A node that the workload has stopped, or that has exited,
+    /// stays as it is.
     pub(super) fn accepts_faults(&self, is_down: bool) -> bool {
         !is_down || !self.downed_by.is_empty() || self.has(Hold::MayLeave)
     }

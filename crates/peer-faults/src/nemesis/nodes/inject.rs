@@ -22,7 +22,8 @@ use super::holds::Hold;
 use super::member::{Member, NotHealed, unless_down};
 use crate::nemesis::schedule::{Action, Harm, Schedule, Step, Target, listed};
 
-/// The period in which a slow node runs once. Linux uses the same for the processor quota of a container.
+/// The period in which a slow node runs once. Linux uses the same for the processor quota of a
+/// container.
 const PERIOD: Duration = Duration::from_millis(100);
 
 pub(crate) struct Injector<'a> {
@@ -73,8 +74,9 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Injects the fault of a step that is on the board into the nodes in `hit`, and heals it when the board releases
-    /// it. Calls `took_effect`, unless the fault finds nothing to act on. The timeline shows `remark` with the fault.
+    /// Injects the fault of a step that is on the board into the nodes in `hit`, and heals it when
+    /// the board releases it. Calls `took_effect`, unless the fault finds nothing to act on. The
+    /// timeline shows `remark` with the fault.
     pub(crate) async fn run(
         &self,
         index: usize,
@@ -150,15 +152,17 @@ impl<'a> Injector<'a> {
         result
     }
 
-    /// Whether a fault may have had no effect this time. Another fault may have silenced the nodes, and a trigger may
-    /// fire at a quiet moment. That is worth a warning only if the fault never has an effect.
+    /// Whether a fault may have had no effect this time. Another fault may have silenced the nodes,
+    /// and a trigger may fire at a quiet moment. That is worth a warning only if the fault never
+    /// has an effect.
     fn is_excused(&self, index: usize) -> bool {
         self.is_repeated
             || self.overlapped.borrow().contains(&index)
             || self.steps[index].trigger.is_some()
     }
 
-    /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own band for each node.
+    /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own
+    /// band for each node.
     fn band(
         &self,
         Step { action, target, .. }: &Step,
@@ -196,7 +200,8 @@ impl<'a> Injector<'a> {
         band
     }
 
-    /// Runs `work`, during which a fault may keep any node from booting, and any function of the test from succeeding.
+    /// Runs `work`, during which a fault may keep any node from booting, and any function of the
+    /// test from succeeding.
     async fn hindering<T>(&self, work: impl Future<Output = T>) -> T {
         let hindered = self.cluster.nodes.iter().filter(|_| self.has_overlaps);
         let _hindrances: Vec<_> = hindered
@@ -205,8 +210,8 @@ impl<'a> Injector<'a> {
         work.await
     }
 
-    /// Keeps a fault in effect until it has lasted for its duration and the board has released it, or until the run
-    /// stops. `took_effect` is `None` if the fault has found nothing to act on.
+    /// Keeps a fault in effect until it has lasted for its duration and the board has released it,
+    /// or until the run stops. `took_effect` is `None` if the fault has found nothing to act on.
     async fn last(&self, index: usize, took_effect: Option<impl FnOnce()>) {
         let is_idle = took_effect.map(|report| report()).is_none();
         self.board.change(index, |entry| {
@@ -403,8 +408,8 @@ async fn damage_file(
         .map_err(|why| failed(ErrorKind::Io, why.to_string()))
 }
 
-/// Runs `act` on all items concurrently, because a node may not become ready without the others. Returns the results,
-/// and the first error.
+/// Runs `act` on all items concurrently, because a node may not become ready without the others.
+/// Returns the results, and the first error.
 async fn at_once<I, T>(
     items: &[I],
     act: impl AsyncFn(&I) -> Result<T, Error>,

@@ -20,8 +20,8 @@ pub(crate) struct Member {
     pub(crate) node: Peer,
     pub(crate) rank: u64,
     recovery: Duration,
-    /// Locked while a fault changes the node. A restart unlocks it once the new process exists, because a boot may
-    /// last until other faults end.
+    /// Locked while a fault changes the node. A restart unlocks it once the new process exists,
+    /// because a boot may last until other faults end.
     holds: Mutex<Holds>,
     /// Locked during each restart by the nemesis.
     restart: Mutex<()>,
@@ -106,20 +106,22 @@ impl Member {
             self.node.handle.current(),
         );
         if Arc::ptr_eq(&process, &old) {
-            // The restart spawned no process. That the old one was allowed to exit does not excuse this failure.
+            // The restart spawned no process. That the old one was allowed to exit does not excuse
+            // this failure.
             return booted;
         }
         tokio::select! {
             biased;
-            // If the new process had already crashed before a fault killed it, `first_failure` reports that.
+            // If the new process had already crashed before a fault killed it, `first_failure`
+            // reports that.
             () = io_thread::is_set(&mut is_cut_short) => Ok(()),
             true = async { (process.life.wait_gone().await, process.life.has_left()).1 } => Ok(()),
             prepared = async { booted?; self.prepare().await } => if process.life.has_left() { Ok(()) } else { prepared },
         }
     }
 
-    /// Runs the test's `each` function. If it fails during another fault, repeats it while the cluster recovers from that
-    /// fault.
+    /// Runs the test's `each` function. If it fails during another fault, repeats it while the
+    /// cluster recovers from that fault.
     async fn prepare(&self) -> Result<(), Error> {
         let mut recovered = Deadline::after(Duration::ZERO);
         loop {
@@ -179,8 +181,8 @@ impl NodeGuard<'_> {
     }
 }
 
-/// Turns the error for a node that is down into `None`. Either the workload is stopping or restarting that node, or it
-/// has crashed and `first_failure` reports the crash.
+/// Turns the error for a node that is down into `None`. Either the workload is stopping or
+/// restarting that node, or it has crashed and `first_failure` reports the crash.
 pub(super) fn unless_down<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     result.map(Some).or_else(|error| {
         if error.is_noproc() {

@@ -91,8 +91,8 @@ impl<'a> Roles<'a> {
         .ok()
     }
 
-    /// Returns the node that has `role`, or else why the last attempt failed. `limit` counts only while no fault is on
-    /// the board, because a fault may keep the role vacant.
+    /// Returns the node that has `role`, or else why the last attempt failed. `limit` counts only
+    /// while no fault is on the board, because a fault may keep the role vacant.
     pub(crate) async fn holder(
         &self,
         role: &str,
@@ -117,8 +117,8 @@ impl<'a> Roles<'a> {
         }
     }
 
-    /// Returns the roles that have a node now, other than the role `known`. Asks once for each, but waits a little for
-    /// those in `assumed`.
+    /// Returns the roles that have a node now, other than the role `known`. Asks once for each, but
+    /// waits a little for those in `assumed`.
     pub(crate) async fn holders(&self, known: &str, assumed: &[Holder]) -> Vec<(String, Peer)> {
         let mut holders = Vec::new();
         for role in self
@@ -141,8 +141,8 @@ impl<'a> Roles<'a> {
     }
 }
 
-/// Translates `ranks` among `nodes` from the holders that they assume to the `actual` ones. The two holders of each role
-/// change places. If the roles disagree, the earlier one wins.
+/// Translates `ranks` among `nodes` from the holders that they assume to the `actual` ones. The two
+/// holders of each role change places. If the roles disagree, the earlier one wins.
 pub(crate) fn recast(
     ranks: &[usize],
     nodes: usize,

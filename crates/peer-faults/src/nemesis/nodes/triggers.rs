@@ -53,7 +53,8 @@ impl<'a> Armed<'a> {
         }
     }
 
-    /// Arms a step in place of the earlier steps with its event. So the faults of a rare event do not pile up.
+    /// Arms a step in place of the earlier steps with its event. So the faults of a rare event do
+    /// not pile up.
     pub(crate) fn arm(&mut self, index: usize) {
         let step = &self.steps[index];
         self.waiting.retain(|(other, _)| {
@@ -76,8 +77,9 @@ impl<'a> Armed<'a> {
         *self.wanted.lock() = holding.filter_map(|(_, sync)| sync.clone()).collect();
     }
 
-    /// Removes and returns the step that a sign of the node `source` fires. A step keeps waiting while that node's last
-    /// such event has a fault on the board. A custom fault also waits for any other custom fault.
+    /// Removes and returns the step that a sign of the node `source` fires. A step keeps waiting
+    /// while that node's last such event has a fault on the board. A custom fault also waits for
+    /// any other custom fault.
     pub(crate) fn fire(
         &mut self,
         sign: Sign<'_>,

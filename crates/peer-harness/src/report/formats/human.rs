@@ -1,5 +1,5 @@
-//! The text report. It prints result lines in the format of stock libtest, which tools also parse, and then the
-//! failures.
+//! The text report. It prints result lines in the format of stock libtest, which tools also parse,
+//! and then the failures.
 
 use std::collections::HashSet;
 use std::fmt::Write;
@@ -130,8 +130,8 @@ impl Human {
         text
     }
 
-    /// Prints each failure report separately, because the reports may be long. Then lists the names of the failed
-    /// tests.
+    /// Prints each failure report separately, because the reports may be long. Then lists the names
+    /// of the failed tests.
     fn print_failures(&mut self, head: &str, terminal: &mut Terminal) {
         if self.failures.is_empty() {
             return;

@@ -10,7 +10,8 @@ use crate::report::notes::{NodeActivity, kind};
 use crate::report::settings::Format;
 use crate::report::terminal::Terminal;
 
-/// Prints `message` as one line of JSON. Prints nothing if the JSON format has no event for this kind of message.
+/// Prints `message` as one line of JSON. Prints nothing if the JSON format has no event for this
+/// kind of message.
 pub(crate) fn print(message: &Message<'_>, terminal: &mut Terminal) {
     let object = match message {
         Message::Event(Event::RunStarted { tests, seed, slots }) => {
@@ -88,8 +89,8 @@ pub(super) fn run_finished(summary: &Summary) -> Object<'static> {
         .with("not_begun", summary.not_started)
 }
 
-/// Lists the tests as libtest does for `--list`: one line for each test, or libtest's discovery events in the JSON
-/// formats.
+/// Lists the tests as libtest does for `--list`: one line for each test, or libtest's discovery
+/// events in the JSON formats.
 pub(crate) fn list(tests: &[&Test], format: Format) -> String {
     if !matches!(format, Format::Json | Format::LibtestJson) {
         return tests

@@ -23,8 +23,8 @@ pub(crate) struct JUnit {
     /// The path as the user gave it, for error messages.
     path: PathBuf,
     target: PathBuf,
-    /// The open file, if the path is a pipe, a device or a file descriptor. Such a file cannot be replaced, so it
-    /// receives only the final report.
+    /// The open file, if the path is a pipe, a device or a file descriptor. Such a file cannot be
+    /// replaced, so it receives only the final report.
     stream: Option<fs::File>,
     suite: TestSuite,
     /// The names of all test cases so far.
@@ -32,8 +32,8 @@ pub(crate) struct JUnit {
 }
 
 impl JUnit {
-    /// Creates the report file, with a placeholder which says that the run has not finished. The final report replaces
-    /// the placeholder.
+    /// Creates the report file, with a placeholder which says that the run has not finished. The
+    /// final report replaces the placeholder.
     pub(crate) fn create(path: &Path) -> Result<Self, OpenError> {
         let cannot = |error| OpenError::File {
             flag: "--junit",
@@ -103,8 +103,8 @@ impl JUnit {
     fn add(&mut self, result: &Rendered<'_>) {
         let report = result.report;
         let name = self.case_name(result);
-        // Jenkins' schema allows properties only on suites. So each property is added to the suite, with the test's
-        // name as a prefix.
+        // Jenkins' schema allows properties only on suites. So each property is added to the suite,
+        // with the test's name as a prefix.
         let mut add = |what: &str, value: &str| {
             self.suite
                 .add_property(Property::new(text(&format!("{name}: {what}")), text(value)));
@@ -115,7 +115,8 @@ impl JUnit {
         if report.rounds > 1 {
             add("round", &format!("{} of {}", report.round, report.rounds));
         }
-        // Omit the node properties for tests that pass, because viewers show a row for each property.
+        // Omit the node properties for tests that pass, because viewers show a row for each
+        // property.
         for (node, _) in result
             .last
             .nodes
@@ -130,8 +131,8 @@ impl JUnit {
         let mut case = TestCase::new(text(&name), status(result));
         case.set_classname(self.suite.name.clone());
         case.set_time(result.last.took);
-        // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path is relative to the
-        // project directory.
+        // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path
+        // is relative to the project directory.
         let project = std::env::var_os("CI_PROJECT_DIR").unwrap_or_default();
         let attachment = result
             .last
@@ -148,8 +149,8 @@ impl JUnit {
         self.suite.add_test_case(case);
     }
 
-    /// Returns a unique test case name, because CI systems merge test cases with the same name. The first duplicate
-    /// becomes `NAME (2)`.
+    /// Returns a unique test case name, because CI systems merge test cases with the same name. The
+    /// first duplicate becomes `NAME (2)`.
     fn case_name(&mut self, result: &Rendered<'_>) -> String {
         let report = result.report;
         let round = if report.rounds > 1 {
@@ -238,7 +239,8 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
     status
 }
 
-/// Returns JUnit's kind and type for a failure. If the test did not cause the failure, the kind is `error`.
+/// Returns JUnit's kind and type for a failure. If the test did not cause the failure, the kind is
+/// `error`.
 fn failure(verdict: &TestVerdict) -> Option<(NonSuccessKind, &'static str)> {
     Some(match verdict {
         TestVerdict::Failed => (NonSuccessKind::Failure, "failed"),
@@ -256,8 +258,8 @@ fn failure(verdict: &TestVerdict) -> Option<(NonSuccessKind, &'static str)> {
     })
 }
 
-/// Replaces U+FFFE and U+FFFF, which XML does not allow. The `quick-junit` crate already removes color codes and the
-/// other forbidden characters.
+/// Replaces U+FFFE and U+FFFF, which XML does not allow. The `quick-junit` crate already removes
+/// color codes and the other forbidden characters.
 fn text(text: &str) -> XmlString {
     XmlString::new(text.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
 }

@@ -1,4 +1,5 @@
-//! `--format libtest-json`: only the events of stock libtest, with exactly one `started` before each result.
+//! `--format libtest-json`: only the events of stock libtest, with exactly one `started` before
+//! each result.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,9 @@
 //! Prints the line that nextest shows as the reason for a failure.
 //!
-//! Nextest shows the end of standard error as the reason. That excerpt starts at the last panic message or, if there is
-//! none, at the first line that begins with `Error: `. The `Error: ` lines must therefore be printed last. Under
-//! `peer::main!()`, a panic is printed only inside a report, so a panic needs an `Error: ` line too.
+//! Nextest shows the end of standard error as the reason. That excerpt starts at the last panic
+//! message or, if there is none, at the first line that begins with `Error: `. The `Error: ` lines
+//! must therefore be printed last. Under `peer::main!()`, a panic is printed only inside a report,
+//! so a panic needs an `Error: ` line too.
 
 use crate::event::Event;
 use crate::report::message::Message;
@@ -18,8 +19,8 @@ pub(crate) struct Nextest {
 impl Nextest {
     pub(crate) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
         match message {
-            // Collect only failures. If a test was skipped because a hook failed, the hook's own headline already gives
-            // the reason.
+            // Collect only failures. If a test was skipped because a hook failed, the hook's own
+            // headline already gives the reason.
             Message::Result { result, .. } if result.report.verdict.fails() => {
                 self.headlines.push(result.headline.clone())
             }

@@ -42,8 +42,8 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Waits until the host has run its hook or function, for which it enforces the time limit. If there is no host, this
-    /// starts one for `subject`.
+    /// Waits until the host has run its hook or function, for which it enforces the time limit. If
+    /// there is no host, this starts one for `subject`.
     pub(crate) fn open(
         address: Address,
         subject: &str,
@@ -155,7 +155,8 @@ impl Client {
 
     /// Sends a request to check the host's peers.
     pub(super) fn check(&self, request: &Request) -> Checked {
-        // The loss of a hook's host is reported when the client closes. The servers of a killed run end before its tests.
+        // The loss of a hook's host is reported when the client closes. The servers of a killed run
+        // end before its tests.
         let has_run =
             || self.address.socket.exists() || processes::Seen::read(Run::whole().pid).is_some();
         let lost = || (!self.address.is_hook && has_run()).then(|| self.lost().into());
@@ -212,7 +213,8 @@ fn ask<T: DeserializeOwned>(
         .inspect_err(|_| drop(stream.shutdown(Shutdown::Both)))
 }
 
-/// Connects to the host, and starts it if there is none. The socket of a host that has died refuses the connection.
+/// Connects to the host, and starts it if there is none. The socket of a host that has died refuses
+/// the connection.
 fn connect(
     Address {
         socket, is_hook, ..
@@ -241,7 +243,8 @@ fn connect(
                 Some(start(subject, run, listener)?),
             ))
         });
-    // Closing the file would not release the lock while a forked child has a copy of the descriptor.
+    // Closing the file would not release the lock while a forked child has a copy of the
+    // descriptor.
     flock(&lock, FlockOperation::Unlock)?;
     connected
 }

@@ -43,7 +43,8 @@ pub(crate) fn is_first_host(init: &str) -> bool {
     fs::File::create_new(socket(init).with_extension("opened")).is_ok()
 }
 
-/// Keeps the failures that `test` reports for a fixture. Its retry would otherwise pass, and the run with it.
+/// Keeps the failures that `test` reports for a fixture. Its retry would otherwise pass, and the
+/// run with it.
 pub(crate) fn keep_for_retry(init: &str, test: &str, failures: &Failures) -> io::Result<()> {
     fs::write(path(init, Some(test)), codec::encoded(failures))
 }
@@ -59,7 +60,8 @@ pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
     codec::from_postcard(&bytes).ok()
 }
 
-/// Removes the files of runs that have ended. Until then, the socket of a killed host tells the run's tests of the loss.
+/// Removes the files of runs that have ended. Until then, the socket of a killed host tells the
+/// run's tests of the loss.
 pub(super) fn remove_stale(directory: &Path) {
     for socket in Run::stale_files(directory, PREFIX) {
         if UnixStream::connect(&socket)

@@ -1,4 +1,5 @@
-//! Which hosts each scope uses. Their incidents count for its verdict, and their evidence is in its report.
+//! Which hosts each scope uses. Their incidents count for its verdict, and their evidence is in its
+//! report.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ static OF_SCOPES: Mutex<BTreeMap<u64, Clients>> = Mutex::new(BTreeMap::new());
 /// The functions that this process has used.
 static FUNCTIONS: Mutex<Clients> = Mutex::new(BTreeMap::new());
 
-/// Those of them that need a check at the exit. A static may pass their results to tests that never call them.
+/// Those of them that need a check at the exit. A static may pass their results to tests that never
+/// call them.
 static UNCHECKED: Mutex<Clients> = Mutex::new(BTreeMap::new());
 
 /// Makes `scope` a user of a host, and of the functions that this host has called.
@@ -71,8 +73,8 @@ fn keep(functions: &Clients) {
         .for_each(|client| _ = client.query::<()>(&Request::Keep));
 }
 
-/// Keeps the directories of all functions that this failing process has used. The failure of a plain test may not have
-/// shown before.
+/// Keeps the directories of all functions that this failing process has used. The failure of a
+/// plain test may not have shown before.
 pub(crate) fn keep_all() {
     let all = FUNCTIONS.lock().clone();
     keep(&all);
@@ -88,7 +90,8 @@ fn of(scope: &Scope) -> Clients {
         .collect()
 }
 
-/// Leaves the servers of functions out of the report of `scope`. The exit of the process still checks them.
+/// Leaves the servers of functions out of the report of `scope`. The exit of the process still
+/// checks them.
 pub(crate) fn forget_functions(scope: &Scope) {
     OF_SCOPES
         .lock()
@@ -114,7 +117,8 @@ pub(crate) fn has_any(scope: &Scope) -> bool {
     !of(scope).is_empty()
 }
 
-/// In a host whose hook or function has run in `scope`: leaves the functions that it has called to its own users.
+/// In a host whose hook or function has run in `scope`: leaves the functions that it has called to
+/// its own users.
 pub(crate) fn pass_on(scope: &Scope) -> Reach {
     UNCHECKED.lock().clear();
     let SharedServers {
@@ -159,7 +163,8 @@ pub(crate) fn check(scope: &Scope) -> Checked {
     };
     let used = of(scope);
     if TestFilter::own().is_one_test() && scope.outer().is_empty() {
-        // No test or hook follows in this process, so a later incident is one of another process's test.
+        // No test or hook follows in this process, so a later incident is one of another process's
+        // test.
         UNCHECKED
             .lock()
             .retain(|address, _| !used.contains_key(address));
@@ -167,7 +172,8 @@ pub(crate) fn check(scope: &Scope) -> Checked {
     joined(used.values().map(|client| client.check(&request)))
 }
 
-/// At the exit of this process, returns the incidents of its shared functions that no test has judged.
+/// At the exit of this process, returns the incidents of its shared functions that no test has
+/// judged.
 pub(crate) fn check_rest() -> Checked {
     let request = Request::CheckRest {
         policy: scope::root().incidents().policy(),

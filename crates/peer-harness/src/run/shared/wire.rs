@@ -1,4 +1,5 @@
-//! The messages between a test process and the host of a shared hook or function. Both come from one build.
+//! The messages between a test process and the host of a shared hook or function. Both come from
+//! one build.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -14,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use crate::declare::Arguments;
 use crate::outcome::Remote;
 
-/// The first argument of a host. The hook or function follows it, and the pid and id of its own and of the whole run.
+/// The first argument of a host. The hook or function follows it, and the pid and id of its own and
+/// of the whole run.
 pub(crate) const HOST: &str = "--peer-fixture";
 
 /// Where a host listens.
@@ -35,11 +37,11 @@ pub(crate) enum Request {
         test: Option<String>,
         arguments: Arguments,
     },
-    /// A test is failing, so the host reads what its peers have printed. It is the only request on its connection, so that
-    /// it waits for no other one. The reply is `()`.
+    /// A test is failing, so the host reads what its peers have printed. It is the only request on
+    /// its connection, so that it waits for no other one. The reply is `()`.
     Drain,
-    /// A test has failed `ago`. The reply is a [`Remote`]. The time at which the test `began` is absolute, so that a
-    /// delay of the request does not hide its first events.
+    /// A test has failed `ago`. The reply is a [`Remote`]. The time at which the test `began` is
+    /// absolute, so that a delay of the request does not hide its first events.
     Diagnose {
         test: String,
         problem: Problem,
@@ -55,7 +57,8 @@ pub(crate) enum Request {
         ended: SystemTime,
         policy: Policy,
     },
-    /// Of a function: a process that has called it is exiting. The reply is [`Checked`], with what no test has seen.
+    /// Of a function: a process that has called it is exiting. The reply is [`Checked`], with what
+    /// no test has seen.
     CheckRest { policy: Policy },
     /// Of a function: the reply has the last lines of its peers.
     Output,

@@ -60,7 +60,8 @@ pub(super) struct CommandLine {
     exclude_should_panic: bool,
     #[arg(long, hide = true)]
     force_run_in_process: bool,
-    /// A copy of the field `libtest` for each test filter, because `libtest_mimic::Arguments` can hold only one filter.
+    /// A copy of the field `libtest` for each test filter, because `libtest_mimic::Arguments` can
+    /// hold only one filter.
     #[arg(skip)]
     filters: Vec<libtest_mimic::Arguments>,
     #[arg(skip)]
@@ -68,8 +69,8 @@ pub(super) struct CommandLine {
 }
 
 impl CommandLine {
-    /// Parses the arguments after the program name. Returns `None` for `--help`. If a flag is repeated, its last value
-    /// is used.
+    /// Parses the arguments after the program name. Returns `None` for `--help`. If a flag is
+    /// repeated, its last value is used.
     pub(super) fn read(
         given: impl IntoIterator<Item = impl Into<OsString>>,
     ) -> Result<Option<Self>, String> {
@@ -88,8 +89,8 @@ impl CommandLine {
         read.filters = matches
             .get_many("filter")
             .map_or_else(|| vec![read.libtest.clone()], |all| all.map(with).collect());
-        // Read these flags as raw values: the fields of `libtest_mimic` can hold neither our formats nor a path that is
-        // not UTF-8.
+        // Read these flags as raw values: the fields of `libtest_mimic` can hold neither our
+        // formats nor a path that is not UTF-8.
         let raw = |flag| matches.get_raw(flag).and_then(Iterator::last);
         read.reports = ReportSettings {
             format: match raw("format") {
@@ -138,8 +139,8 @@ impl CommandLine {
         !self.libtest.is_ignored(&trial(String::new(), true))
     }
 
-    /// Whether the filters select this test. With `--bench`, no test is selected. This differs from `libtest_mimic`,
-    /// which would report all tests as ignored.
+    /// Whether the filters select this test. With `--bench`, no test is selected. This differs from
+    /// `libtest_mimic`, which would report all tests as ignored.
     pub(super) fn chooses(&self, test: &Test) -> bool {
         let trial = trial(test.path(), test.ignore.is_some());
         let is_excluded = self.libtest.bench
@@ -152,8 +153,9 @@ impl CommandLine {
     }
 }
 
-/// Creates a dummy `Trial`, which is used only to apply the filters of `libtest_mimic`. This harness runs the real test
-/// itself, because `libtest_mimic` supports neither test groups nor a limit on concurrent nodes.
+/// Creates a dummy `Trial`, which is used only to apply the filters of `libtest_mimic`. This
+/// harness runs the real test itself, because `libtest_mimic` supports neither test groups nor a
+/// limit on concurrent nodes.
 fn trial(name: String, is_ignored: bool) -> Trial {
     Trial::test(name, || Ok(())).with_ignored_flag(is_ignored)
 }

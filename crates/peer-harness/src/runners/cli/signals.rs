@@ -9,8 +9,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::run::Cancel;
 
-/// A SIGTERM that arrives within this time after the first interrupt is ignored as a duplicate. The `timeout` command
-/// causes such duplicates, because it signals both its child and the process group.
+/// A SIGTERM that arrives within this time after the first interrupt is ignored as a duplicate. The
+/// `timeout` command causes such duplicates, because it signals both its child and the process
+/// group.
 const SAME_INTERRUPT: Duration = Duration::from_secs(1);
 
 /// The exit status after a second interrupt. Shells use it for a command that SIGINT killed.

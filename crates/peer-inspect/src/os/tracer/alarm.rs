@@ -1,5 +1,5 @@
-//! Wakes a tracing thread that is blocked in `waitpid`. That call has no time-out and no descriptor to poll, so only a
-//! signal can interrupt it.
+//! Wakes a tracing thread that is blocked in `waitpid`. That call has no time-out and no descriptor
+//! to poll, so only a signal can interrupt it.
 
 use std::io;
 use std::mem::zeroed;
@@ -11,12 +11,12 @@ use libc::c_int;
 
 use crate::os::thread_id;
 
-/// The interval at which an alarm repeats. One signal is not enough: it may arrive just before the thread begins to
-/// wait.
+/// The interval at which an alarm repeats. One signal is not enough: it may arrive just before the
+/// thread begins to wait.
 const RING_AGAIN: Duration = Duration::from_millis(2);
 
-/// The alarm signal, whose handler does nothing. SIGURG is preferred, because few programs use it and debuggers do not
-/// stop on it.
+/// The alarm signal, whose handler does nothing. SIGURG is preferred, because few programs use it
+/// and debuggers do not stop on it.
 static SIGNAL: LazyLock<c_int> = LazyLock::new(|| {
     extern "C" fn ignore(_: c_int) {}
     // SAFETY: a zeroed action is valid, and its handler does nothing.
@@ -39,8 +39,8 @@ pub(super) struct Alarm(c_int);
 
 impl Alarm {
     pub(super) fn for_this_thread() -> io::Result<Self> {
-        // SAFETY: all-zero bytes are a valid `sigset_t` and a valid `sigevent`. The kernel writes the timer's id to
-        // `id`, which has the required type `c_int`.
+        // SAFETY: all-zero bytes are a valid `sigset_t` and a valid `sigevent`. The kernel writes
+        // the timer's id to `id`, which has the required type `c_int`.
         unsafe {
             let (mut set, mut event, mut id) =
                 (zeroed::<libc::sigset_t>(), zeroed::<libc::sigevent>(), 0);
@@ -60,7 +60,8 @@ impl Alarm {
         }
     }
 
-    /// Makes the alarm signal its thread after `delay`, and then repeatedly until the alarm is set again.
+    /// Makes the alarm signal its thread after `delay`, and then repeatedly until the alarm is set
+    /// again.
     pub(super) fn set(&self, delay: Duration) {
         // A delay of zero would turn the timer off.
         self.program(delay.max(Duration::from_nanos(1)), RING_AGAIN);

@@ -1,4 +1,5 @@
-//! The system calls that the kernel does not restart after a stop, and their time-outs. signal(7) lists them.
+//! The system calls that the kernel does not restart after a stop, and their time-outs. signal(7)
+//! lists them.
 
 use std::io;
 use std::time::Duration;
@@ -35,21 +36,23 @@ pub(super) enum Continuation {
     Unlimited,
     /// The call waits for at most this duration, and then returns this result.
     Limited(Duration, i64),
-    /// The system call uses a socket, and the kernel does not let the tracer read that socket's time-out.
+    /// The system call uses a socket, and the kernel does not let the tracer read that socket's
+    /// time-out.
     Unreadable,
     /// The tracer cannot continue the call.
     Unsupported,
 }
 
-/// Whether a signal or a stop may have ended this call early: the call failed with `EINTR`, or transferred only part of
-/// its data.
+/// Whether a signal or a stop may have ended this call early: the call failed with `EINTR`, or
+/// transferred only part of its data.
 pub(super) fn is_cut_short(tid: u32, call: &Call) -> bool {
     let is_partial = |done: u64| done > 0 && size(tid, call).is_some_and(|size| done < size);
     call.number() >= 0
         && (call.result() == INTERRUPTED || u64::try_from(call.result()).is_ok_and(is_partial))
 }
 
-/// Whether this is an epoll wait, as used by event loops. Event loops expect `EINTR` and recompute their time-out.
+/// Whether this is an epoll wait, as used by event loops. Event loops expect `EINTR` and recompute
+/// their time-out.
 pub(super) fn is_of_event_loop(call: &Call) -> bool {
     matches!(
         call.number(),
@@ -57,7 +60,8 @@ pub(super) fn is_of_event_loop(call: &Call) -> bool {
     )
 }
 
-/// Whether the call has transferred only part of its data, and the tracer can continue the transfer.
+/// Whether the call has transferred only part of its data, and the tracer can continue the
+/// transfer.
 pub(super) fn has_rest(pid: u32, tid: u32, call: &Call) -> bool {
     is_cut_short(tid, call)
         && matches!(
@@ -66,8 +70,8 @@ pub(super) fn has_rest(pid: u32, tid: u32, call: &Call) -> bool {
         )
 }
 
-/// Whether the address and length of the system call's buffer are passed in registers. The tracer can continue only
-/// such transfers, because it never writes to the traced process's memory.
+/// Whether the address and length of the system call's buffer are passed in registers. The tracer
+/// can continue only such transfers, because it never writes to the traced process's memory.
 fn has_plain_buffer(call: &Call) -> bool {
     matches!(
         call.number(),
@@ -151,8 +155,8 @@ fn of_descriptor(pid: u32, call: &Call, direction: Timeout) -> io::Result<Contin
     }))
 }
 
-/// Returns the number of bytes that the system call was asked to transfer. Returns `None` unless the system call
-/// normally blocks until it has transferred all of them.
+/// Returns the number of bytes that the system call was asked to transfer. Returns `None` unless
+/// the system call normally blocks until it has transferred all of them.
 fn size(tid: u32, call: &Call) -> Option<u64> {
     let [_, buffer, third, fourth, ..] = call.arguments();
     let has = |flags: u64, flag: i32| flags & flag as u64 != 0;

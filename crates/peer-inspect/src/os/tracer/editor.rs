@@ -6,8 +6,9 @@ use super::blocking::INTERRUPTED;
 use crate::os::ptrace::{self, Stop, StopCause};
 use crate::os::registers::Call;
 
-/// `ERESTARTSYS` of the kernel: the result of an interrupted call that has no time-out, or that a seccomp filter had
-/// suspended. The call starts again, unless a signal handler without `SA_RESTART` runs.
+/// `ERESTARTSYS` of the kernel: the result of an interrupted call that has no time-out, or that a
+/// seccomp filter had suspended. The call starts again, unless a signal handler without
+/// `SA_RESTART` runs.
 pub const RESTART_BY_ACTION: i64 = -512;
 /// `ERESTARTNOINTR` of the kernel: the call starts again, even after a signal handler.
 pub const RESTART_ALWAYS: i64 = -513;
@@ -16,10 +17,12 @@ pub const RESTART: i64 = -514;
 
 /// Sees the stops of one thread, from an interruption on.
 pub trait Editor: Send {
-    /// Learns whether the thread is traced. If so, the thread stops before it runs more of its code.
+    /// Learns whether the thread is traced. If so, the thread stops before it runs more of its
+    /// code.
     fn begin(&mut self, attached: io::Result<()>);
 
-    /// Returns whether the editor also needs the next stop, which comes at the latest when a system call begins or ends.
+    /// Returns whether the editor also needs the next stop, which comes at the latest when a system
+    /// call begins or ends.
     fn edit(&mut self, call: &mut SystemCall, moment: Moment) -> bool;
 }
 
@@ -83,7 +86,8 @@ pub(super) fn apply(editors: &mut Vec<Box<dyn Editor>>, stop: &Stop) -> Edited {
             .with_result(call.result)
             .write(stop.tid);
     }
-    // A call can be restarted only while its thread checks for signals, which an interruption makes it do.
+    // A call can be restarted only while its thread checks for signals, which an interruption makes
+    // it do.
     let stops_again = is_at_call && call.is_interrupted() && ptrace::interrupt(stop.tid);
     Edited {
         is_changed: call != before,

@@ -1,6 +1,7 @@
 //! A tracing thread, and the table that leads from a process to that thread.
 //!
-//! The kernel gives the forks of a guarded process to the same tracer, so one thread can have several sessions.
+//! The kernel gives the forks of a guarded process to the same tracer, so one thread can have
+//! several sessions.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,8 +21,8 @@ use crate::os::{Proc, processes, thread_id};
 /// The name of each tracing thread.
 pub(super) const NAME: &str = "peer-tracer";
 
-/// The processes that have a session, or a job that will begin one. Jobs are sent, and entries are removed, under this
-/// lock, so no job reaches a thread that has decided to exit.
+/// The processes that have a session, or a job that will begin one. Jobs are sent, and entries are
+/// removed, under this lock, so no job reaches a thread that has decided to exit.
 static TRACED: Mutex<BTreeMap<u32, Entry>> = Mutex::new(BTreeMap::new());
 
 struct Entry {
@@ -44,7 +45,8 @@ impl Inbox {
     }
 }
 
-/// Runs a job on the thread that traces `pid`, or on a new one. The job is dropped if that thread fails.
+/// Runs a job on the thread that traces `pid`, or on a new one. The job is dropped if that thread
+/// fails.
 pub(super) fn send(pid: u32, job: impl FnOnce(&mut Family<'_>) + Send + 'static) -> io::Result<()> {
     let mut traced = TRACED.lock();
     if let Some(entry) = traced.get(&pid) {
@@ -74,7 +76,8 @@ pub(super) fn facts(pid: u32) -> Option<Facts> {
     TRACED.lock().get(&pid).map(|entry| *entry.facts.lock())
 }
 
-/// The main function of a tracing thread. Its exit detaches the remaining idle threads without waking them.
+/// The main function of a tracing thread. Its exit detaches the remaining idle threads without
+/// waking them.
 fn trace(inbox: &Arc<Inbox>) {
     if let Ok(alarm) = Alarm::for_this_thread() {
         let family = Family {
@@ -165,7 +168,8 @@ impl Family<'_> {
                 self.alarm
                     .set(due.saturating_duration_since(Instant::now()));
             }
-            // Look for jobs only after setting the alarm. A sender sets it after adding its job, so none is missed.
+            // Look for jobs only after setting the alarm. A sender sets it after adding its job, so
+            // none is missed.
             let jobs = std::mem::take(&mut *self.inbox.jobs.lock());
             match jobs.is_empty().then(ptrace::wait) {
                 Some(Ok(waited)) => {
@@ -199,7 +203,8 @@ impl Family<'_> {
     }
 }
 
-/// Waits until no other thread of this library traces `tid`. It polls, because the kernel does not report a detach.
+/// Waits until no other thread of this library traces `tid`. It polls, because the kernel does not
+/// report a detach.
 pub(super) fn wait_for_other_tracer(tid: u32, deadline: Deadline) {
     while other_tracer(tid).is_some_and(|name| name == NAME) && !deadline.left().is_zero() {
         std::thread::park_timeout(STOP_POLL);

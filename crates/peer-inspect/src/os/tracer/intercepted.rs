@@ -15,10 +15,12 @@ use super::session::Session;
 use crate::os::ptrace::{self, Stop, StopCause, Waited};
 use crate::os::{RunState, processes, run_state};
 
-/// Keeps the process of `tid` and its future forks traced until they execute a program, and then calls `done`.
+/// Keeps the process of `tid` and its future forks traced until they execute a program, and then
+/// calls `done`.
 ///
-/// A signal can interrupt a suspended call until the listener has received it. After a handler without `SA_RESTART`,
-/// the call fails with `EINTR`, even if it is one that never does so, such as `execve`. Only a tracer can restart it.
+/// A signal can interrupt a suspended call until the listener has received it. After a handler
+/// without `SA_RESTART`, the call fails with `EINTR`, even if it is one that never does so, such as
+/// `execve`. Only a tracer can restart it.
 pub fn guard(tid: u32, done: impl FnOnce() + Send + 'static) {
     let pid = processes::of_thread(tid);
     let _ = family::send(pid, move |family| {
@@ -30,8 +32,9 @@ pub fn guard(tid: u32, done: impl FnOnce() + Send + 'static) {
     });
 }
 
-/// Detaches from a process that its own debugger or sanitizer is about to trace, unless a crash watch needs it.
-/// `done` learns whether the suspended thread `caller` must restart its call, because it can be detached only then.
+/// Detaches from a process that its own debugger or sanitizer is about to trace, unless a crash
+/// watch needs it. `done` learns whether the suspended thread `caller` must restart its call,
+/// because it can be detached only then.
 pub fn make_way(pid: u32, caller: u32, done: impl FnOnce(bool) + Send + 'static) {
     family::send_if_traced(pid, move |family| {
         let session = family.session(pid);
@@ -41,8 +44,8 @@ pub fn make_way(pid: u32, caller: u32, done: impl FnOnce(bool) + Send + 'static)
     });
 }
 
-/// Interrupts a thread, and shows its stops to `editor`. The thread does not notice an interruption that the editor
-/// leaves alone.
+/// Interrupts a thread, and shows its stops to `editor`. The thread does not notice an interruption
+/// that the editor leaves alone.
 pub fn edit_calls(tid: u32, mut editor: Box<dyn Editor>) {
     let pid = processes::of_thread(tid);
     let _ = family::send(pid, move |family| {
@@ -77,7 +80,8 @@ pub fn follow_exec(tid: u32, mut execution: Box<dyn Execution>) {
 
 fn await_program(family: &mut Family<'_>, pid: u32, tid: u32, execution: &dyn Execution) {
     family.alarm.set(LOOK_AGAIN);
-    // `execve` waits until the tracer has handled the exits of the other threads, and gives this thread the id `pid`.
+    // `execve` waits until the tracer has handled the exits of the other threads, and gives this
+    // thread the id `pid`.
     while let Some(waited) = program::next_event(&[family.session(pid).tids(), vec![pid]].concat())
     {
         let (waited, is_over) = match waited {
@@ -96,7 +100,8 @@ fn await_program(family: &mut Family<'_>, pid: u32, tid: u32, execution: &dyn Ex
     }
 }
 
-/// Attaches to a thread, and interrupts it by `how`. Waits at most `limit` for stack samples to end.
+/// Attaches to a thread, and interrupts it by `how`. Waits at most `limit` for stack samples to
+/// end.
 fn interrupt(
     session: &mut Session,
     tid: u32,
@@ -121,7 +126,8 @@ fn interrupt(
     Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
 }
 
-/// The interruption wakes a suspended thread for a moment. Some kernels discard an answer that arrives in that moment.
+/// The interruption wakes a suspended thread for a moment. Some kernels discard an answer that
+/// arrives in that moment.
 fn interrupt_suspended(tid: u32) -> bool {
     let (is_traced, deadline) = (ptrace::interrupt(tid), Deadline::after(STOPPED));
     while is_traced && run_state(tid) == Some(RunState::Runnable) && !deadline.left().is_zero() {

@@ -28,8 +28,8 @@ pub struct NewProgram {
 }
 
 impl NewProgram {
-    /// Lets `execution` prepare the process `pid`, which is at a [`StopCause::Exec`] stop. Returns the event that the
-    /// tracer must handle in place of that stop.
+    /// Lets `execution` prepare the process `pid`, which is at a [`StopCause::Exec`] stop. Returns
+    /// the event that the tracer must handle in place of that stop.
     pub(super) fn prepare(pid: u32, execution: &dyn Execution) -> Waited {
         let mut program = Self {
             pid,
@@ -40,7 +40,8 @@ impl NewProgram {
         execution.prepare(&mut program);
         program.entry.inspect(|entry| entry.write(pid));
         if program.was_stopped {
-            // This makes the thread report its job-control stop again, unless SIGCONT has ended that stop.
+            // This makes the thread report its job-control stop again, unless SIGCONT has ended
+            // that stop.
             ptrace::interrupt(pid);
         }
         program.end.unwrap_or(Waited::Stopped(Stop {
@@ -65,7 +66,8 @@ impl NewProgram {
         ptrace::poke(self.pid, address, word)
     }
 
-    /// Lets the process make a system call, with the `syscall` instruction at the address `instruction`.
+    /// Lets the process make a system call, with the `syscall` instruction at the address
+    /// `instruction`.
     pub fn call(&mut self, instruction: u64, number: i64, arguments: [u64; 6]) -> io::Result<u64> {
         let entry = self.entry.map_or_else(|| self.step(), Ok)?;
         self.entry = Some(entry);
@@ -82,8 +84,8 @@ impl NewProgram {
         }
     }
 
-    /// Runs the thread until it enters or leaves a system call. A new program has no signal handlers, so the signals
-    /// on the way run none of its code.
+    /// Runs the thread until it enters or leaves a system call. A new program has no signal
+    /// handlers, so the signals on the way run none of its code.
     fn step(&mut self) -> io::Result<Call> {
         let mut cause = StopCause::Trap;
         while self.end.is_none()
@@ -118,11 +120,11 @@ impl NewProgram {
     }
 }
 
-/// Waits for the next event of the only thread in `tids`, or else of any thread. Returns `None` if none of `tids` is
-/// traced any more.
+/// Waits for the next event of the only thread in `tids`, or else of any thread. Returns `None` if
+/// none of `tids` is traced any more.
 ///
-/// Another thread of this process may consume a stop by waiting for any child. So the alarm of the calling thread must
-/// be ringing, and each ring causes a search for such a stop.
+/// Another thread of this process may consume a stop by waiting for any child. So the alarm of the
+/// calling thread must be ringing, and each ring causes a search for such a stop.
 pub(super) fn next_event(tids: &[u32]) -> Option<Waited> {
     loop {
         match if let [only] = tids {

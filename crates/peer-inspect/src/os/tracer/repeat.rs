@@ -1,12 +1,14 @@
-//! Restarts system calls that tracing has interrupted, so that the traced thread does not notice the interruption.
+//! Restarts system calls that tracing has interrupted, so that the traced thread does not notice
+//! the interruption.
 //!
-//! A traced thread wakes up for each stop, and even for a signal that it ignores. The kernel restarts most system calls
-//! afterwards, but those listed in the `blocking` module fail with `EINTR` or transfer only part of their data. The
-//! tracer makes the thread repeat such a system call. A repeated system call starts its time-out again, so the tracer
-//! ends it at the original deadline.
+//! A traced thread wakes up for each stop, and even for a signal that it ignores. The kernel
+//! restarts most system calls afterwards, but those listed in the `blocking` module fail with
+//! `EINTR` or transfer only part of their data. The tracer makes the thread repeat such a system
+//! call. A repeated system call starts its time-out again, so the tracer ends it at the original
+//! deadline.
 //!
-//! Leaving the threads that receive such signals untraced would be simpler, but would lose the crash location of every
-//! main thread.
+//! Leaving the threads that receive such signals untraced would be simpler, but would lose the
+//! crash location of every main thread.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -35,7 +37,8 @@ impl Drop for Listed {
 
 /// An interrupted system call that the tracer makes a thread repeat.
 pub(super) struct Repeat {
-    /// The registers that the thread would have if the system call returned now, including the call's result.
+    /// The registers that the thread would have if the system call returned now, including the
+    /// call's result.
     call: Call,
     /// The call's original deadline, and the result that it returns on time-out.
     limit: Option<(Instant, i64)>,
@@ -48,7 +51,8 @@ enum Phase {
     /// The thread's registers are set up to repeat the call, and the thread has not run since.
     Prepared,
     Running,
-    /// The call is still running, but the tracer has requested an interruption because the deadline has passed.
+    /// The call is still running, but the tracer has requested an interruption because the deadline
+    /// has passed.
     Expiring,
     /// The call was interrupted again. The thread will stop once more before the call returns.
     Interrupted,
@@ -57,15 +61,16 @@ enum Phase {
 pub(super) enum Repair {
     /// The call needs no further attention from the tracer.
     Done,
-    /// The system call has been restarted. The tracer must pass each further stop of the thread to this [`Repeat`].
+    /// The system call has been restarted. The tracer must pass each further stop of the thread to
+    /// this [`Repeat`].
     Followed(Box<Repeat>),
     /// The interruption could not be hidden, so the thread may notice it.
     Failed,
 }
 
 impl Repeat {
-    /// Hides the interruption of a system call by repeating it. `began` is the earliest time at which the thread was
-    /// seen blocked in this system call.
+    /// Hides the interruption of a system call by repeating it. `began` is the earliest time at
+    /// which the thread was seen blocked in this system call.
     pub(super) fn begin(pid: u32, tid: u32, call: Call, began: Option<Instant>) -> Repair {
         let limit = match blocking::wait_of(pid, tid, &call) {
             Continuation::Over => return Repair::Done,
@@ -78,7 +83,8 @@ impl Repeat {
             Continuation::Unreadable | Continuation::Unsupported => return Repair::Failed,
             Continuation::Unlimited => None,
             Continuation::Limited(limit, result) => {
-                // If more than the time-out has elapsed since `began`, then `began` refers to an earlier system call.
+                // If more than the time-out has elapsed since `began`, then `began` refers to an
+                // earlier system call.
                 let is_of_this_call = |began: &Instant| {
                     began.elapsed().saturating_sub(limit / 8 + TIMER_SLACK) <= limit
                 };
@@ -98,8 +104,8 @@ impl Repeat {
         ))
     }
 
-    /// Hides the interruption of a system call just before the tracer detaches. This is best effort, because the tracer
-    /// cannot watch the repeated system call.
+    /// Hides the interruption of a system call just before the tracer detaches. This is best
+    /// effort, because the tracer cannot watch the repeated system call.
     pub(super) fn before_detach(pid: u32, tid: u32, call: Call) -> Repair {
         match blocking::wait_of(pid, tid, &call) {
             Continuation::Over => Repair::Done,
@@ -128,7 +134,8 @@ impl Repeat {
 
     /// Handles a stop that interrupts the system call only because the thread is traced.
     pub(super) fn at_needless_stop(mut self, tid: u32) -> Self {
-        // Repeat the call even if its deadline has passed, since the awaited event may have happened meanwhile.
+        // Repeat the call even if its deadline has passed, since the awaited event may have
+        // happened meanwhile.
         if self.phase == Phase::Interrupted {
             self.call
                 .after(self.done().unsigned_abs())
@@ -144,10 +151,11 @@ impl Repeat {
         self.call.finished().write(tid);
     }
 
-    /// Handles the stop at which the thread enters or leaves the call. Returns `None` if the call has ended.
+    /// Handles the stop at which the thread enters or leaves the call. Returns `None` if the call
+    /// has ended.
     pub(super) fn at_call(mut self, pid: u32, tid: u32) -> Option<Self> {
-        // Check that the thread is still in the same system call. Otherwise, writing the saved registers would corrupt
-        // the thread.
+        // Check that the thread is still in the same system call. Otherwise, writing the saved
+        // registers would corrupt the thread.
         let result = Call::read(tid)
             .filter(|now| now.place() == self.call.place())?
             .result();
@@ -160,7 +168,8 @@ impl Repeat {
         let is_interrupted = result == INTERRUPTED || result == RESTART_BY_ACTION;
         let total = match self.done() {
             0 if is_interrupted => INTERRUPTED,
-            // A repeated `connect` fails with `EALREADY`, because the first attempt has already started connecting.
+            // A repeated `connect` fails with `EALREADY`, because the first attempt has already
+            // started connecting.
             0 if result == -i64::from(libc::EALREADY)
                 && self.call.number() == libc::SYS_connect =>
             {
@@ -179,8 +188,8 @@ impl Repeat {
                 self.call.with_result(timed_out).finished().write(tid)
             }
             None if may_go_on => {
-                // The kernel restarts a system call only while the thread checks for pending signals.
-                // `ptrace::interrupt` makes the thread stop during that check.
+                // The kernel restarts a system call only while the thread checks for pending
+                // signals. `ptrace::interrupt` makes the thread stop during that check.
                 self.call.write(tid);
                 ptrace::interrupt(tid);
                 return Some(Self {
@@ -199,8 +208,9 @@ impl Repeat {
     }
 }
 
-/// Restarts a call that a signal could interrupt only because the seccomp filter of a clock had suspended it. A wait
-/// keeps its `EINTR`, unless the kernel would also have stored the remaining time.
+/// Restarts a call that a signal could interrupt only because the seccomp filter of a clock had
+/// suspended it. A wait keeps its `EINTR`, unless the kernel would also have stored the remaining
+/// time.
 #[cfg(exec)]
 #[allow(non_upper_case_globals, reason = "the names of libc")]
 pub(super) fn restart_suspended(tid: u32, call: &Call) {

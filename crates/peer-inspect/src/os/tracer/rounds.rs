@@ -1,18 +1,20 @@
-//! Schedules the tracer's periodic checks ("rounds"), so that an idle process costs almost no CPU time.
+//! Schedules the tracer's periodic checks ("rounds"), so that an idle process costs almost no CPU
+//! time.
 //!
-//! Each round checks for missed stops and records which threads are blocked. Neither can change while no thread of the
-//! process runs.
+//! Each round checks for missed stops and records which threads are blocked. Neither can change
+//! while no thread of the process runs.
 
 use std::time::{Duration, Instant};
 
-/// The interval between two rounds for a process that runs. A repeated system call can exceed its time-out by up to
-/// the current interval.
+/// The interval between two rounds for a process that runs. A repeated system call can exceed its
+/// time-out by up to the current interval.
 const SHORTEST: Duration = Duration::from_millis(50);
-/// For an idle process, the interval is its idle time divided by `PART_OF_IDLE`, and at most `LONGEST`.
+/// For an idle process, the interval is its idle time divided by `PART_OF_IDLE`, and at most
+/// `LONGEST`.
 const PART_OF_IDLE: u32 = 4;
 const LONGEST: Duration = Duration::from_secs(1);
-/// How many threads are sampled per round, in round-robin order. The threads that usually receive signals are sampled
-/// in addition to this number.
+/// How many threads are sampled per round, in round-robin order. The threads that usually receive
+/// signals are sampled in addition to this number.
 pub(super) const THREADS_IN_TURN: usize = 4;
 
 pub(super) struct Rounds {
@@ -40,7 +42,8 @@ impl Rounds {
         }
     }
 
-    /// Returns when the next round is due. With `is_urgent`, the idle time of the process does not delay it.
+    /// Returns when the next round is due. With `is_urgent`, the idle time of the process does not
+    /// delay it.
     pub(super) fn next(&self, is_urgent: bool) -> Instant {
         let idle = if is_urgent {
             Duration::ZERO
@@ -54,8 +57,8 @@ impl Rounds {
         self.last + LONGEST
     }
 
-    /// Begins a round for a process with this CPU time and number of threads. Returns whether the round must sample
-    /// threads, because some may have run since their last turn.
+    /// Begins a round for a process with this CPU time and number of threads. Returns whether the
+    /// round must sample threads, because some may have run since their last turn.
     pub(super) fn begin(
         &mut self,
         now: Instant,

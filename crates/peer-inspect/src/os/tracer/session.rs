@@ -1,4 +1,5 @@
-//! The tracing of one process. It resumes each stopped thread so that the thread behaves as it would without a tracer.
+//! The tracing of one process. It resumes each stopped thread so that the thread behaves as it
+//! would without a tracer.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -21,8 +22,9 @@ use crate::os::registers::{Call, snapshot};
 use crate::os::thread::{ThreadStatus, set_of};
 use crate::os::{CRASH_SIGNALS, motion};
 
-/// The maximum number of faults, such as SIGSEGV, that a thread may handle before a round passes without a fault. Above
-/// this limit, the tracer detaches from the thread for the duration [`REST`].
+/// The maximum number of faults, such as SIGSEGV, that a thread may handle before a round passes
+/// without a fault. Above this limit, the tracer detaches from the thread for the duration
+/// [`REST`].
 const FAULTS: u32 = 100;
 const REST: Duration = Duration::from_millis(250);
 
@@ -38,15 +40,17 @@ pub(super) struct Session {
     editors: HashMap<u32, Vec<Box<dyn Editor>>>,
     /// The new processes that need sessions of their own, and whether each has inherited the guard.
     forks: Vec<(u32, bool)>,
-    /// Whether the process is still stopped by the initial SIGSTOP, which makes it wait for the tracer to attach.
+    /// Whether the process is still stopped by the initial SIGSTOP, which makes it wait for the
+    /// tracer to attach.
     is_held: bool,
-    /// Whether the kernel has started to refuse ptrace requests. The process can then resume only when the tracing
-    /// thread exits.
+    /// Whether the kernel has started to refuse ptrace requests. The process can then resume only
+    /// when the tracing thread exits.
     is_refused: bool,
     rounds: Rounds,
     /// The number of rounds since the last stop of a thread.
     quiet_rounds: u32,
-    /// The signals that have arrived since the last round, and those of them that the process ignores.
+    /// The signals that have arrived since the last round, and those of them that the process
+    /// ignores.
     signals: u64,
     ignored: u64,
     rest: Option<Rest>,
@@ -57,7 +61,8 @@ pub(super) struct Session {
 /// The time for which the threads that exceeded the fault limit run untraced.
 struct Rest {
     ends: Instant,
-    /// The start time of the process. It is used to detect that the pid was reused while no thread was traced.
+    /// The start time of the process. It is used to detect that the pid was reused while no thread
+    /// was traced.
     started: Option<u64>,
 }
 
@@ -69,8 +74,8 @@ struct Tracee {
     /// Whether a signal has ever interrupted a system call of this thread.
     is_exposed: bool,
     sleep: Sleep,
-    /// The number of faults since the last round without a fault. The first value is the current count. The second
-    /// value is the count at the previous round.
+    /// The number of faults since the last round without a fault. The first value is the current
+    /// count. The second value is the count at the previous round.
     faults: (u32, u32),
 }
 
@@ -83,8 +88,8 @@ impl Session {
         }
     }
 
-    /// Traces all threads of a process that is stopped by SIGSTOP, or just the thread `only` of a running process.
-    /// Returns `None` if the kernel refuses to attach.
+    /// Traces all threads of a process that is stopped by SIGSTOP, or just the thread `only` of a
+    /// running process. Returns `None` if the kernel refuses to attach.
     pub(super) fn observe(
         &mut self,
         only: Option<u32>,
@@ -117,8 +122,8 @@ impl Session {
     #[cfg(exec)]
     pub(super) fn guard(&mut self, caller: u32) {
         self.reasons.guard();
-        // The forks of a thread that is traced already are followed from its next stop on. Other threads than the caller
-        // could notice an interruption.
+        // The forks of a thread that is traced already are followed from its next stop on. Other
+        // threads than the caller could notice an interruption.
         ptrace::interrupt(caller);
         self.seize_all();
     }
@@ -181,7 +186,8 @@ impl Session {
         self.is_refused
     }
 
-    /// Whether the process has ended, or has no use for its tracer and has not stopped for a whole round.
+    /// Whether the process has ended, or has no use for its tracer and has not stopped for a whole
+    /// round.
     pub(super) fn is_over(&self) -> bool {
         match self.is_leaving() {
             true => self.quiet_rounds > 1 && self.repeats.is_empty() && self.editors.is_empty(),
@@ -213,7 +219,8 @@ impl Session {
             .fold(self.next_round(), Instant::min)
     }
 
-    /// Stops threads, and returns their events. Those that have not stopped within `limit` stay in `running`.
+    /// Stops threads, and returns their events. Those that have not stopped within `limit` stay in
+    /// `running`.
     fn stop(&mut self, running: &mut Vec<u32>, limit: Duration) -> Vec<Waited> {
         // Ask all threads to stop before waiting for any of them.
         running.retain(|tid| {
@@ -229,7 +236,8 @@ impl Session {
             if running.is_empty() || deadline.left().is_zero() {
                 return stops;
             }
-            // Busy-wait, because `waitpid` cannot wait for just this set of threads. Stopping takes only microseconds.
+            // Busy-wait, because `waitpid` cannot wait for just this set of threads. Stopping takes
+            // only microseconds.
             std::thread::yield_now();
         }
     }
@@ -261,8 +269,9 @@ impl Session {
         });
     }
 
-    /// Rounds are frequent while the session has work to finish, and for a thread whose next system call will probably
-    /// be interrupted again. They are rare if only a clock needs the tracer, because that knows when most waits began.
+    /// Rounds are frequent while the session has work to finish, and for a thread whose next system
+    /// call will probably be interrupted again. They are rare if only a clock needs the tracer,
+    /// because that knows when most waits began.
     fn next_round(&self) -> Instant {
         // A session that is leaving needs one more round to be over.
         let has_work = self.quiet_rounds <= u32::from(self.is_leaving()) || self.rest.is_some();
@@ -306,7 +315,8 @@ impl Session {
     }
 
     fn seize_all(&mut self) {
-        // Repeat until no new thread is found, because a thread that is not yet attached can start further threads.
+        // Repeat until no new thread is found, because a thread that is not yet attached can start
+        // further threads.
         while Proc::of(self.pid)
             .threads()
             .filter(|tid| self.seize(*tid))
@@ -341,9 +351,9 @@ impl Session {
 
     /// Checks whether a thread has stopped or exited.
     ///
-    /// Another thread of this process may call `waitpid` for any child, and so consume a stop that was meant for the
-    /// tracer. This function detects such a lost stop too. It then ends the tracing, because the two threads would keep
-    /// disturbing each other.
+    /// Another thread of this process may call `waitpid` for any child, and so consume a stop that
+    /// was meant for the tracer. This function detects such a lost stop too. It then ends the
+    /// tracing, because the two threads would keep disturbing each other.
     fn poll(&mut self, tid: u32) -> Option<Waited> {
         ptrace::poll(tid).or_else(|| {
             let stop = ptrace::current_stop(tid)?;
@@ -386,9 +396,9 @@ impl Session {
         self.reasons.show(&stop);
         self.record(|facts| facts.has_gaps |= self.is_leaving());
         if self.repeats.contains_key(&stop.tid) {
-            // The thread's system call is being repeated, so any signal here other than SIGSTOP is one that the process
-            // ignores. Discard that signal now. Otherwise it could reach a handler that the process installs before the
-            // signal is delivered.
+            // The thread's system call is being repeated, so any signal here other than SIGSTOP is
+            // one that the process ignores. Discard that signal now. Otherwise it could reach a
+            // handler that the process installs before the signal is delivered.
             let is_discarded =
                 matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGSTOP);
             self.resume(
@@ -437,7 +447,8 @@ impl Session {
     /// Updates the session's state and the recorded facts from a stop.
     fn track(&mut self, stop: &Stop) {
         match stop.cause {
-            // Register the new thread now, because its first stop may never be reported to the tracer.
+            // Register the new thread now, because its first stop may never be reported to the
+            // tracer.
             StopCause::Clone => match stop.message() {
                 Some(tid) if ptrace::is_thread_of(self.pid, tid) => {
                     drop(self.threads.entry(tid).or_default())
@@ -446,7 +457,8 @@ impl Session {
                     .forks
                     .extend(pid.map(|pid| (pid, self.reasons.is_guarded))),
             },
-            // After `exec`, all other threads have exited, and this thread's id is now the pid of the process.
+            // After `exec`, all other threads have exited, and this thread's id is now the pid of
+            // the process.
             StopCause::Exec => {
                 self.threads.retain(|tid, _| *tid == stop.tid);
                 self.repeats.clear();
@@ -459,8 +471,9 @@ impl Session {
                 self.is_held &= stop.tid != self.pid;
                 self.record(|facts| facts.is_stopped = false);
             }
-            // These signals are not recorded. SIGPIPE wakes no thread, because its target is already running. SIGCONT
-            // is expected, because it resumes the process after the initial stop and after every pause.
+            // These signals are not recorded. SIGPIPE wakes no thread, because its target is
+            // already running. SIGCONT is expected, because it resumes the process after the
+            // initial stop and after every pause.
             StopCause::Signal(libc::SIGPIPE | libc::SIGCONT)
             | StopCause::Exit
             | StopCause::Call => {}
@@ -474,8 +487,9 @@ impl Session {
         }
     }
 
-    /// Restarts the thread's system call if this stop has interrupted it. An interruption that would also have happened
-    /// without a tracer is kept. With `may_stay`, the tracer can follow the repeated call to its end.
+    /// Restarts the thread's system call if this stop has interrupted it. An interruption that
+    /// would also have happened without a tracer is kept. With `may_stay`, the tracer can follow
+    /// the repeated call to its end.
     fn repair(&mut self, stop: &Stop, may_stay: bool) {
         let (pid, tid, is_held) = (self.pid, stop.tid, self.is_held);
         let repeat = self.repeats.remove(&tid);
@@ -496,8 +510,8 @@ impl Session {
                 .filter(|call| blocking::is_cut_short(tid, call))
             {
                 Some(call) if is_needless() => self.begin_repeat(stop, call, may_stay),
-                // This interruption must be kept, so mark the system call as finished. Otherwise the stop for a later
-                // SIGCONT would restart the call.
+                // This interruption must be kept, so mark the system call as finished. Otherwise
+                // the stop for a later SIGCONT would restart the call.
                 Some(call) => return call.finished().write(tid),
                 None => None,
             },
@@ -515,13 +529,14 @@ impl Session {
         };
         match repair {
             Repair::Followed(repeat) => return Some(*repeat),
-            // The interruption could not be hidden, and more such signals may follow, so stop tracing.
+            // The interruption could not be hidden, and more such signals may follow, so stop
+            // tracing.
             Repair::Failed if matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGCONT && !self.is_held) =>
             {
                 self.leave(Some(Difference::InterruptedCall));
             }
-            // Other interruptions that could not be hidden are not reported. They come from a halt or a pause, and
-            // `docs/src/processes.md` says that a halt can interrupt a system call.
+            // Other interruptions that could not be hidden are not reported. They come from a halt
+            // or a pause, and `docs/src/processes.md` says that a halt can interrupt a system call.
             Repair::Failed | Repair::Done => {}
         }
         None

@@ -10,8 +10,8 @@ use crate::os::stack_copy::Registers;
 /// What a tracer knows about its process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Facts {
-    /// Whether a signal has stopped the process. Only the tracer can tell, because `/proc` shows the same state for
-    /// every kind of stop of a traced process.
+    /// Whether a signal has stopped the process. Only the tracer can tell, because `/proc` shows
+    /// the same state for every kind of stop of a traced process.
     pub(crate) is_stopped: bool,
     /// Whether any thread has run untraced for a while. If so, the tracer may have missed a signal.
     pub(crate) has_gaps: bool,
@@ -19,18 +19,19 @@ pub(crate) struct Facts {
     pub(crate) difference: Option<Difference>,
 }
 
-/// A side effect of tracing on a process. The variants are ordered from the least to the most serious.
+/// A side effect of tracing on a process. The variants are ordered from the least to the most
+/// serious.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Difference {
-    /// The process received this signal, which it ignores. Without a tracer, the kernel would have discarded the
-    /// signal.
+    /// The process received this signal, which it ignores. Without a tracer, the kernel would have
+    /// discarded the signal.
     IgnoredSignal(i32),
     /// A thread handled so many faults that the tracer detached from it for a while.
     ManyFaults,
     /// A system call was interrupted, and the tracer could not hide that.
     InterruptedCall,
-    /// Another thread of this process called `waitpid` for any child, and consumed a stop that was meant for the
-    /// tracer.
+    /// Another thread of this process called `waitpid` for any child, and consumed a stop that was
+    /// meant for the tracer.
     ForeignWait,
 }
 
@@ -40,7 +41,8 @@ pub(super) struct HaltRequest {
     answer: mpsc::Sender<Halt>,
 }
 
-/// A guard that keeps threads stopped. They resume when the guard is dropped, or when this process is killed.
+/// A guard that keeps threads stopped. They resume when the guard is dropped, or when this process
+/// is killed.
 pub(crate) struct Halt {
     pub(crate) threads: Vec<(u32, Registers)>,
     /// The threads that were asked to stop, and have not stopped in time.
@@ -63,7 +65,8 @@ impl HaltRequest {
         )
     }
 
-    /// Sends the [`Halt`] to the requester, waits until the requester drops it, and then calls `resume`.
+    /// Sends the [`Halt`] to the requester, waits until the requester drops it, and then calls
+    /// `resume`.
     pub(super) fn answer(
         self,
         threads: Vec<(u32, Registers)>,
@@ -78,7 +81,8 @@ impl HaltRequest {
             was_stopped,
             release,
         }) {
-            // The requester has given up. Drop the receiver first, so that dropping `halt` does not block.
+            // The requester has given up. Drop the receiver first, so that dropping `halt` does not
+            // block.
             drop(released);
             drop(halt);
             return resume();
@@ -92,8 +96,8 @@ impl Drop for Halt {
     fn drop(&mut self) {
         let (resumed, end) = mpsc::channel();
         if self.release.send(resumed).is_ok() {
-            // Wait until the tracing thread has resumed the threads, which it signals by dropping the sender. Until
-            // then, another halt could not attach to these threads.
+            // Wait until the tracing thread has resumed the threads, which it signals by dropping
+            // the sender. Until then, another halt could not attach to these threads.
             let _ = end.recv_timeout(READ);
         }
     }

@@ -1,4 +1,5 @@
-//! Estimates when a thread began to block in its current system call. The kernel does not report that time.
+//! Estimates when a thread began to block in its current system call. The kernel does not report
+//! that time.
 
 use std::time::Instant;
 
@@ -6,8 +7,8 @@ use peer_base::os::procfs::RunState;
 
 use crate::os::thread::ThreadStatus;
 
-/// The most recent observation of a blocked thread: its count of voluntary context switches, and the time when that
-/// count was first seen.
+/// The most recent observation of a blocked thread: its count of voluntary context switches, and
+/// the time when that count was first seen.
 #[derive(Default)]
 pub(super) struct Sleep(Option<(u64, Instant)>);
 
@@ -22,8 +23,8 @@ impl Sleep {
         }
     }
 
-    /// Returns the earliest time at which the thread was seen blocked in the interrupted system call. Call this only
-    /// directly after a ptrace stop of the thread.
+    /// Returns the earliest time at which the thread was seen blocked in the interrupted system
+    /// call. Call this only directly after a ptrace stop of the thread.
     pub(super) fn began(&self, tid: u32) -> Option<Instant> {
         // The ptrace stop itself adds one voluntary context switch.
         self.0

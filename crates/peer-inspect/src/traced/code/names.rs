@@ -13,7 +13,8 @@ use super::sections::{MappedElf, section};
 use super::symbols::{Symbols, demangled};
 use super::units::{self, Data, Unit, Units};
 
-/// The maximum number of code bytes to skip when searching for an instruction that has a line number.
+/// The maximum number of code bytes to skip when searching for an instruction that has a line
+/// number.
 const UNNUMBERED: u64 = 1024;
 
 /// Which frames get their source location.
@@ -30,10 +31,11 @@ pub(crate) struct Names {
     units: &'static Units,
     /// The directory in which `main` was compiled. `None` if `main` has no line tables.
     pub(crate) root: Option<&'static str>,
-    /// The `addr2line` contexts, keyed by the offset of their compilation unit. The key `None` is for the context that
-    /// covers all units.
+    /// The `addr2line` contexts, keyed by the offset of their compilation unit. The key `None` is
+    /// for the context that covers all units.
     contexts: HashMap<Option<usize>, Option<Context<Data>>>,
-    /// For each compilation unit: whether it contains user code, and whether it refers to other units.
+    /// For each compilation unit: whether it contains user code, and whether it refers to other
+    /// units.
     kinds: HashMap<usize, (bool, bool)>,
     dependencies: OnceCell<HashSet<String>>,
     known: HashMap<(u64, Lines), Vec<StackFrame>>,
@@ -60,8 +62,8 @@ impl Names {
         }
     }
 
-    /// Returns the frames for an address in the file: first the inlined functions, then the function that contains
-    /// them.
+    /// Returns the frames for an address in the file: first the inlined functions, then the
+    /// function that contains them.
     pub(crate) fn frames(&mut self, address: u64, lines: Lines) -> Vec<StackFrame> {
         if let Some(known) = self.known.get(&(address, lines)) {
             return known.clone();
@@ -70,7 +72,8 @@ impl Names {
         let mut found = unit
             .and_then(|unit| self.inlined(unit, address, lines))
             .unwrap_or_default();
-        // Debug information with only line tables has no function paths, so fall back to the symbol table.
+        // Debug information with only line tables has no function paths, so fall back to the symbol
+        // table.
         if found
             .last()
             .is_none_or(|(function, _)| !function.contains("::"))
@@ -98,7 +101,8 @@ impl Names {
     ) -> Option<Vec<(String, Option<Location>)>> {
         let offset = unit.header.offset().0;
         let (is_users, is_linked) = *self.kinds.entry(offset).or_insert_with(|| {
-            // A unit name looks like `src/lib.rs/@/kv.1f-cgu.0`. With split debug information, a unit has no name.
+            // A unit name looks like `src/lib.rs/@/kv.1f-cgu.0`. With split debug information, a
+            // unit has no name.
             let name = unit
                 .name
                 .and_then(|name| units::text(name).split("/@/").next())
@@ -117,8 +121,9 @@ impl Names {
             .entry((!is_linked).then_some(offset))
             .or_insert_with(|| context(unit, is_linked));
         let context = context.as_ref()?;
-        // Some instructions have no line number. They usually belong to the next source line, so use the line of the
-        // next instruction that has one. If the function ends first, search backwards instead.
+        // Some instructions have no line number. They usually belong to the next source line, so
+        // use the line of the next instruction that has one. If the function ends first, search
+        // backwards instead.
         let lacks_line = |at: &u64| {
             context
                 .find_location(*at)
@@ -152,8 +157,8 @@ impl Names {
         Some(frames)
     }
 
-    /// Returns the names of the crates that cargo downloaded. The names are taken from the file paths of panic
-    /// locations, which an executable contains even without debug information.
+    /// Returns the names of the crates that cargo downloaded. The names are taken from the file
+    /// paths of panic locations, which an executable contains even without debug information.
     fn dependencies(&self) -> &HashSet<String> {
         self.dependencies.get_or_init(|| {
             let text =
@@ -175,8 +180,8 @@ impl Names {
     }
 }
 
-/// Creates an `addr2line` context. It covers only `unit` unless `with_others` is set, because a context parses the
-/// header of every unit that it covers.
+/// Creates an `addr2line` context. It covers only `unit` unless `with_others` is set, because a
+/// context parses the header of every unit that it covers.
 fn context(unit: Unit, with_others: bool) -> Option<Context<Data>> {
     let all = unit.dwarf;
     let mut dwarf = Dwarf {

@@ -1,13 +1,14 @@
 //! Reads the size of a stack frame from the machine code of its function.
 //!
-//! The unwinding tables of a function with a frame pointer do not say how far that pointer is from the stack pointer.
-//! Only the function's prologue does.
+//! The unwinding tables of a function with a frame pointer do not say how far that pointer is from
+//! the stack pointer. Only the function's prologue does.
 
 /// `push %rbp; mov %rsp, %rbp`
 const FRAME_SETUP: [u8; 4] = [0x55, 0x48, 0x89, 0xe5];
 
-/// Returns how far the frame pointer lies above the stack pointer, in bytes. `code` is x86-64 code, from the start of a
-/// function to its current instruction. The result is too small if the function moves its stack pointer again later.
+/// Returns how far the frame pointer lies above the stack pointer, in bytes. `code` is x86-64 code,
+/// from the start of a function to its current instruction. The result is too small if the function
+/// moves its stack pointer again later.
 pub(crate) fn frame_size(code: &[u8]) -> Option<u64> {
     // An early return may precede the prologue.
     let start = memchr::memmem::find(code, &FRAME_SETUP)? + FRAME_SETUP.len();

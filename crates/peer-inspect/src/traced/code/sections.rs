@@ -10,8 +10,8 @@ use object::{Object, ObjectSection};
 /// A file that stays mapped until this process ends.
 pub(crate) type MappedElf = &'static object::File<'static>;
 
-/// Returns the address range and the content of a section. Call this only once for a compressed section, because the
-/// decompressed content is never freed.
+/// Returns the address range and the content of a section. Call this only once for a compressed
+/// section, because the decompressed content is never freed.
 pub(crate) fn section(object: MappedElf, name: &str) -> Option<(Range<u64>, &'static [u8])> {
     let section = object.section_by_name(name)?;
     let data = match section.uncompressed_data().ok()? {

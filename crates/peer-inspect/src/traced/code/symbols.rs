@@ -1,5 +1,5 @@
-//! The symbol table of one file. This module avoids sorting or demangling all names. That would be slow, because users
-//! build this crate without optimization.
+//! The symbol table of one file. This module avoids sorting or demangling all names. That would be
+//! slow, because users build this crate without optimization.
 
 use std::ffi::CStr;
 
@@ -54,9 +54,9 @@ impl Symbols {
             .then(|| (address(symbol), demangled(name)))
     }
 
-    /// Returns the address and the mangled path of each Rust function. The path is the part of the symbol that follows
-    /// the crate name, such as `7runtime4task`. Only compare its start, because it continues beyond the symbol's end.
-    /// If `of_crate` is given, only that crate is searched.
+    /// Returns the address and the mangled path of each Rust function. The path is the part of the
+    /// symbol that follows the crate name, such as `7runtime4task`. Only compare its start, because
+    /// it continues beyond the symbol's end. If `of_crate` is given, only that crate is searched.
     pub(crate) fn paths<'a>(
         &'a self,
         of_crate: Option<&'a str>,

@@ -1,8 +1,8 @@
-//! The compilation units in the debug information of one file. A report needs only a few units, so they are parsed on
-//! demand.
+//! The compilation units in the debug information of one file. A report needs only a few units, so
+//! they are parsed on demand.
 //!
-//! Users build this crate without optimization, so parsing is slow. Only the units of the user's stack frames and of
-//! live tasks are parsed.
+//! Users build this crate without optimization, so parsing is slow. Only the units of the user's
+//! stack frames and of live tasks are parsed.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -16,7 +16,8 @@ pub(crate) type Data = EndianSlice<'static, NativeEndian>;
 pub(crate) type Unit = UnitRef<'static, Data>;
 type Parsed = OnceLock<Option<gimli::Unit<Data>>>;
 
-/// The alignment of functions. A gap between two functions that is smaller than this is only padding.
+/// The alignment of functions. A gap between two functions that is smaller than this is only
+/// padding.
 const PADDING: u64 = 16;
 
 pub(crate) struct Units {
@@ -97,7 +98,8 @@ fn load(object: MappedElf) -> Dwarf<Data> {
             .unwrap_or_default()
     };
     thread::scope(|scope| {
-        // Load the string section on a second thread, because it makes up half of the data that may need decompressing.
+        // Load the string section on a second thread, because it makes up half of the data that may
+        // need decompressing.
         let strings = thread::Builder::new().spawn_scoped(scope, || read(SectionId::DebugStr));
         let Ok(dwarf) = Dwarf::load(|id| {
             let is_skipped = matches!(

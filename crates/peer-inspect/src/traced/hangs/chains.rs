@@ -10,9 +10,10 @@
 //! | a TCP connection to any other process | its addresses, from which a report finds a child process or a shared server |
 //! | a response of hyper, so also of reqwest and tonic | the handler of that request |
 //!
-//! The chain ends at any other wait, and at a value that lies in a collection or behind an `Arc`, such as a sender in a
-//! map of open requests. The messages of a channel are read only if the source code shows that the task still has the
-//! receiver. Only the oldest ones are read: at most 256, and fewer if they are deeply nested.
+//! The chain ends at any other wait, and at a value that lies in a collection or behind an `Arc`,
+//! such as a sender in a map of open requests. The messages of a channel are read only if the
+//! source code shows that the task still has the receiver. Only the oldest ones are read: at most
+//! 256, and fewer if they are deeply nested.
 
 use std::collections::{HashMap, HashSet};
 
@@ -22,8 +23,8 @@ use peer_base::util::sort;
 use super::graph::{ActorId, Edge, Graph, Holder, Key};
 use crate::traced::actor::{Progress, WaitKind};
 
-/// `LONGEST` is the maximum number of actors in a chain. `UNORDERED` is the maximum number in a list of waiters or
-/// possible holders.
+/// `LONGEST` is the maximum number of actors in a chain. `UNORDERED` is the maximum number in a
+/// list of waiters or possible holders.
 const LONGEST: usize = 12;
 const UNORDERED: usize = 4;
 
@@ -79,8 +80,8 @@ impl<'a> Chains<'a> {
         self.graph.actor(id).party(self.graph.nodes[id.0].id, link)
     }
 
-    /// Converts actors to `Party` values for a report. Omits duplicates and those in `known`. Returns at most
-    /// `UNORDERED` values.
+    /// Converts actors to `Party` values for a report. Omits duplicates and those in `known`.
+    /// Returns at most `UNORDERED` values.
     fn distinct(&self, actors: impl Iterator<Item = ActorId>, known: &[Party]) -> Vec<Party> {
         let mut seen = HashSet::new();
         let parties =
@@ -117,8 +118,8 @@ impl<'a> Chains<'a> {
                 return;
             };
             if followed.actors.contains(&holder.id) {
-                // A task that seems to wait for itself is not reported as a loop: its memory may still show a guard
-                // that it has dropped.
+                // A task that seems to wait for itself is not reported as a loop: its memory may
+                // still show a guard that it has dropped.
                 let is_own = followed.actors.last() == Some(&holder.id);
                 followed.chain.end = if is_own { End::Unknown } else { End::Loop };
                 return;
@@ -140,8 +141,8 @@ impl<'a> Chains<'a> {
         }
     }
 
-    /// Adds an actor to the chain, and returns the edge to follow next. That edge never leads back over the connection
-    /// through which the actor was reached.
+    /// Adds an actor to the chain, and returns the edge to follow next. That edge never leads back
+    /// over the connection through which the actor was reached.
     fn visit(&self, id: ActorId, by: Option<Edge>, followed: &mut Followed) -> Option<Edge> {
         followed.actors.push(id);
         followed
@@ -169,8 +170,8 @@ impl<'a> Chains<'a> {
         next
     }
 
-    /// Chooses the holder of the awaited resource, at which the chain continues. A holder that was only guessed from
-    /// its stack contents is chosen only if other evidence supports the guess.
+    /// Chooses the holder of the awaited resource, at which the chain continues. A holder that was
+    /// only guessed from its stack contents is chosen only if other evidence supports the guess.
     fn holder(&self, edge: Edge) -> Option<Holder> {
         let holders = self.graph.holders(edge.key);
         let is_wrong = |holder: &Holder| {
@@ -182,8 +183,8 @@ impl<'a> Chains<'a> {
         };
         let is_only = holders.len() == 1 && edge.link != Link::Holds(WaitKind::Lock);
         let first = holders.first().filter(|holder| !holder.is_guess || is_only);
-        // Prefer the branch that reads the connection: in a `select!`, another branch of the same task may be waiting
-        // for a shutdown signal.
+        // Prefer the branch that reads the connection: in a `select!`, another branch of the same
+        // task may be waiting for a shutdown signal.
         let task = |holder: &Holder| self.graph.actor(holder.id).resources().last();
         let is_idle = |holder: &&Holder| self.graph.actor(holder.id).waits_for(WaitKind::Message);
         let reader = first.filter(is_idle).and_then(|idle| {
@@ -211,8 +212,9 @@ impl<'a> Chains<'a> {
             }
             Link::Connection => End::Unseen(node),
             Link::Holds(WaitKind::Lock) => {
-                // Also list the threads that seem to wait for the lock as possible holders. Such a thread may already
-                // hold the lock through a guard that is a temporary value, which no variable reveals.
+                // Also list the threads that seem to wait for the lock as possible holders. Such a
+                // thread may already hold the lock through a guard that is a temporary value, which
+                // no variable reveals.
                 let waiters = self
                     .graph
                     .waiters(edge.key)

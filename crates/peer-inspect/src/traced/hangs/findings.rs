@@ -1,7 +1,8 @@
-//! Analyses a snapshot of the threads, tasks and connections of all nodes, to find the reasons for a hang.
+//! Analyses a snapshot of the threads, tasks and connections of all nodes, to find the reasons for
+//! a hang.
 //!
-//! A cycle of waits is a deadlock if none of its members moves while it is watched. For a node on another host, there
-//! is only one sample of the threads.
+//! A cycle of waits is a deadlock if none of its members moves while it is watched. For a node on
+//! another host, there is only one sample of the threads.
 
 use std::collections::HashMap;
 
@@ -55,8 +56,9 @@ impl Findings {
                 *nodes[id.0].id.name == **node
                     && actor.frames.iter().any(|frame| frame.is_part_of(function))
             };
-            // `runs_it` also matches tasks and threads that the remote function spawned. Prefer the actor that runs the
-            // remote call itself, which has the function as its outermost frame.
+            // `runs_it` also matches tasks and threads that the remote function spawned. Prefer the
+            // actor that runs the remote call itself, which has the function as its outermost
+            // frame.
             let is_spawned = |actor: &Actor| {
                 actor
                     .frames
@@ -107,8 +109,8 @@ impl Findings {
     }
 
     fn add_stalls_and_suspects(&mut self, chains: &Chains<'_>) {
-        // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without
-        // comparing strings.
+        // Identical tasks share one allocation of frames, so thousands of them can be grouped by
+        // pointer, without comparing strings.
         let mut seen = HashMap::new();
         for (id, actor) in chains
             .graph
@@ -154,8 +156,8 @@ impl Findings {
     }
 }
 
-/// Returns whether the actor is an idle worker that waits for the lock on a shared receiver or listener. This is the
-/// case if the lock's holder runs the same function and is waiting for work.
+/// Returns whether the actor is an idle worker that waits for the lock on a shared receiver or
+/// listener. This is the case if the lock's holder runs the same function and is waiting for work.
 fn is_in_idle_pool(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> bool {
     let is_idle_colleague = |other: &Actor| {
         let accepts = other
@@ -165,8 +167,8 @@ fn is_in_idle_pool(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> bool
         let [own, others] = [actor, other].map(|it| it.innermost().map(|frame| &frame.function));
         (other.waits_for(WaitKind::Message) || accepts) && own == others
     };
-    // Also check all other threads, because `holder` is unknown if the lock's guard is a temporary value. `take_while`
-    // finds all threads, because `all` lists threads before tasks.
+    // Also check all other threads, because `holder` is unknown if the lock's guard is a temporary
+    // value. `take_while` finds all threads, because `all` lists threads before tasks.
     let mut threads = all
         .iter()
         .take_while(|other| actor.is_thread && other.is_thread);

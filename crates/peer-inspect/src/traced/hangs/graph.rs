@@ -1,15 +1,16 @@
-//! The wait-for graph of the threads and tasks of all nodes. A wait on a TCP connection leads to the actors that own
-//! the other end.
+//! The wait-for graph of the threads and tasks of all nodes. A wait on a TCP connection leads to
+//! the actors that own the other end.
 //!
-//! The two ends of a connection are matched by their addresses in the kernel's TCP table. The internal futures of hyper
-//! and h2 run no user code, but they are actors too, because they connect an awaited reply to a socket or a stream.
+//! The two ends of a connection are matched by their addresses in the kernel's TCP table. The
+//! internal futures of hyper and h2 run no user code, but they are actors too, because they connect
+//! an awaited reply to a socket or a stream.
 //!
 //! Two rules prevent false deadlocks:
 //!
-//! - Memory still contains guards that have been dropped, so a resource may appear to have several holders. A cycle
-//!   counts only if all of them are stuck.
-//! - An actor that is reading from a connection does not owe a reply on it. Otherwise every idle connection would be a
-//!   cycle.
+//! - Memory still contains guards that have been dropped, so a resource may appear to have several
+//!   holders. A cycle counts only if all of them are stuck.
+//! - An actor that is reading from a connection does not owe a reply on it. Otherwise every idle
+//!   connection would be a cycle.
 
 use std::collections::{HashMap, HashSet};
 
@@ -55,18 +56,19 @@ pub(crate) struct Edge {
 pub(crate) struct Holder {
     pub(crate) id: ActorId,
     pub(super) is_guess: bool,
-    /// Whether the holder only waits for more data on the connection. Such a holder is not working on a request, so it
-    /// is not expected to send an answer.
+    /// Whether the holder only waits for more data on the connection. Such a holder is not working
+    /// on a request, so it is not expected to send an answer.
     pub(super) is_reader: bool,
 }
 
 pub(crate) struct Graph<'a> {
     pub(crate) nodes: &'a [NodeState<'a>],
-    /// Maps each connection end to its node's index, its socket, and whether the node has accepted the connection.
+    /// Maps each connection end to its node's index, its socket, and whether the node has accepted
+    /// the connection.
     endpoints: HashMap<Endpoint, (usize, Socket, bool)>,
     multiplexers: HashMap<(usize, u64), Endpoint>,
-    /// The holders of each resource, most likely first. There may be several, because a dropped guard can still be
-    /// visible in memory.
+    /// The holders of each resource, most likely first. There may be several, because a dropped
+    /// guard can still be visible in memory.
     holders: HashMap<Key, Vec<Holder>>,
     /// The first outgoing edge of each actor that has one, ordered by actor.
     waiters: Vec<(ActorId, Edge)>,
@@ -142,8 +144,9 @@ impl<'a> Graph<'a> {
 
     fn add_holder(&mut self, id: ActorId) {
         let actor = self.actor(id);
-        // A task that awaits a reply on a `oneshot` channel does not count as holding that channel's sender. The task
-        // has sent the sender away with its request, but its memory may still contain a stale copy.
+        // A task that awaits a reply on a `oneshot` channel does not count as holding that
+        // channel's sender. The task has sent the sender away with its request, but its memory may
+        // still contain a stale copy.
         let own = actor
             .wait()
             .filter(|wait| wait.kind == WaitKind::Reply)
@@ -215,8 +218,9 @@ impl<'a> Graph<'a> {
                 actor.frames.is_empty(),
                 edge.is_some_and(|edge| edge.key == key),
             ),
-            // For a lock, prefer a holder that is active (its progress is not `Progress::None`), since its activity
-            // explains the wait. For a connection, prefer the newest request, which is the one that failed.
+            // For a lock, prefer a holder that is active (its progress is not `Progress::None`),
+            // since its activity explains the wait. For a connection, prefer the newest request,
+            // which is the one that failed.
             (
                 is_connection || actor.progress == Progress::None,
                 std::cmp::Reverse(stream.filter(|_| is_connection)),
@@ -230,7 +234,8 @@ impl<'a> Graph<'a> {
         )
     }
 
-    /// Returns the connection end that a node's resource refers to, and the HTTP/2 stream id if there is one.
+    /// Returns the connection end that a node's resource refers to, and the HTTP/2 stream id if
+    /// there is one.
     fn endpoint(&self, node: usize, resource: Resource) -> Option<(Endpoint, Option<u64>)> {
         match resource {
             Resource::Socket(descriptor) => Some((
@@ -269,8 +274,8 @@ impl<'a> Graph<'a> {
         })
     }
 
-    /// Returns an edge for each of the actor's waits that has a known target. Waits for a contended resource, such as a
-    /// lock, come first. Waits for I/O come last.
+    /// Returns an edge for each of the actor's waits that has a known target. Waits for a contended
+    /// resource, such as a lock, come first. Waits for I/O come last.
     pub(super) fn edges(&self, id: ActorId) -> Vec<Edge> {
         let mut waits: Vec<_> = self
             .actor(id)
@@ -292,7 +297,8 @@ impl<'a> Graph<'a> {
         waits.into_iter().filter_map(edge).collect()
     }
 
-    /// Returns a connection on which the actor waits, and which it has opened to a process that is not in the graph.
+    /// Returns a connection on which the actor waits, and which it has opened to a process that is
+    /// not in the graph.
     pub(super) fn way_outside(&self, id: ActorId) -> Option<Endpoint> {
         let waits = self
             .actor(id)
@@ -315,7 +321,8 @@ impl<'a> Graph<'a> {
             .map(|(id, _)| *id)
     }
 
-    /// Returns all cycles, each with the event that could break it. Cycles that nothing can break come first.
+    /// Returns all cycles, each with the event that could break it. Cycles that nothing can break
+    /// come first.
     pub(crate) fn cycles(&self) -> Vec<(Ring, Option<WayOut>)> {
         let (mut cycles, mut seen) = (Vec::new(), HashSet::new());
         for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
@@ -341,8 +348,9 @@ impl<'a> Graph<'a> {
         cycles
     }
 
-    /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a duplex link. Such a
-    /// cycle is not a deadlock, because a pending request would show up as unread data.
+    /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a
+    /// duplex link. Such a cycle is not a deadlock, because a pending request would show up as
+    /// unread data.
     fn has_idle_connection(&self, cycle: &[(ActorId, Edge)]) -> bool {
         let reads = |end: &Endpoint| {
             self.socket(*end)
@@ -356,13 +364,13 @@ impl<'a> Graph<'a> {
         readers.iter().any(|end| readers.contains(&end.other()))
     }
 
-    /// Returns the actors whose waits can never end. A wait that has a `WayOut`, such as a timeout, still counts as
-    /// endless if its `WayOut` is less than or equal to `tolerated`.
+    /// Returns the actors whose waits can never end. A wait that has a `WayOut`, such as a timeout,
+    /// still counts as endless if its `WayOut` is less than or equal to `tolerated`.
     fn stuck(&self, tolerated: Option<WayOut>) -> Vec<(ActorId, Edge)> {
         let mut stuck = self.waiters.clone();
         stuck.retain(|(id, _)| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
-        // A resource may become free if one of its holders can continue. The actors that wait for that resource can
-        // then continue too.
+        // A resource may become free if one of its holders can continue. The actors that wait for
+        // that resource can then continue too.
         let (mut next, mut behind) = (Vec::new(), HashMap::<Key, Vec<Key>>::new());
         for key in stuck
             .iter()
@@ -381,7 +389,8 @@ impl<'a> Graph<'a> {
                     .push(key);
             }
         }
-        // That includes the holders that only their source code rules out, because a guess must not make a proof.
+        // That includes the holders that only their source code rules out, because a guess must not
+        // make a proof.
         for (id, actor) in self.actors() {
             for held in &actor.holds {
                 let Holding::Doubtful(address) = held else {
@@ -411,11 +420,12 @@ fn edge_of(waiters: &[(ActorId, Edge)], id: ActorId) -> Option<Edge> {
         .map(|at| waiters[at].1)
 }
 
-/// Returns what else could end an actor's wait if the resource that it mainly waits for never becomes available.
+/// Returns what else could end an actor's wait if the resource that it mainly waits for never
+/// becomes available.
 fn way_out(actor: &Actor) -> Option<WayOut> {
     let is_one = |wait: &Wait| *wait == actor.waits[0];
-    // These waits can end without the known holder. Another task in a `JoinSet` may finish, and a semaphore permit may
-    // be stored in a place that the inspection does not see.
+    // These waits can end without the known holder. Another task in a `JoinSet` may finish, and a
+    // semaphore permit may be stored in a place that the inspection does not see.
     if !actor.waits.iter().all(is_one)
         || actor.waits_for(WaitKind::JoinAny)
         || actor.waits_for(WaitKind::Permit)

@@ -1,12 +1,13 @@
 //! Finds out which lock, channel or connection a thread waits for, and which ones it holds.
 //!
-//! A lock guard leaves the address of its lock on the holder's stack, but that address is also on the stacks of waiters
-//! and of earlier holders. So the holder is found through the variables that are in scope. A holder that is found only
-//! by an address on its stack remains a guess, and the report calls it probable.
+//! A lock guard leaves the address of its lock on the holder's stack, but that address is also on
+//! the stacks of waiters and of earlier holders. So the holder is found through the variables that
+//! are in scope. A holder that is found only by an address on its stack remains a guess, and the
+//! report calls it probable.
 //!
-//! A guard is found if it is a variable of an unoptimized function whose source code is available. Otherwise the report
-//! lists the threads that refer to the lock. It calls one of them the probable holder only if that thread spins, blocks
-//! its runtime, or is in a cycle.
+//! A guard is found if it is a variable of an unoptimized function whose source code is available.
+//! Otherwise the report lists the threads that refer to the lock. It calls one of them the probable
+//! holder only if that thread spins, blocks its runtime, or is in a cycle.
 
 use std::collections::HashSet;
 
@@ -17,8 +18,8 @@ use crate::traced::sockets::Sockets;
 use crate::traced::tasks::{BOUNDED_CHANNELS, PARKING_LOCKS, Tasks};
 use crate::traced::thread::Thread;
 
-/// Adds to `actor` what its thread waits for and which resources it holds. Both are derived from the thread's current
-/// system call and local variables.
+/// Adds to `actor` what its thread waits for and which resources it holds. Both are derived from
+/// the thread's current system call and local variables.
 pub(super) fn complete(
     actor: &mut Actor,
     thread: &Thread,
@@ -45,8 +46,8 @@ pub(super) fn complete(
             .map(|tid| Holding::Sure(Resource::Thread(tid.into()))),
     );
     for wait in &mut actor.waits {
-        // Threads that wait for these locks and channels sleep on a per-thread futex. The futex does not identify the
-        // lock or channel, so read its address from the `self` argument.
+        // Threads that wait for these locks and channels sleep on a per-thread futex. The futex
+        // does not identify the lock or channel, so read its address from the `self` argument.
         let argument = |types: &[&str]| {
             let name = types.iter().find(|name| thread.is_in(name))?;
             let mut calls = thread
@@ -60,7 +61,8 @@ pub(super) fn complete(
         let found = match wait.kind {
             WaitKind::Lock => argument(&PARKING_LOCKS),
             WaitKind::FullChannel => argument(&BOUNDED_CHANNELS),
-            // The futex word contains the id of the joined thread. The kernel clears the word when that thread exits.
+            // The futex word contains the id of the joined thread. The kernel clears the word when
+            // that thread exits.
             WaitKind::Join => thread
                 .futex
                 .and_then(|at| memory.reader().number(at, 4))
@@ -81,7 +83,8 @@ pub(super) fn complete(
         .retain(|held| !matches!(held, Holding::Doubtful(lock) if released.contains(lock)));
 }
 
-/// Returns values that include the address of the lock, if the thread has released one to wait on a condition variable.
+/// Returns values that include the address of the lock, if the thread has released one to wait on a
+/// condition variable.
 fn released<'a>(actor: &Actor, thread: &'a Thread) -> &'a [u64] {
     if actor.waits_for(WaitKind::Event) {
         thread.words_of_callee()
@@ -90,9 +93,9 @@ fn released<'a>(actor: &Actor, thread: &'a Thread) -> &'a [u64] {
     }
 }
 
-/// Guesses which threads hold an awaited resource when no variable reveals the holder. That happens if a guard is a
-/// temporary value, or if optimization hides the variables. The guess searches each stack for the lock's address,
-/// because a guard points to its lock.
+/// Guesses which threads hold an awaited resource when no variable reveals the holder. That happens
+/// if a guard is a temporary value, or if optimization hides the variables. The guess searches each
+/// stack for the lock's address, because a guard points to its lock.
 ///
 /// The first entries of `actors` correspond to `threads`.
 pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
@@ -103,8 +106,8 @@ pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
         .filter_map(Actor::awaited_address)
         .collect();
     for actor in &*actors {
-        // If a task seems to hold the lock that it waits for, do not count it as the holder. Its memory may still
-        // contain the bytes of an earlier, dropped guard for the same lock.
+        // If a task seems to hold the lock that it waits for, do not count it as the holder. Its
+        // memory may still contain the bytes of an earlier, dropped guard for the same lock.
         let own = actor.awaited_address().filter(|_| !actor.is_thread);
         for resource in actor.resources() {
             if let Resource::Memory(held) = resource
@@ -122,8 +125,8 @@ pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
         .zip(actors)
         .filter(|(_, actor)| may_hold(actor))
     {
-        // Exclude two false matches: a lock that the thread itself waits for, and a lock that it released to wait on a
-        // condition variable.
+        // Exclude two false matches: a lock that the thread itself waits for, and a lock that it
+        // released to wait on a condition variable.
         let (own, released) = (actor.awaited_address(), released(actor, thread));
         let words = thread
             .words

@@ -23,7 +23,8 @@ use crate::traced::traffic::snapshots::Earlier;
 pub(crate) struct Inspection {
     /// The node's threads, followed by its tasks.
     pub(crate) actors: Vec<Actor>,
-    /// Like `actors`, but with the tasks read from the node's earlier heap copies, if there are any.
+    /// Like `actors`, but with the tasks read from the node's earlier heap copies, if there are
+    /// any.
     pub(crate) earlier: Option<Vec<Actor>>,
     pub(crate) sockets: Sockets,
     pub(crate) spawned: Spawned,
@@ -35,8 +36,8 @@ pub(crate) struct Inspection {
 }
 
 impl Inspection {
-    /// Inspects a node, spending at most `budget` on reading tasks. `earlier` is the node's memory as copied while the
-    /// test waited for an answer, and may take as long again.
+    /// Inspects a node, spending at most `budget` on reading tasks. `earlier` is the node's memory
+    /// as copied while the test waited for an answer, and may take as long again.
     pub(crate) fn of(
         (sample, process): (&Sample, Option<(u32, &Baseline)>),
         threads: &[Thread],
@@ -106,14 +107,15 @@ impl Inspection {
                 };
                 movement::watch(&process, &mut node.actors, watched, longest);
                 if sample.is_stopped() {
-                    // In a process that a signal has stopped, a task that was being polled stays on its thread
-                    // indefinitely. Do not report such a task as blocking the runtime.
+                    // In a process that a signal has stopped, a task that was being polled stays on
+                    // its thread indefinitely. Do not report such a task as blocking the runtime.
                     node.actors
                         .iter_mut()
                         .for_each(|actor| actor.progress = Progress::None);
                 }
                 if let Some((tasks, earlier)) = tasks.as_ref().zip(earlier) {
-                    // Most of the time goes into types, and those of a cancelled handler are first needed here.
+                    // Most of the time goes into types, and those of a cancelled handler are first
+                    // needed here.
                     node.read_copies(tasks, earlier, &users, budget);
                 }
                 node.unrecognised = tasks
@@ -151,9 +153,11 @@ impl Inspection {
         self.notes.insert(note.to_owned());
     }
 
-    /// Returns the tasks that wait in user code, that drive a connection in a library, or that are running.
+    /// Returns the tasks that wait in user code, that drive a connection in a library, or that are
+    /// running.
     fn read(&mut self, tasks: &Tasks<'_>, users: &[&Thread], budget: Duration) -> Vec<Watched> {
-        // Give the search only part of the budget, to leave time for reading the tasks that it finds.
+        // Give the search only part of the budget, to leave time for reading the tasks that it
+        // finds.
         let (search, deadline) = (Deadline::after(budget * 3 / 4), Deadline::after(budget));
         let in_block_on = users
             .iter()
@@ -196,7 +200,8 @@ impl Inspection {
         read
     }
 
-    /// Reads the tasks from the newer heap copy. A task that differs in the older copy counts as making progress.
+    /// Reads the tasks from the newer heap copy. A task that differs in the older copy counts as
+    /// making progress.
     fn read_copies(
         &mut self,
         tasks: &Tasks<'_>,

@@ -1,6 +1,7 @@
 //! Lists all threads and tasks of a node, for the files that are saved when a test fails.
 //!
-//! Equal threads and tasks are folded. Each branch of a `select!` or a `join!` that runs user code counts as a task.
+//! Equal threads and tasks are folded. Each branch of a `select!` or a `join!` that runs user code
+//! counts as a task.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,15 +9,15 @@ use super::inspect::Inspection;
 use crate::traced::actor::Actor;
 use crate::view::Stack;
 
-/// Groups identical actors. `marks` returns the reasons why the actor with a given index is of interest. Groups with
-/// such reasons come first.
+/// Groups identical actors. `marks` returns the reasons why the actor with a given index is of
+/// interest. Groups with such reasons come first.
 pub(crate) fn stacks<'a>(
     node: &Inspection,
     actors: &[Actor],
     marks: impl Fn(usize) -> &'a [&'static str],
 ) -> Vec<Stack> {
-    // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without comparing
-    // strings.
+    // Identical tasks share one allocation of frames, so thousands of them can be grouped by
+    // pointer, without comparing strings.
     let mut alike = HashMap::new();
     for (at, actor) in actors
         .iter()

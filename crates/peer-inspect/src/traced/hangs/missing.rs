@@ -1,7 +1,8 @@
-//! Finds the threads and tasks that have disappeared from a node, by comparing nodes that run the same executable.
+//! Finds the threads and tasks that have disappeared from a node, by comparing nodes that run the
+//! same executable.
 //!
-//! A task that only the leader had, or that has ended on all nodes, leaves no trace. A node is left out of the
-//! comparison if it is sampled while it starts a thread or polls its async `main`.
+//! A task that only the leader had, or that has ended on all nodes, leaves no trace. A node is left
+//! out of the comparison if it is sampled while it starts a thread or polls its async `main`.
 
 use std::collections::HashMap;
 
@@ -14,15 +15,17 @@ use crate::traced::actor::{Actor, Resource, Spawned};
 /// A node, and how many threads and tasks of each kind it has.
 type Sibling<'a> = (NodeState<'a>, &'a Spawned);
 
-/// Returns what is missing in each of these groups of nodes, in an order that is the same in every run.
+/// Returns what is missing in each of these groups of nodes, in an order that is the same in every
+/// run.
 pub(crate) fn of<'a>(groups: impl Iterator<Item = &'a [Sibling<'a>]>) -> Vec<Missing> {
     let mut all: Vec<_> = groups.flat_map(among).collect();
     sort::by_key(&mut all, |it| (it.node.clone(), it.example.clone()));
     all
 }
 
-/// Returns the kinds of threads and tasks that are missing from a node. A kind is missing if all other nodes have the
-/// same count of it, and this node has fewer. At least three nodes are needed to tell which node is unusual.
+/// Returns the kinds of threads and tasks that are missing from a node. A kind is missing if all
+/// other nodes have the same count of it, and this node has fewer. At least three nodes are needed
+/// to tell which node is unusual.
 fn among(siblings: &[Sibling<'_>]) -> Vec<Missing> {
     let mut all = Vec::new();
     for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
@@ -32,8 +35,8 @@ fn among(siblings: &[Sibling<'_>]) -> Vec<Missing> {
             .filter(|(other, _)| *other != at)
             .map(|(_, it)| it)
             .collect();
-        // Skip a node with a kind of thread or task that no other node has. Such a node has a different role: it may be
-        // the leader, for example.
+        // Skip a node with a kind of thread or task that no other node has. Such a node has a
+        // different role: it may be the leader, for example.
         if background(node)
             .keys()
             .any(|spawned| others.iter().all(|(_, all)| !all.contains_key(spawned)))
@@ -59,8 +62,9 @@ fn among(siblings: &[Sibling<'_>]) -> Vec<Missing> {
     all
 }
 
-/// Returns one actor of each kind that the node has spawned. Actors that serve clients are excluded, because they come
-/// and go. So are actors whose socket was opened after the node's sockets were read.
+/// Returns one actor of each kind that the node has spawned. Actors that serve clients are
+/// excluded, because they come and go. So are actors whose socket was opened after the node's
+/// sockets were read.
 fn background<'a>(node: &NodeState<'a>) -> HashMap<u64, &'a Actor> {
     let is_passing = |resource| match resource {
         Resource::Socket(descriptor) => (node.sockets.open.get(&descriptor))

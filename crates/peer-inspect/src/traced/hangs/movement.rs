@@ -1,8 +1,8 @@
-//! Watches the threads and tasks of a node, to determine whether each makes progress, waits, spins, or blocks its
-//! runtime.
+//! Watches the threads and tasks of a node, to determine whether each makes progress, waits, spins,
+//! or blocks its runtime.
 //!
-//! A piece of work looks like a spin, so it is watched until it has lasted. That delays only the report of a failed
-//! test.
+//! A piece of work looks like a spin, so it is watched until it has lasted. That delays only the
+//! report of a failed test.
 //!
 //! | finding | condition |
 //! |---|---|
@@ -19,11 +19,12 @@ use crate::traced::progress::{Baseline, Pace};
 use crate::traced::tasks::{Task, TaskSample, Tasks};
 use crate::traced::thread::Thread;
 
-/// Of several tasks with identical frames, at most this many are watched. The others are assumed to behave like the
-/// last watched task.
+/// Of several tasks with identical frames, at most this many are watched. The others are assumed to
+/// behave like the last watched task.
 const ALIKE: usize = 32;
 
-/// How long a task must spin or occupy its thread before that counts as a bug rather than normal work.
+/// How long a task must spin or occupy its thread before that counts as a bug rather than normal
+/// work.
 const LASTING: Duration = Duration::from_secs(1);
 
 /// A running node.
@@ -41,8 +42,8 @@ pub(crate) struct Watched {
     pub(crate) task: Task,
     pub(crate) first: TaskSample,
     has_moved: bool,
-    /// `running` counts the sampling rounds in which the task was running. `runnable` counts those in which it was
-    /// running or scheduled.
+    /// `running` counts the sampling rounds in which the task was running. `runnable` counts those
+    /// in which it was running or scheduled.
     running: u32,
     runnable: u32,
 }
@@ -62,7 +63,8 @@ impl Watched {
         self.task.spawned()
     }
 
-    /// Returns the task's branches. They are marked as making progress if they differ from the earlier sample `before`.
+    /// Returns the task's branches. They are marked as making progress if they differ from the
+    /// earlier sample `before`.
     pub(crate) fn since(self, before: &TaskSample) -> impl Iterator<Item = Actor> + use<> {
         let is_still = !self.first.is_running && is_same(&before.branches, &self.first.branches);
         let progress = if is_still {
@@ -79,9 +81,9 @@ impl Watched {
 
 /// Sets the progress of the threads in `actors`, and appends the tasks to `actors`.
 ///
-/// An actor that seems to spin or to block its runtime is watched until it stops doing so, or until `LASTING` has
-/// passed. A spinning thread outside a runtime is watched for `longest` instead, because it may legitimately compute
-/// for a long time.
+/// An actor that seems to spin or to block its runtime is watched until it stops doing so, or until
+/// `LASTING` has passed. A spinning thread outside a runtime is watched for `longest` instead,
+/// because it may legitimately compute for a long time.
 pub(crate) fn watch(
     process: &Process<'_>,
     actors: &mut Vec<Actor>,
@@ -140,8 +142,9 @@ pub(crate) fn watch(
     }
 }
 
-/// Returns a thread's progress since it was sampled, and whether that result is final. `began` is when watching
-/// started. `polled` lists the tasks that were running in any sampling round since then.
+/// Returns a thread's progress since it was sampled, and whether that result is final. `began` is
+/// when watching started. `polled` lists the tasks that were running in any sampling round since
+/// then.
 fn of_thread(
     process: &Process<'_>,
     thread: &Thread,
@@ -179,10 +182,11 @@ fn of_thread(
             Progress::BlocksRuntime
         }
         Motion::Sleeps if is_there != Some(false) => Progress::None,
-        // A loop that sleeps or prints looks like progress, but it blocks the runtime because its task never yields.
+        // A loop that sleeps or prints looks like progress, but it blocks the runtime because its
+        // task never yields.
         Motion::Moves if keeps_task => Progress::BlocksRuntime,
-        // If a thread spins in `block_on`, or was sampled in a task that keeps yielding, report its tasks as spinning,
-        // not the thread.
+        // If a thread spins in `block_on`, or was sampled in a task that keeps yielding, report its
+        // tasks as spinning, not the thread.
         Motion::Spins if !actor.is_in_block_on() && !has_yielding_spin => Progress::Spins,
         Motion::Sleeps | Motion::Moves | Motion::Spins => Progress::Moves,
     };
@@ -193,7 +197,8 @@ fn of_thread(
     };
     let is_settled = match progress {
         Progress::None | Progress::Moves => true,
-        // Also require a minimum CPU time, because on a loaded machine even a short computation takes a long time.
+        // Also require a minimum CPU time, because on a loaded machine even a short computation
+        // takes a long time.
         Progress::Spins => {
             actor.is_in_runtime && has_lasted && history.counters.run_time_until(now) >= LASTING / 4
         }
@@ -216,8 +221,8 @@ fn computed(process: &Process<'_>, thread: &Thread) -> Option<Duration> {
     Some(earlier + history.counters.time_until(now))
 }
 
-/// Returns the addresses of the tasks that spin but keep yielding. A task that never yields is detected through its
-/// thread instead.
+/// Returns the addresses of the tasks that spin but keep yielding. A task that never yields is
+/// detected through its thread instead.
 fn spinning_tasks(
     process: &Process<'_>,
     threads: &[Actor],
@@ -254,11 +259,11 @@ fn spinning_tasks(
         .collect()
 }
 
-/// Attributes a running task's resources to the thread that polls it. The resources are the task's connections, its
-/// queued messages, and the address that its `JoinHandle` waits for.
+/// Attributes a running task's resources to the thread that polls it. The resources are the task's
+/// connections, its queued messages, and the address that its `JoinHandle` waits for.
 ///
-/// The thread stands in for the task because its stack shows the current source location. The task's memory shows only
-/// the last `await`.
+/// The thread stands in for the task because its stack shows the current source location. The
+/// task's memory shows only the last `await`.
 fn lend_connections(users: &[&Thread], threads: &mut [Actor], task: Task, sample: &TaskSample) {
     let polls = |(thread, actor): &(&&Thread, &mut Actor)| {
         actor.is_in_runtime
@@ -309,7 +314,8 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched], pace: &mut Pace) {
             let now = tasks.read(watched.task);
             watched.running += u32::from(now.is_running);
             watched.runnable += u32::from(now.is_running || now.is_scheduled);
-            // The memory of a running task is unreliable, so prefer a sample taken while the task was suspended.
+            // The memory of a running task is unreliable, so prefer a sample taken while the task
+            // was suspended.
             if watched.first.is_running && !now.is_running {
                 (watched.first, watched.has_moved) = (now, true);
             } else if !watched.first.is_running {
@@ -330,7 +336,8 @@ fn is_same(before: &[Actor], after: &[Actor]) -> bool {
     let is_same = |(a, b): (&Actor, &Actor)| {
         let is_there =
             Arc::ptr_eq(&a.frames, &b.frames) || a.frames.is_empty() && b.frames.is_empty();
-        // Ignore queued messages and moved values, because other actors change them even while this actor is stuck.
+        // Ignore queued messages and moved values, because other actors change them even while this
+        // actor is stuck.
         let is_own = |held: &&Holding| !matches!(held, Holding::Queued(_) | Holding::Doubtful(_));
         is_there
             && a.waits == b.waits

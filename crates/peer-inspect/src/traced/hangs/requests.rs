@@ -1,7 +1,8 @@
 //! Finds the requests that the nodes had not answered when a test failed.
 //!
-//! If the test fails with the time-out of a client, any unanswered request counts, however long ago the client gave up,
-//! unless a later request on the same connection was answered. For other failures, only the last 600 ms count.
+//! If the test fails with the time-out of a client, any unanswered request counts, however long ago
+//! the client gave up, unless a later request on the same connection was answered. For other
+//! failures, only the last 600 ms count.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -63,7 +64,8 @@ impl Clients<'_> {
         node: usize,
         chains: Option<&Chains<'_>>,
     ) -> Option<Seen> {
-        // A server that uses hyper may also serve its own protocol, on connections that user code handles directly.
+        // A server that uses hyper may also serve its own protocol, on connections that user code
+        // handles directly.
         let is_users = chains
             .and_then(|it| Some((it.graph, it.graph.across(connection.endpoint, None)?)))
             .is_some_and(|(graph, edge)| {
@@ -86,13 +88,13 @@ impl Clients<'_> {
         }
     }
 
-    /// Returns the unanswered requests, most relevant first. Requests that the test has abandoned come first, because
-    /// pending requests may belong to background clients. Within each group, newer requests come first, because older
-    /// requests may be subscriptions.
+    /// Returns the unanswered requests, most relevant first. Requests that the test has abandoned
+    /// come first, because pending requests may belong to background clients. Within each group,
+    /// newer requests come first, because older requests may be subscriptions.
     ///
-    /// If the test's connections show no unanswered request, returns the requests that are visible only on a server.
-    /// The client of such a request may be another process. It may also have given up before its connection was first
-    /// observed.
+    /// If the test's connections show no unanswered request, returns the requests that are visible
+    /// only on a server. The client of such a request may be another process. It may also have
+    /// given up before its connection was first observed.
     pub(crate) fn unanswered(self, chains: &Chains<'_>) -> Vec<Unanswered> {
         let nodes = chains.graph.nodes;
         let mut seen: Vec<(Endpoint, usize, Seen)> = (self.connections.iter())
@@ -174,8 +176,8 @@ impl Clients<'_> {
                     .filter(|_| is_served && all.len() < FOLLOWED);
                 if let Some(edge) = edge.filter(|edge| is_busy(chains, *edge)) {
                     let followed = chains.behind_edge(edge);
-                    // A server that only streams data to a subscriber also looks busy. So require further evidence that
-                    // a request is unanswered.
+                    // A server that only streams data to a subscriber also looks busy. So require
+                    // further evidence that a request is unanswered.
                     let is_idle =
                         |state| matches!(state, Activity::Waits(Some(kind)) if kind.is_idle());
                     let is_handler = followed
@@ -201,8 +203,8 @@ impl Clients<'_> {
     }
 }
 
-/// Returns whether the node at the other end of a connection is doing anything other than waiting for the next request
-/// on it.
+/// Returns whether the node at the other end of a connection is doing anything other than waiting
+/// for the next request on it.
 fn is_busy(chains: &Chains<'_>, edge: Edge) -> bool {
     let holders = chains.graph.holders(edge.key);
     let has_users = holders
@@ -215,7 +217,8 @@ fn is_busy(chains: &Chains<'_>, edge: Edge) -> bool {
         || has_users && !holders.iter().any(|it| it.is_reader)
 }
 
-/// Returns the index of the node that one of the test's connections leads to. The node may have closed its end.
+/// Returns the index of the node that one of the test's connections leads to. The node may have
+/// closed its end.
 pub(crate) fn server<'a>(
     nodes: impl Iterator<Item = &'a Sockets> + Clone,
     own: Endpoint,
@@ -227,8 +230,8 @@ pub(crate) fn server<'a>(
     match (listeners.next(), listeners.next()) {
         (Some((only, _)), None) => Some(only),
         (None, _) => None,
-        // Nodes with separate network addresses may all listen on the same port, so find the node that has this
-        // connection.
+        // Nodes with separate network addresses may all listen on the same port, so find the node
+        // that has this connection.
         _ => nodes
             .into_iter()
             .position(|sockets| sockets.serves(own.other())),

@@ -1,4 +1,5 @@
-//! Decides quickly whether a node may hang. A whole inspection is too slow for a test that may yet pass.
+//! Decides quickly whether a node may hang. A whole inspection is too slow for a test that may yet
+//! pass.
 
 use std::time::Duration;
 
@@ -28,7 +29,8 @@ pub fn may_hang(pids: &[u32]) -> bool {
         || pids.iter().any(|pid| neglects_socket(*pid))
 }
 
-/// A healthy server soon reads what has arrived, accepts a new connection, and closes one that its client has closed.
+/// A healthy server soon reads what has arrived, accepts a new connection, and closes one that its
+/// client has closed.
 #[expect(
     clippy::disallowed_methods,
     reason = "no event says that a process has read its socket"

@@ -1,4 +1,5 @@
-//! Builds the stack frame of a suspended async function: its name, and the line of its current `await`.
+//! Builds the stack frame of a suspended async function: its name, and the line of its current
+//! `await`.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -10,12 +11,15 @@ use peer_base::diag::stack_frame::{StackFrame, is_users_file};
 use super::types::{Type, Types};
 use crate::traced::tasks::source_code;
 
-/// The index of the first `await` state of a future. The three earlier states are: not started, returned, and panicked.
+/// The index of the first `await` state of a future. The three earlier states are: not started,
+/// returned, and panicked.
 pub(super) const FIRST_AWAIT: usize = 3;
 
-/// Returns the path of the async function that creates this future, or the type's path for any other future.
+/// Returns the path of the async function that creates this future, or the type's path for any
+/// other future.
 pub(super) fn function(types: &mut Types, future: &Type) -> String {
-    // The debug information names a method's type only as `{impl#3}`, so get the type from the `self` argument.
+    // The debug information names a method's type only as `{impl#3}`, so get the type from the
+    // `self` argument.
     let arguments = future
         .members
         .first()
@@ -37,7 +41,8 @@ pub(super) fn function(types: &mut Types, future: &Type) -> String {
         .join("::")
 }
 
-/// Returns the name of the type that a method belongs to, without its path, given the type of its `self` argument.
+/// Returns the name of the type that a method belongs to, without its path, given the type of its
+/// `self` argument.
 fn type_of_method(receiver: &str) -> Option<&str> {
     let mut names = receiver.split('<').filter_map(|part| {
         part.split([',', '>'])
@@ -48,8 +53,8 @@ fn type_of_method(receiver: &str) -> Option<&str> {
     names.find(|name| !["Arc", "Rc", "Box", "Pin"].contains(name))
 }
 
-/// Returns the frame of a future in the given state. If the `await` is inside a library macro, also returns the macro's
-/// name.
+/// Returns the frame of a future in the given state. If the `await` is inside a library macro, also
+/// returns the macro's name.
 pub(super) fn frame(
     types: &mut Types,
     future: &Type,
@@ -69,8 +74,8 @@ pub(super) fn frame(
     if is_users_file(file, root) || !is_users_file(own, root) {
         return Some((StackFrame::at(function, at(file, *line)?, root), None));
     }
-    // Tokio defines `select!` and `join!` in files with those names, so the file name gives the macro's name. Search
-    // the function's source for the line that uses the macro.
+    // Tokio defines `select!` and `join!` in files with those names, so the file name gives the
+    // macro's name. Search the function's source for the line that uses the macro.
     let name = format!(
         "{}!",
         Path::new(file)
@@ -102,8 +107,8 @@ pub(super) fn frame(
     ))
 }
 
-/// The source code of a user function, up to its current `await`. The source shows which variables were dropped or
-/// moved. The future's memory does not, because it keeps their bytes.
+/// The source code of a user function, up to its current `await`. The source shows which variables
+/// were dropped or moved. The future's memory does not, because it keeps their bytes.
 pub(super) struct Code {
     source: String,
     lines: RangeInclusive<u64>,

@@ -42,7 +42,8 @@ impl DwarfEntry {
         }
     }
 
-    /// Returns the operation of a DWARF expression attribute, if the expression consists of exactly one operation.
+    /// Returns the operation of a DWARF expression attribute, if the expression consists of exactly
+    /// one operation.
     pub(super) fn operation(&self, name: DwAt) -> Option<Operation<Data>> {
         let mut operations = self
             .entry
@@ -55,8 +56,8 @@ impl DwarfEntry {
             .filter(|_| matches!(operations.next(), Ok(None)))
     }
 
-    /// Returns the operations of the entry's DWARF location expression. Returns `None` unless a single expression
-    /// applies throughout the entry's scope.
+    /// Returns the operations of the entry's DWARF location expression. Returns `None` unless a
+    /// single expression applies throughout the entry's scope.
     pub(super) fn location(&self) -> Option<Vec<Operation<Data>>> {
         let mut operations = self
             .entry
@@ -155,7 +156,8 @@ impl Index {
             unit.entries_raw(None)?,
             unit.header.offset().0,
         );
-        // For each ancestor of the current entry: its index in `namespaces`, or `None` if it is not a namespace.
+        // For each ancestor of the current entry: its index in `namespaces`, or `None` if it is not
+        // a namespace.
         let mut open: Vec<Option<usize>> = Vec::new();
         while !raw.is_empty() {
             let id = start + raw.next_offset().0;
@@ -233,8 +235,8 @@ impl Entries {
         self.get(id)
     }
 
-    /// Returns the entry that `DW_AT_abstract_origin` refers to, or else `entry` itself. For a function that is inlined
-    /// somewhere, only the abstract origin has the names and types.
+    /// Returns the entry that `DW_AT_abstract_origin` refers to, or else `entry` itself. For a
+    /// function that is inlined somewhere, only the abstract origin has the names and types.
     pub(super) fn origin(&self, entry: DwarfEntry) -> DwarfEntry {
         entry
             .reference(gimli::DW_AT_abstract_origin)

@@ -1,5 +1,6 @@
-//! What the types of tokio and other libraries mean for the task that contains them. Offsets come from the debug
-//! information, and the names inside tokio, hyper and h2 from [`peer_base::diag::libraries`].
+//! What the types of tokio and other libraries mean for the task that contains them. Offsets come
+//! from the debug information, and the names inside tokio, hyper and h2 from
+//! [`peer_base::diag::libraries`].
 
 use addr2line::gimli;
 use peer_base::diag::libraries::{Loss, Unrecognised, h2, hyper, matches, tokio};
@@ -15,8 +16,8 @@ const SOCKETS: [&str; 4] = [
     "std::net::tcp::TcpListener",
 ];
 
-/// `ASYNC_CALL` is the type that stores the future of a remote function. `START_CALL` is the function that spawns the
-/// task for that future.
+/// `ASYNC_CALL` is the type that stores the future of a remote function. `START_CALL` is the
+/// function that spawns the task for that future.
 const ASYNC_CALL: &str = "node::async_call::AsyncCall";
 pub(super) const START_CALL: &str = "node::call::start::";
 
@@ -37,8 +38,8 @@ pub(super) struct TaskLayout {
     pub(super) alignment: u64,
     pub(super) state: u64,
     pub(super) vtable: u64,
-    /// The offset of the id of the runtime that owns the task. The id is zero in `spawn_blocking` tasks, and in the
-    /// stale copies of a task that `spawn` leaves on a stack.
+    /// The offset of the id of the runtime that owns the task. The id is zero in `spawn_blocking`
+    /// tasks, and in the stale copies of a task that `spawn` leaves on a stack.
     pub(super) owner: u64,
     /// The offset of `poll` in the vtable.
     pub(super) poll: u64,
@@ -95,46 +96,50 @@ impl TaskLayout {
     }
 }
 
-/// Describes how to get from a value to an address: read the pointer at the first offset, then add the second offset.
+/// Describes how to get from a value to an address: read the pointer at the first offset, then add
+/// the second offset.
 #[derive(Clone, Copy)]
 pub(super) struct Route(pub(super) u64, pub(super) u64);
 
-/// What a value of a known library type, such as a lock guard, reveals about the task that contains it.
+/// What a value of a known library type, such as a lock guard, reveals about the task that contains
+/// it.
 #[derive(Clone, Copy)]
 pub(super) enum Meaning {
     /// The task waits, perhaps for something that another task holds.
     Wait(WaitKind, Option<Route>),
-    /// The task waits for a `JoinSet`. Applying each `Route` in turn gives the address of one task in the set.
+    /// The task waits for a `JoinSet`. Applying each `Route` in turn gives the address of one task
+    /// in the set.
     Children([Route; 3]),
     /// The task holds a lock guard, a semaphore permit, or the sender for a reply.
     Hold(Route),
-    /// The task holds a channel receiver. `capacity` locates the semaphore of a bounded channel. The other fields
-    /// locate the counts of sent messages, received messages and senders.
+    /// The task holds a channel receiver. `capacity` locates the semaphore of a bounded channel.
+    /// The other fields locate the counts of sent messages, received messages and senders.
     Receiver {
         capacity: Option<Route>,
         sent: Route,
         received: Route,
         senders: Route,
     },
-    /// A TCP connection or a listener: the offset of its descriptor, and whether the task waits for it.
+    /// A TCP connection or a listener: the offset of its descriptor, and whether the task waits for
+    /// it.
     Socket { descriptor: u64, is_awaited: bool },
-    /// The task holds an HTTP/2 request. `multiplexer` locates the connection's shared state, and `id` is the offset of
-    /// the stream id.
+    /// The task holds an HTTP/2 request. `multiplexer` locates the connection's shared state, and
+    /// `id` is the offset of the stream id.
     Stream { multiplexer: Route, id: u64 },
     /// The task holds the state shared by all streams of an HTTP/2 connection.
     Multiplexer(Route),
 }
 
-/// The layout of a tokio channel's message queue: a linked list of blocks, each with the slots for a range of
-/// positions.
+/// The layout of a tokio channel's message queue: a linked list of blocks, each with the slots for
+/// a range of positions.
 #[derive(Clone, Copy)]
 pub(super) struct Queue {
-    /// `head` locates the pointer to the receiver's current block. `position` locates the position of the next message.
-    /// Both start from the receiver.
+    /// `head` locates the pointer to the receiver's current block. `position` locates the position
+    /// of the next message. Both start from the receiver.
     pub(super) head: Route,
     pub(super) position: Route,
-    /// The offsets of a block's fields: its first position, the pointer to the next block, the bitmap of filled slots,
-    /// and the slots.
+    /// The offsets of a block's fields: its first position, the pointer to the next block, the
+    /// bitmap of filled slots, and the slots.
     pub(super) start: u64,
     pub(super) next: u64,
     pub(super) filled: u64,
@@ -144,7 +149,8 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// Returns the queue layout, or `None` if the type is not a receiver or its messages are zero-sized.
+    /// Returns the queue layout, or `None` if the type is not a receiver or its messages are
+    /// zero-sized.
     pub(super) fn of(types: &mut Types, receiver: &'static Type) -> Option<Self> {
         let receiver = Some(receiver).filter(|it| it.path == tokio::RECEIVER)?;
         let (head, position, block) = known(types, (tokio::CHANNEL, Loss::Waits), |types| {
@@ -185,7 +191,8 @@ impl Queue {
     }
 }
 
-/// Reads a layout that every known version of a library has. If `read` fails, records that the type `path` has changed.
+/// Reads a layout that every known version of a library has. If `read` fails, records that the type
+/// `path` has changed.
 fn known<T>(
     types: &mut Types,
     (path, loss): (&'static str, Loss),
@@ -224,8 +231,8 @@ pub(super) fn is_any(patterns: &[&str], path: &str) -> bool {
 fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> Option<Route> {
     let (pointer, part) = types.behind(of, path)?;
     let (offset, field) = types.field(part, fields)?;
-    // If the field is an `Option` of a value that contains pointers, one of these pointers also serves as the
-    // discriminant, and is null for `None`. Use the offset of that pointer.
+    // If the field is an `Option` of a value that contains pointers, one of these pointers also
+    // serves as the discriminant, and is null for `None`. Use the offset of that pointer.
     Some(Route(pointer, offset + field.tag.map_or(0, |(tag, _)| tag)))
 }
 
@@ -307,8 +314,8 @@ pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
             known_route(types, of, tokio::SEMAPHORE, &[])
         }
         path if is_guard && path.starts_with("std::sync::") => {
-            // Prefer the `inner_lock` field: a read guard's first pointer leads to the protected data, which may
-            // contain another lock.
+            // Prefer the `inner_lock` field: a read guard's first pointer leads to the protected
+            // data, which may contain another lock.
             let lock = of.member("inner_lock").map(|lock| Route(lock.offset, 0));
             lock.or_else(|| route(types, of, "std::sys::", &[]))
         }
@@ -374,8 +381,8 @@ fn descriptor(types: &mut Types, socket: &'static Type) -> Option<u64> {
         .map(|(offset, _)| offset)
 }
 
-/// Returns whether the methods of this type normally only borrow the value. For other types, a method may take `self`
-/// and release the resources that the value holds.
+/// Returns whether the methods of this type normally only borrow the value. For other types, a
+/// method may take `self` and release the resources that the value holds.
 pub(super) fn survives_calls(of: &Type) -> bool {
     let libraries = [
         "std::sync::",
@@ -387,8 +394,9 @@ pub(super) fn survives_calls(of: &Type) -> bool {
     of.target.is_some() || libraries.iter().any(|library| of.path.starts_with(library))
 }
 
-/// Returns whether this type is a "carrier": a hyper or h2 type that transports requests over a connection. A carrier
-/// contains a socket or an HTTP/2 stream. It also contains either a request handler or the sender for a reply.
+/// Returns whether this type is a "carrier": a hyper or h2 type that transports requests over a
+/// connection. A carrier contains a socket or an HTTP/2 stream. It also contains either a request
+/// handler or the sender for a reply.
 pub(super) fn is_carrier(of: &Type) -> bool {
     hyper::CARRIERS.contains(&of.path.as_str()) || of.path == h2::CARRIER
 }
@@ -413,15 +421,16 @@ pub(super) fn has_handlers(of: &Type) -> bool {
     hyper::WITH_HANDLERS.contains(&of.path.as_str())
 }
 
-/// Returns whether the target of this pointer belongs to the task that holds the pointer. Only such pointers are
-/// followed.
+/// Returns whether the target of this pointer belongs to the task that holds the pointer. Only such
+/// pointers are followed.
 pub(super) fn is_followed(pointer: &Type) -> bool {
     let unique = [
         "alloc::boxed::Box<",
         "&mut ",
         "*mut futures_util::stream::futures_unordered::task::Task<",
     ];
-    // Follow shared pointers to sockets too, because the read and write halves of a connection share the socket.
+    // Follow shared pointers to sockets too, because the read and write halves of a connection
+    // share the socket.
     let shared = pointer
         .name
         .trim_start_matches('&')

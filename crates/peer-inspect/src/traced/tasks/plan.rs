@@ -1,5 +1,6 @@
-//! Compiles a type's debug information into a `Plan`: the few offsets that must be read from a value to find its waits
-//! and resources. A plan is computed once, and reused for all tasks of that type.
+//! Compiles a type's debug information into a `Plan`: the few offsets that must be read from a
+//! value to find its waits and resources. A plan is computed once, and reused for all tasks of that
+//! type.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -25,8 +26,8 @@ pub(super) enum Role {
     Owned,
     /// Like `Owned`, but the value may since have been moved elsewhere.
     Moved,
-    /// The value is a library future that transports requests over a connection (a "carrier"). Its fields count as
-    /// awaited.
+    /// The value is a library future that transports requests over a connection (a "carrier"). Its
+    /// fields count as awaited.
     Carried,
     /// The future of an async function, suspended in the state with this index.
     Suspended(usize),
@@ -42,8 +43,8 @@ pub(super) struct Plan {
 pub(super) enum Step {
     /// A value of a known library type, with the type's name.
     Known(Meaning, &'static str),
-    /// An enum: the offset and size of its discriminant, and the plan for the variant that each discriminant value
-    /// selects.
+    /// An enum: the offset and size of its discriminant, and the plan for the variant that each
+    /// discriminant value selects.
     Enum((u64, u64), Vec<(Option<u64>, Option<&'static Plan>)>),
     Pointer(&'static Plan),
     /// The offsets of the two parts of a pointer to a trait object.
@@ -57,10 +58,11 @@ pub(super) enum Step {
         stride: u64,
         element: &'static Plan,
     },
-    /// The remaining steps of the plan are inside this user function. The string names the future that the function
-    /// awaits.
+    /// The remaining steps of the plan are inside this user function. The string names the future
+    /// that the function awaits.
     Function(StackFrame, &'static str),
-    /// The remaining steps of the plan are inside the named tokio function, which performs this kind of wait.
+    /// The remaining steps of the plan are inside the named tokio function, which performs this
+    /// kind of wait.
     Purpose(WaitKind, &'static str),
     /// The remaining steps of the plan are inside a request handler.
     Handler,
@@ -104,8 +106,8 @@ impl Plans {
         own_code::mentions(self.types.get(task.of).name, library::START_CALL)
     }
 
-    /// Returns the plan for reading the concrete type behind a trait object. `vtable` is the address of its vtable in
-    /// the executable file.
+    /// Returns the plan for reading the concrete type behind a trait object. `vtable` is the
+    /// address of its vtable in the executable file.
     pub(super) fn of_object(&mut self, vtable: u64) -> Option<&'static Plan> {
         if let Some(known) = self.objects.get(&vtable) {
             return *known;
@@ -169,8 +171,8 @@ impl Plans {
                     > 1;
                 let is_dropped =
                     !is_shadowed && code.as_ref().is_some_and(|code| code.drops(local.name));
-                // An async function starts by moving its arguments into other variables, so the original argument slots
-                // are stale.
+                // An async function starts by moving its arguments into other variables, so the
+                // original argument slots are stale.
                 let is_argument = future.name.starts_with("{async_fn")
                     && captured.iter().any(|it| it.offset == local.offset);
                 let is_moved = code

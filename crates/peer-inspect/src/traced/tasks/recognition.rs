@@ -1,15 +1,15 @@
 //! Detects the private names of libraries that an executable should have, but lacks.
 //!
-//! Each private name is implied by a public one. If an executable has the public name without the private one, the
-//! report says that it does not recognise the library.
+//! Each private name is implied by a public one. If an executable has the public name without the
+//! private one, the report says that it does not recognise the library.
 
 use peer_base::diag::libraries::{Containment, Loss, Outer, Unrecognised, h2, hyper, tokio};
 
 use super::library::{is_any, of_function};
 use super::types::{Type, Types};
 
-/// Returns the functions that are missing from an executable with these symbols of tokio. A program that only calls
-/// `block_on` has no tasks, and needs none of them.
+/// Returns the functions that are missing from an executable with these symbols of tokio. A program
+/// that only calls `block_on` has no tasks, and needs none of them.
 pub(super) fn missing_functions(symbols: &[(u64, &[u8])]) -> Vec<Unrecognised> {
     let has = |path: &str| {
         symbols

@@ -1,7 +1,8 @@
-//! Guesses from a server's source code whether a variable was moved or dropped. Debug information does not say so.
+//! Guesses from a server's source code whether a variable was moved or dropped. Debug information
+//! does not say so.
 //!
-//! A guess selects the holder that a chain of waits names. The guess that a variable was moved or dropped can withdraw a
-//! deadlock, but never establishes one: see
+//! A guess selects the holder that a chain of waits names. The guess that a variable was moved or
+//! dropped can withdraw a deadlock, but never establishes one: see
 //! [`Holding::Doubtful`](crate::traced::actor::Holding::Doubtful).
 
 use std::ops::RangeInclusive;
@@ -51,8 +52,8 @@ pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Us
     uses.max().unwrap_or(Use::Kept)
 }
 
-/// Whether these lines of a function move the variable `name` to other code. The range must start at the function's
-/// signature, or at the `async` of a block.
+/// Whether these lines of a function move the variable `name` to other code. The range must start
+/// at the function's signature, or at the `async` of a block.
 pub(crate) fn is_moved(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
     let code = code(source, &lines).collect::<Vec<_>>().join("\n");
     let body = code.split_once('{').map_or("", |(_, body)| body);
@@ -64,9 +65,9 @@ pub(crate) fn is_moved(source: &str, name: &str, lines: RangeInclusive<u64>) -> 
     use_of(&used.collect::<Vec<_>>().join("\n"), name, 1..=u64::MAX) == Use::Moved
 }
 
-/// Whether the variable `name` seems to have been dropped when the last of these lines runs. That is the case if
-/// an enclosing block calls `drop` on the variable, and no later statement mentions the variable. Blocks are inferred
-/// from the indentation.
+/// Whether the variable `name` seems to have been dropped when the last of these lines runs. That
+/// is the case if an enclosing block calls `drop` on the variable, and no later statement mentions
+/// the variable. Blocks are inferred from the indentation.
 pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
     let code: Vec<&str> = code(source, &lines)
         .map(str::trim_end)

@@ -31,8 +31,8 @@ pub(super) struct Member {
     pub(super) name: &'static str,
     pub(super) offset: u64,
     pub(super) of: Id,
-    /// The discriminant, if this member is an enum variant. At most one variant has no discriminant. That variant
-    /// matches all remaining values.
+    /// The discriminant, if this member is an enum variant. At most one variant has no
+    /// discriminant. That variant matches all remaining values.
     pub(super) value: Option<u64>,
     /// For a state of an async function, the file and the line of its `await`.
     pub(super) declared: Option<(String, u64)>,
@@ -139,8 +139,9 @@ impl Types {
         self.search(from, DEPTH, &mut |_, part| wanted(part.1).then_some(part))
     }
 
-    /// Finds the first pointer field in `of` that leads to a value of the type `path`. The value may be nested inside
-    /// the pointee. Returns the pointer's offset in `of`, and the value's offset and type in the pointee.
+    /// Finds the first pointer field in `of` that leads to a value of the type `path`. The value
+    /// may be nested inside the pointee. Returns the pointer's offset in `of`, and the value's
+    /// offset and type in the pointee.
     pub(super) fn behind(&mut self, of: &'static Type, path: &str) -> Option<(u64, Part)> {
         self.search((0, of), DEPTH, &mut |types, (offset, pointer)| {
             let target = types.get(pointer.target?);

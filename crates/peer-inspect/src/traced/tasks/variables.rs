@@ -1,4 +1,5 @@
-//! Reads the local variables of a waiting thread. In optimized code, few variables have a fixed address.
+//! Reads the local variables of a waiting thread. In optimized code, few variables have a fixed
+//! address.
 
 use std::fs;
 
@@ -22,13 +23,14 @@ pub(super) struct Variable {
     pub(super) used: Use,
     /// The base register of the variable's address, as an index into [`PhysicalFrame::registers`].
     register: usize,
-    /// The first offset is added to the base register. For each further offset, the address so far is dereferenced and
-    /// the offset is added.
+    /// The first offset is added to the base register. For each further offset, the address so far
+    /// is dereferenced and the offset is added.
     offsets: Vec<i64>,
 }
 
 impl Variable {
-    /// Returns the variables of the stack frame `call`. `base` is the load base of the executable in the process.
+    /// Returns the variables of the stack frame `call`. `base` is the load base of the executable
+    /// in the process.
     pub(super) fn all(entries: &mut Entries, call: &PhysicalFrame, base: u64) -> Option<Vec<Self>> {
         let (function, line) = (
             entries.at_address(call.start.checked_sub(base)?)?,
@@ -40,7 +42,8 @@ impl Variable {
             .origin(function)
             .declared()
             .or_else(|| in_scope.first()?.declared())?;
-        // Read the source, because the debug information does not record whether a variable was moved.
+        // Read the source, because the debug information does not record whether a variable was
+        // moved.
         let source = fs::read_to_string(file).ok()?;
         let variable = |entry: &DwarfEntry| {
             let declared = entry.number(gimli::DW_AT_decl_line)?.max(first_line);

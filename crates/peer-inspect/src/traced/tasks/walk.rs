@@ -1,4 +1,5 @@
-//! Reads one future from the memory of a process. The process keeps running, so any value may be garbage.
+//! Reads one future from the memory of a process. The process keeps running, so any value may be
+//! garbage.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use super::plan::{Plan, Plans, Step};
 use crate::traced::actor::{Actor, Holding, Resource, Wait, WaitKind};
 use crate::traced::memory::Reader;
 
-/// Limits on reading one task: the number of values, the nesting depth, and the number of futures per slice.
+/// Limits on reading one task: the number of values, the nesting depth, and the number of futures
+/// per slice.
 const VALUES: u32 = 4000;
 const DEPTH: u32 = 200;
 const ELEMENTS: u64 = 64;
@@ -18,8 +20,8 @@ const ELEMENTS: u64 = 64;
 const BLOCKS: usize = 8;
 const QUEUED_VALUES: u32 = 1000;
 
-/// Interned lists of stack frames, which identical tasks share. The key is a list of pointers: one to the name of the
-/// awaited function, and one to each frame.
+/// Interned lists of stack frames, which identical tasks share. The key is a list of pointers: one
+/// to the name of the awaited function, and one to each frame.
 pub(super) type Interned = HashMap<Vec<usize>, Arc<[StackFrame]>>;
 
 /// Context that a value inherits from the futures that enclose it.
@@ -38,8 +40,8 @@ pub(super) struct Walk<'a> {
     base: u64,
     left: u32,
     followed: Vec<(u64, *const Plan)>,
-    /// The user functions that enclose the current value, outermost first. `holds` and `waits` list what these
-    /// functions hold and await.
+    /// The user functions that enclose the current value, outermost first. `holds` and `waits` list
+    /// what these functions hold and await.
     frames: Vec<&'static StackFrame>,
     holds: Vec<Holding>,
     waits: Vec<(Wait, &'static str)>,
@@ -68,7 +70,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns an actor for each innermost user function in a future. With `select!` or `join!`, there may be several.
+    /// Returns an actor for each innermost user function in a future. With `select!` or `join!`,
+    /// there may be several.
     pub(super) fn branches(mut self, plan: &'static Plan, address: u64) -> Vec<Actor> {
         self.value(plan, address, Around::default());
         self.found
@@ -92,7 +95,8 @@ impl<'a> Walk<'a> {
         }
         if let [(_, Step::Function(_, callee)), ..] = steps {
             let mut waits = self.waits.split_off(waits);
-            // A timer that is awaited together with something else is a timeout for that other wait.
+            // A timer that is awaited together with something else is a timeout for that other
+            // wait.
             let is_timer = |(wait, _): &(Wait, &str)| wait.kind == WaitKind::Timer;
             let has_timeout = waits.iter().any(is_timer);
             if !waits.iter().all(is_timer) {
@@ -120,8 +124,8 @@ impl<'a> Walk<'a> {
             Step::Handler => around.is_handler = true,
             Step::Carrier(plan) => self.carrier(plan, at, *around),
             Step::Messages(queue, plan) => {
-                // Read the queue with a separate limit on the number of values. Otherwise a long queue could use up the
-                // limit for the whole task.
+                // Read the queue with a separate limit on the number of values. Otherwise a long
+                // queue could use up the limit for the whole task.
                 let (holds, left) = (self.holds.len(), self.left);
                 self.left = QUEUED_VALUES.min(left / 4);
                 let budget = self.left;
@@ -184,11 +188,11 @@ impl<'a> Walk<'a> {
         Some(())
     }
 
-    /// Reads a library future that transports requests over a connection (a "carrier"). Each request handler inside it
-    /// is recorded as holding the connection.
+    /// Reads a library future that transports requests over a connection (a "carrier"). Each
+    /// request handler inside it is recorded as holding the connection.
     ///
-    /// A carrier without handlers becomes an actor itself. In the wait-for graph, that actor links the tasks that await
-    /// its replies to the other end of the connection.
+    /// A carrier without handlers becomes an actor itself. In the wait-for graph, that actor links
+    /// the tasks that await its replies to the other end of the connection.
     fn carrier(&mut self, plan: &'static Plan, address: u64, around: Around) {
         let (holds, waits, found) = (self.holds.len(), self.waits.len(), self.found.len());
         self.value(plan, address, around);
@@ -290,8 +294,8 @@ impl<'a> Walk<'a> {
                 let resource = routes
                     .into_iter()
                     .try_fold(at, |at, route| self.address(at, route));
-                // If the set is empty, `resource` is `None` and no wait is recorded. An accept loop may wait on an
-                // empty `JoinSet` besides its listener.
+                // If the set is empty, `resource` is `None` and no wait is recorded. An accept loop
+                // may wait on an empty `JoinSet` besides its listener.
                 self.waits.push((
                     Wait {
                         kind: WaitKind::JoinAny,
@@ -315,7 +319,8 @@ impl<'a> Walk<'a> {
                     .extend(capacity.map(Resource::Memory).map(Holding::Sure));
                 let [sent, received, senders] =
                     [sent, received, senders].map(|route| self.word(at, route));
-                // Dropping the last sender advances the sent count by one, although it adds no message.
+                // Dropping the last sender advances the sent count by one, although it adds no
+                // message.
                 if sent?.saturating_sub(received?) > u64::from(senders? == 0) {
                     self.holds.push(Holding::UnreadMessages {
                         received: received?,
@@ -369,7 +374,8 @@ impl<'a> Walk<'a> {
         waits: &[(Wait, &'static str)],
         is_handler: bool,
     ) {
-        // Name the awaited lock rather than a `Timeout` that wraps it, because the lock is more informative.
+        // Name the awaited lock rather than a `Timeout` that wraps it, because the lock is more
+        // informative.
         let callee = match waits {
             [(wait, name)] if wait.kind.is_contention() || callee.ends_with("::Timeout") => name,
             _ => callee,

@@ -14,10 +14,12 @@ const CLOSED: usize = 256;
 /// How many series of replies are remembered.
 const REPLIES: usize = 4096;
 
-/// If a test fails within this time after a request has ended, the request counts as a possible cause of any failure.
+/// If a test fails within this time after a request has ended, the request counts as a possible
+/// cause of any failure.
 pub(crate) const RELATED: Duration = Duration::from_millis(600);
 
-/// The longest normal gap between two readings of the connections. A longer gap means that no test was being watched.
+/// The longest normal gap between two readings of the connections. A longer gap means that no test
+/// was being watched.
 const LONGEST_GAP: Duration = Duration::from_secs(5);
 
 /// The observed state of one connection.
@@ -26,19 +28,21 @@ pub(crate) struct Tracked {
     pub(crate) endpoint: Endpoint,
     /// When the connection was first seen, and when it was last seen.
     pub(crate) seen: [Instant; 2],
-    /// The last request, in two interpretations: `framed` assumes HTTP/2, and `plain` assumes any other protocol. Both
-    /// are tracked, because the protocol is unknown until the server is identified.
+    /// The last request, in two interpretations: `framed` assumes HTTP/2, and `plain` assumes any
+    /// other protocol. Both are tracked, because the protocol is unknown until the server is
+    /// identified.
     pub(crate) framed: Option<Seen>,
     pub(crate) plain: Option<Seen>,
 }
 
-/// A request with its status. `at` is the time at which the request was last observed with that status.
+/// A request with its status. `at` is the time at which the request was last observed with that
+/// status.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seen {
     pub(crate) request: Request,
     pub(crate) at: Instant,
-    /// When the request's connection was found closed. On a busy machine, this can be long after `at`. It equals `at`
-    /// if the connection was not found closed.
+    /// When the request's connection was found closed. On a busy machine, this can be long after
+    /// `at`. It equals `at` if the connection was not found closed.
     pub(crate) until: Instant,
 }
 
@@ -51,7 +55,8 @@ impl Seen {
         (self.request.status == Status::Unanswered).then_some(self.request.sent_at)
     }
 
-    /// Returns whether the request may have been unanswered during `period`, which ends with the failure.
+    /// Returns whether the request may have been unanswered during `period`, which ends with the
+    /// failure.
     pub(crate) fn may_explain(self, period: &Range<Instant>) -> bool {
         self.request.status != Status::Answered
             && self.request.sent_at <= period.end
@@ -59,8 +64,8 @@ impl Seen {
     }
 }
 
-/// Returns the period in which a request must have been open to explain a failure. It begins shortly before the
-/// failure, or at `since` if that is earlier.
+/// Returns the period in which a request must have been open to explain a failure. It begins
+/// shortly before the failure, or at `since` if that is earlier.
 pub(crate) fn period(since: Option<Instant>, failed_at: Instant) -> Range<Instant> {
     let shortly_before = failed_at.checked_sub(RELATED).unwrap_or(failed_at);
     since.map_or(shortly_before, |since| since.min(shortly_before))..failed_at
@@ -88,7 +93,8 @@ impl Connections {
     /// Reads the counters of all connections. Returns the time of that reading.
     pub(crate) fn update(&mut self) -> Instant {
         let (mut before, now) = (std::mem::take(&mut self.open), Instant::now());
-        // Asking each descriptor for its counters is cheaper than finding out first which ones are sockets.
+        // Asking each descriptor for its counters is cheaper than finding out first which ones are
+        // sockets.
         for descriptor in Proc::Own.descriptors() {
             let Some(counters) = os::tcp_counters(descriptor) else {
                 continue;
@@ -120,8 +126,8 @@ impl Connections {
             let since = self.read_at.filter(|_| replies > earlier);
             self.replies
                 .extend(since.map(|since| (tracked.endpoint, since, replies - earlier)));
-            // `update` returns `None` for a cancelled request. In that case keep the previous entry, which records when
-            // the request was last seen.
+            // `update` returns `None` for a cancelled request. In that case keep the previous
+            // entry, which records when the request was last seen.
             let seen = |request| Seen {
                 request,
                 at: now,
@@ -142,7 +148,8 @@ impl Connections {
             self.closed.push_back(tracked);
         }
         while self.closed.len() > CLOSED {
-            // A request that hung may explain a failure much later, so forget other connections first.
+            // A request that hung may explain a failure much later, so forget other connections
+            // first.
             let has_hung = |it: &Tracked| {
                 it.framed.is_some_and(|seen| {
                     seen.unanswered_since().is_some() && seen.age() >= RELATED / 2

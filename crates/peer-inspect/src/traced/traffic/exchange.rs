@@ -1,17 +1,18 @@
-//! Decides from the kernel's counters whether the last request on a TCP connection has been answered.
+//! Decides from the kernel's counters whether the last request on a TCP connection has been
+//! answered.
 //!
-//! The status depends on which side sent data last, ignoring HTTP/2 control frames. The counters do not reveal the
-//! content of the data, so control frames are recognised by their sizes.
+//! The status depends on which side sent data last, ignoring HTTP/2 control frames. The counters do
+//! not reveal the content of the data, so control frames are recognised by their sizes.
 //!
-//! Only the server's tasks could show for certain that it is handling a request. But reading them means parsing debug
-//! information, which a passing test must not pay for.
+//! Only the server's tasks could show for certain that it is handling a request. But reading them
+//! means parsing debug information, which a passing test must not pay for.
 
 use std::time::{Duration, Instant};
 
 use crate::os::{Flow, TcpCounters};
 
-/// The sizes of HTTP/2 control frames, in bytes: `ACK` for a `SETTINGS` acknowledgement, `RESET` for `RST_STREAM` or
-/// `WINDOW_UPDATE`, and `PING` for `PING`.
+/// The sizes of HTTP/2 control frames, in bytes: `ACK` for a `SETTINGS` acknowledgement, `RESET`
+/// for `RST_STREAM` or `WINDOW_UPDATE`, and `PING` for `PING`.
 const ACK: u64 = 9;
 const RESET: u64 = 13;
 const PING: u64 = 17;
@@ -19,13 +20,14 @@ const PING: u64 = 17;
 /// The size of the connection preface, which an HTTP/2 client sends before its `SETTINGS`.
 const PREFACE: u64 = 24;
 
-/// `FIRST_RESPONSE` is the maximum number of TCP segments that a server sends for its handshake and first response.
-/// `FIRST_REQUEST` is the minimum number that a client sends for its handshake and first request.
+/// `FIRST_RESPONSE` is the maximum number of TCP segments that a server sends for its handshake and
+/// first response. `FIRST_REQUEST` is the minimum number that a client sends for its handshake and
+/// first request.
 const FIRST_RESPONSE: u32 = 5;
 const FIRST_REQUEST: u32 = 3;
 
-/// Half of the default flow-control window. After receiving this many response bytes, a client may send
-/// `WINDOW_UPDATE`.
+/// Half of the default flow-control window. After receiving this many response bytes, a client may
+/// send `WINDOW_UPDATE`.
 const HALF_WINDOW: u64 = 32 << 10;
 
 /// The kernel's minimum delay for a delayed acknowledgement, minus one tick of the kernel's clock.
@@ -34,14 +36,16 @@ const DELAYED_ACK: Duration = Duration::from_millis(30);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Status {
     Answered,
-    /// The counters do not show whether the request was answered: they would be the same in both cases.
+    /// The counters do not show whether the request was answered: they would be the same in both
+    /// cases.
     Unclear,
     Unanswered,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
-    /// Identifies the request by the total bytes sent on the connection, up to and including the request.
+    /// Identifies the request by the total bytes sent on the connection, up to and including the
+    /// request.
     pub(crate) id: u64,
     pub(crate) sent_at: Instant,
     pub(crate) status: Status,
@@ -56,15 +60,15 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    /// Processes the counters that were read at time `at`. Returns the last request, unless the client has cancelled
-    /// it.
+    /// Processes the counters that were read at time `at`. Returns the last request, unless the
+    /// client has cancelled it.
     pub(crate) fn update(&mut self, now: TcpCounters, at: Instant) -> Option<Request> {
         let last = self.latest.1;
         if (last.sent.bytes, last.received.bytes) != (now.sent.bytes, now.received.bytes) {
             self.earlier = self.latest;
         }
-        // Re-evaluate even if no new data was transferred, because later acknowledgements reveal the order of the
-        // earlier traffic.
+        // Re-evaluate even if no new data was transferred, because later acknowledgements reveal
+        // the order of the earlier traffic.
         self.latest = (last_request(self.earlier.0, &self.earlier.1, &now, at), now);
         self.latest.0
     }
@@ -85,7 +89,8 @@ pub(super) fn plain_request(now: &TcpCounters, at: Instant) -> Option<Request> {
     })
 }
 
-/// Returns the last request, given the `earlier` request and the traffic between the readings `before` and `now`.
+/// Returns the last request, given the `earlier` request and the traffic between the readings
+/// `before` and `now`.
 fn last_request(
     earlier: Option<Request>,
     before: &TcpCounters,
@@ -122,8 +127,9 @@ fn last_request(
             request
         });
     }
-    // The last data sent may be a late `SETTINGS` acknowledgement rather than a request. A client acknowledges
-    // `SETTINGS` only when it reads them, which may be after the first response has arrived.
+    // The last data sent may be a late `SETTINGS` acknowledgement rather than a request. A client
+    // acknowledges `SETTINGS` only when it reads them, which may be after the first response has
+    // arrived.
     let may_be_late_ack = (before.received.bytes == 0 || is_handshake(before.received.bytes))
         && now.sent.segments >= FIRST_REQUEST
         && now.received.segments <= FIRST_RESPONSE;
@@ -144,18 +150,20 @@ fn by_order(now: &TcpCounters) -> Status {
     match now.sent.age.cmp(&now.received.age) {
         std::cmp::Ordering::Greater => Status::Answered,
         std::cmp::Ordering::Less => Status::Unanswered,
-        // The last send and the last receive fell within one tick of the kernel's clock, which is common on loopback. A
-        // send soon after a receive would have set `has_replied`. If that flag is not set, the receive came last.
+        // The last send and the last receive fell within one tick of the kernel's clock, which is
+        // common on loopback. A send soon after a receive would have set `has_replied`. If that
+        // flag is not set, the receive came last.
         _ if !now.has_replied => Status::Answered,
-        // The server's TCP acknowledgement was delayed, so the server sent no response: a response would have carried
-        // the acknowledgement without a delay.
+        // The server's TCP acknowledgement was delayed, so the server sent no response: a response
+        // would have carried the acknowledgement without a delay.
         _ if now.ack_age + DELAYED_ACK <= now.sent.age => Status::Unanswered,
         _ => Status::Unclear,
     }
 }
 
-/// Returns whether `bytes` is exactly the size of the HTTP/2 handshake that one side sends. The handshake consists of
-/// `SETTINGS`, an acknowledgement, and possibly a `WINDOW_UPDATE` and a `PING`.
+/// Returns whether `bytes` is exactly the size of the HTTP/2 handshake that one side sends. The
+/// handshake consists of `SETTINGS`, an acknowledgement, and possibly a `WINDOW_UPDATE` and a
+/// `PING`.
 fn is_handshake(bytes: u64) -> bool {
     /// The size of the shortest HTTP/1 response that has a date header.
     const RESPONSE: u64 = 64;
@@ -204,7 +212,8 @@ mod tests {
     use super::Status::*;
     use super::*;
 
-    /// An event on a simulated connection. `Send` and `Receive` transfer that many bytes in one segment.
+    /// An event on a simulated connection. `Send` and `Receive` transfer that many bytes in one
+    /// segment.
     #[derive(Clone, Copy)]
     enum Step {
         Send(u64),

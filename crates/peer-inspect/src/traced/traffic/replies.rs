@@ -1,7 +1,8 @@
-//! Estimates how many requests the nodes have answered, and when. `peer` does not see the content of a connection.
+//! Estimates how many requests the nodes have answered, and when. `peer` does not see the content
+//! of a connection.
 //!
-//! On an overloaded machine, a reply on a closed connection can seem older than it is. A report may then blame a panic
-//! that the server survived just before that reply.
+//! On an overloaded machine, a reply on a closed connection can seem older than it is. A report may
+//! then blame a panic that the server survived just before that reply.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
@@ -10,19 +11,20 @@ use super::unanswered;
 use crate::os::Proc;
 use crate::traced::sockets::{Endpoint, Sockets};
 
-/// Reads the counters of this process's connections, so that [`replies`] can tell earlier replies from later ones, and
-/// knows those on connections that are about to close.
+/// Reads the counters of this process's connections, so that [`replies`] can tell earlier replies
+/// from later ones, and knows those on connections that are about to close.
 pub fn count_replies() {
     if !unanswered::is_off() {
         unanswered::read_connections();
     }
 }
 
-/// Returns numbers of replies of these running processes, each with a time after which they were sent.
+/// Returns numbers of replies of these running processes, each with a time after which they were
+/// sent.
 ///
-/// A connection that this process has kept open counts with its exchanges. A closed connection of any client counts as
-/// one reply, for as long as the kernel remembers it. Nodes also connect to each other, so closed connections count only
-/// on the `client_ports`, if any are known.
+/// A connection that this process has kept open counts with its exchanges. A closed connection of
+/// any client counts as one reply, for as long as the kernel remembers it. Nodes also connect to
+/// each other, so closed connections count only on the `client_ports`, if any are known.
 pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<(Instant, usize)> {
     let sockets = Sockets::of_all(pids);
     let is_served = |address| sockets.values().any(|it| it.listener(address).is_some());

@@ -1,10 +1,11 @@
-//! Takes snapshots of all nodes of a test while one of the test's requests is unanswered. A snapshot contains
-//! the nodes' sockets and thread counters. It also contains a heap copy of each node that uses hyper, because hyper
-//! drops a request's handler when the client gives up.
+//! Takes snapshots of all nodes of a test while one of the test's requests is unanswered. A
+//! snapshot contains the nodes' sockets and thread counters. It also contains a heap copy of each
+//! node that uses hyper, because hyper drops a request's handler when the client gives up.
 //!
-//! The first snapshot is taken after 300 ms, the second 150 ms later, and further ones at growing intervals. The last
-//! two are kept, those of an abandoned request until the test ends. A later heap copy takes memory only for what has
-//! changed. The kernel's TCP counters decide whether a heap is copied:
+//! The first snapshot is taken after 300 ms, the second 150 ms later, and further ones at growing
+//! intervals. The last two are kept, those of an abandoned request until the test ends. A later
+//! heap copy takes memory only for what has changed. The kernel's TCP counters decide whether a
+//! heap is copied:
 //!
 //! | the last request on a connection | a heap is copied |
 //! |---|---|
@@ -20,9 +21,9 @@
 //! | `PEER_TRACE=0` in the `env` of a peer | its heap is not copied |
 //! | `PEER_TRACE=1` | a heap is copied 300 ms after the last request, also if that looks answered; the limits of 64 and 128 MiB apply |
 //!
-//! A report needs two copies from before the client gave up. No heap is copied within 512 MiB of `ulimit -d` or `ulimit
-//! -v`. The counters can miss a request that hangs behind `100 Continue`, as the first one over TLS, or beside answered
-//! ones on its connection.
+//! A report needs two copies from before the client gave up. No heap is copied within 512 MiB of
+//! `ulimit -d` or `ulimit -v`. The counters can miss a request that hangs behind `100 Continue`, as
+//! the first one over TLS, or beside answered ones on its connection.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -43,26 +44,28 @@ use crate::traced::sockets::{Endpoint, Sockets};
 /// How long a request must be unanswered before the first snapshot is taken.
 pub(super) const UNANSWERED: Duration = Duration::from_millis(300);
 
-/// How long the snapshots for a request are kept after its answer, and how long those for an abandoned request take
-/// priority. A failed test may still be resolving its backtrace during that time.
+/// How long the snapshots for a request are kept after its answer, and how long those for an
+/// abandoned request take priority. A failed test may still be resolving its backtrace during that
+/// time.
 const KEPT: Duration = Duration::from_secs(5);
 
-/// The pause before the next snapshot is at least the request's age divided by `PART_OF_AGE`, and at least `TIMES_COST`
-/// times the duration of the last snapshot.
+/// The pause before the next snapshot is at least the request's age divided by `PART_OF_AGE`, and
+/// at least `TIMES_COST` times the duration of the last snapshot.
 const PART_OF_AGE: u32 = 4;
 const TIMES_COST: u32 = 4;
-/// The upper limit for the pause that is computed from `TIMES_COST`. Without it, the pause would grow on a busy
-/// machine, where a snapshot takes longer although it uses no more CPU time.
+/// The upper limit for the pause that is computed from `TIMES_COST`. Without it, the pause would
+/// grow on a busy machine, where a snapshot takes longer although it uses no more CPU time.
 const LONGEST_REST: Duration = Duration::from_millis(600);
 
 /// The maximum size of one node's heap copy, in bytes.
 const LIMIT: u64 = 64 << 20;
 
-/// A reduced cap on the total size of all heap copies, in bytes. It applies if the request may already have been
-/// answered.
+/// A reduced cap on the total size of all heap copies, in bytes. It applies if the request may
+/// already have been answered.
 const IN_DOUBT: u64 = 12 << 20;
 
-/// Identifies a request by the test's end of the connection and the request's id on that connection.
+/// Identifies a request by the test's end of the connection and the request's id on that
+/// connection.
 type RequestId = (Endpoint, u64);
 
 /// Copies of a node's memory, taken while a request was unanswered.
@@ -76,7 +79,8 @@ pub(crate) enum Earlier {
 /// The state of the nodes in the last snapshot before a failure, keyed by process id.
 pub(crate) struct Past {
     pub(crate) at: Instant,
-    /// If the request has got its answer since, its port, and how long it had waited at the time of the snapshot.
+    /// If the request has got its answer since, its port, and how long it had waited at the time of
+    /// the snapshot.
     pub(crate) answered: Option<(u16, Duration)>,
     pub(crate) sockets: HashMap<u32, Sockets>,
     pub(crate) memories: HashMap<u32, Earlier>,
@@ -94,19 +98,23 @@ struct RequestSnapshot {
 /// The snapshots of one test's nodes.
 #[derive(Default)]
 pub(crate) struct RequestSnapshots {
-    /// The last two snapshots for one request, possibly followed by the first snapshot for the next request.
+    /// The last two snapshots for one request, possibly followed by the first snapshot for the next
+    /// request.
     snapshots: Vec<RequestSnapshot>,
-    /// `next` is when the next snapshot for the same request is due. `rested` is when the pause after the last snapshot
-    /// ends. No snapshot is taken before `rested`, except for the second snapshot of a request.
+    /// `next` is when the next snapshot for the same request is due. `rested` is when the pause
+    /// after the last snapshot ends. No snapshot is taken before `rested`, except for the second
+    /// snapshot of a request.
     next: Option<Instant>,
     rested: Option<Instant>,
-    /// The requests that need no snapshot, because they were not sent to a node or have been answered.
+    /// The requests that need no snapshot, because they were not sent to a node or have been
+    /// answered.
     ignored: HashSet<RequestId>,
     pub(crate) unchanged: Unchanged,
 }
 
 impl RequestSnapshots {
-    /// Takes a snapshot if one is due. `connections` were read at time `now`; `read_again` reads their current state.
+    /// Takes a snapshot if one is due. `connections` were read at time `now`; `read_again` reads
+    /// their current state.
     pub(crate) fn update(
         &mut self,
         read_pids: &dyn Fn() -> Vec<u32>,
@@ -127,8 +135,9 @@ impl RequestSnapshots {
         }) {
             self.snapshots.clear();
         }
-        // If the client has abandoned the request of the last snapshot, the test is probably about to fail. The failure
-        // report needs that request's snapshots, so do not let an older request replace them.
+        // If the client has abandoned the request of the last snapshot, the test is probably about
+        // to fail. The failure report needs that request's snapshots, so do not let an older
+        // request replace them.
         let abandoned = last.filter(|(_, seen)| {
             seen.at < now && now <= seen.at + KEPT && seen.request.status != Status::Answered
         });
@@ -139,8 +148,8 @@ impl RequestSnapshots {
             let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
             seen.at == now && seen.age() >= UNANSWERED && is_newer && !self.ignored.contains(id)
         });
-        // It takes two snapshots to show progress. So a request's second snapshot has priority, and is taken without a
-        // pause.
+        // It takes two snapshots to show progress. So a request's second snapshot has priority, and
+        // is taken without a pause.
         let is_single = self.snapshots.len() % 2 == 1;
         let completes = |id: RequestId| is_single && last.is_some_and(|(reason, _)| reason == id);
         sort::by_key(&mut requests, |(id, seen)| {
@@ -176,7 +185,8 @@ impl RequestSnapshots {
                 sockets,
                 memories: HashMap::new(),
             };
-            // Copy the node that received the request first, before the other nodes use up the memory budget.
+            // Copy the node that received the request first, before the other nodes use up the
+            // memory budget.
             for pid in
                 std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server))
             {
@@ -186,8 +196,8 @@ impl RequestSnapshots {
             }
             let (connections, after) = read_again();
             self.rested = Some(after + ((after - now) * TIMES_COST).min(LONGEST_REST));
-            // Keep the snapshot only if the request is still pending. If the request has ended, the server may have
-            // dropped its handler while the heap was being copied.
+            // Keep the snapshot only if the request is still pending. If the request has ended, the
+            // server may have dropped its handler while the heap was being copied.
             if self::requests(&connections)
                 .any(|(id, it)| (id, it.at) == (reason, after) && it.request.status >= status)
             {
@@ -209,8 +219,8 @@ impl RequestSnapshots {
         self.snapshots = self.snapshots.drain(kept).chain([snapshot]).collect();
     }
 
-    /// Copies a node's heap. Returns `None` if the node needs no copy, and `Some(None)` if the copy does not fit in the
-    /// budget.
+    /// Copies a node's heap. Returns `None` if the node needs no copy, and `Some(None)` if the copy
+    /// does not fit in the budget.
     fn copy(&mut self, pid: u32, status: Status, reason: RequestId) -> Option<Option<Arc<Memory>>> {
         let (ceiling, memory) = (ceiling(status, trace_setting(pid))?, Memory::of(pid).ok()?);
         let earlier = self
@@ -218,8 +228,8 @@ impl RequestSnapshots {
             .iter()
             .rev()
             .find_map(|snapshot| snapshot.memories.get(&pid)?.clone());
-        // Check the budget before calling `cancels_requests`, because that function loads the server's symbols, which
-        // also takes memory.
+        // Check the budget before calling `cancels_requests`, because that function loads the
+        // server's symbols, which also takes memory.
         let room = if earlier.is_some() && budget::left(budget::TOTAL) > 0 {
             ceiling
         } else {
@@ -232,7 +242,8 @@ impl RequestSnapshots {
             return None;
         }
         let copy = memory.copied(ceiling, earlier.as_deref()).or_else(|| {
-            // Free memory by dropping all snapshots except the last one for this request, and then retry.
+            // Free memory by dropping all snapshots except the last one for this request, and then
+            // retry.
             let last = self.snapshots.pop().filter(|last| last.reason == reason);
             let has_freed =
                 !std::mem::replace(&mut self.snapshots, last.into_iter().collect()).is_empty();
@@ -257,7 +268,8 @@ impl RequestSnapshots {
         })
     }
 
-    /// Returns the state of the nodes during an unanswered request, if that request lasted into `period`.
+    /// Returns the state of the nodes during an unanswered request, if that request lasted into
+    /// `period`.
     pub(crate) fn past(&self, connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
         let [older, newer] = self
             .snapshots
@@ -312,8 +324,8 @@ fn server(sockets: &HashMap<u32, Sockets>, own: Endpoint) -> Option<u32> {
         .map(|(pid, _)| *pid)
 }
 
-/// Returns the limit on the total size of all heap copies, which depends on the request's status. Returns `None` if no
-/// copy should be taken. `trace` is the server's `PEER_TRACE` setting.
+/// Returns the limit on the total size of all heap copies, which depends on the request's status.
+/// Returns `None` if no copy should be taken. `trace` is the server's `PEER_TRACE` setting.
 fn ceiling(status: Status, trace: Option<bool>) -> Option<u64> {
     match (status, trace) {
         (_, Some(false)) | (Status::Answered, None) => None,

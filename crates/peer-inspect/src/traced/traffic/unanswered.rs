@@ -1,8 +1,8 @@
 //! Watches the connections of this process for requests that hang.
 //!
-//! hyper drops a request's handler when the client gives up. By the time the test fails, the handler is therefore gone.
-//! To preserve it, this module takes snapshots of the nodes while the request is still unanswered. The snapshots are
-//! read only if the test fails.
+//! hyper drops a request's handler when the client gives up. By the time the test fails, the
+//! handler is therefore gone. To preserve it, this module takes snapshots of the nodes while the
+//! request is still unanswered. The snapshots are read only if the test fails.
 
 use std::fmt;
 use std::ops::Range;
@@ -19,12 +19,12 @@ use super::snapshots::{Past, RequestSnapshots, UNANSWERED};
 use crate::traced::progress::Unchanged;
 use crate::traced::sockets::Endpoint;
 
-/// The interval between two readings of the connections. It is also the minimum interval between two snapshots of the
-/// nodes.
+/// The interval between two readings of the connections. It is also the minimum interval between
+/// two snapshots of the nodes.
 const INTERVAL: Duration = Duration::from_millis(150);
 
-/// After this time without a new or an open request, the interval grows to [`UNANSWERED`]. A new request is then still
-/// seen before its first snapshot is due.
+/// After this time without a new or an open request, the interval grows to [`UNANSWERED`]. A new
+/// request is then still seen before its first snapshot is due.
 const QUIET: Duration = Duration::from_secs(1);
 
 /// A test that is watched.
@@ -68,7 +68,8 @@ impl Watch {
             snapshots: Mutex::default(),
         });
         let weak = Arc::downgrade(&test);
-        // A test needs no thread while it has no node, or while none of its requests can be old enough.
+        // A test needs no thread while it has no node, or while none of its requests can be old
+        // enough.
         let watch = async move {
             Deadline::after(UNANSWERED).passed().await;
             while weak.upgrade().is_some_and(|test| (test.pids)().is_empty()) {
@@ -126,7 +127,8 @@ fn watch_all() {
     }
 }
 
-/// Returns the tests that are being watched. Returns `None` if there are none, and the watcher thread must then exit.
+/// Returns the tests that are being watched. Returns `None` if there are none, and the watcher
+/// thread must then exit.
 fn watched_tests() -> Option<Vec<Arc<Test>>> {
     let mut watched = WATCHED.lock();
     watched.tests.retain(|test| test.strong_count() > 0);
@@ -136,20 +138,22 @@ fn watched_tests() -> Option<Vec<Arc<Test>>> {
         .then(|| watched.tests.iter().filter_map(Weak::upgrade).collect())
 }
 
-/// Reads the open and recently closed connections of this process. Also returns the time of the reading.
+/// Reads the open and recently closed connections of this process. Also returns the time of the
+/// reading.
 pub(crate) fn read_connections() -> (Vec<Tracked>, Instant) {
     let mut connections = CONNECTIONS.lock();
     let now = connections.update();
     (connections.all(), now)
 }
 
-/// Returns how many replies have arrived on each connection of this process, each time after the given moment.
+/// Returns how many replies have arrived on each connection of this process, each time after the
+/// given moment.
 pub(crate) fn replies() -> Vec<(Endpoint, Instant, u32)> {
     CONNECTIONS.lock().replies.iter().copied().collect()
 }
 
-/// Returns the test that these nodes belong to. If several tests share these nodes, chooses the test that uses the
-/// largest number of them.
+/// Returns the test that these nodes belong to. If several tests share these nodes, chooses the
+/// test that uses the largest number of them.
 fn test_of(pids: &[u32]) -> Option<Arc<Test>> {
     let tests: Vec<_> = WATCHED
         .lock()
@@ -170,8 +174,8 @@ fn test_of(pids: &[u32]) -> Option<Arc<Test>> {
         .filter(|test| fit(test).0 > 0)
 }
 
-/// Returns how long each thread of these nodes has gone without a voluntary context switch. The result is empty if no
-/// request has hung.
+/// Returns how long each thread of these nodes has gone without a voluntary context switch. The
+/// result is empty if no request has hung.
 pub(crate) fn unchanged(pids: &[u32]) -> Unchanged {
     let mut unchanged = test_of(pids)
         .map(|test| test.snapshots.lock().unchanged.clone())
@@ -182,7 +186,8 @@ pub(crate) fn unchanged(pids: &[u32]) -> Unchanged {
     unchanged
 }
 
-/// Returns the state of these nodes during an unanswered request, if that request lasted into `period`.
+/// Returns the state of these nodes during an unanswered request, if that request lasted into
+/// `period`.
 pub(crate) fn past(pids: &[u32], connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
     test_of(pids)?.snapshots.lock().past(connections, period)
 }

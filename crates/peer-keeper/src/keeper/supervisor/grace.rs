@@ -1,4 +1,5 @@
-//! The time in which the descendants of a process may exit by themselves, before they are killed as leaks.
+//! The time in which the descendants of a process may exit by themselves, before they are killed as
+//! leaks.
 
 use std::time::Duration;
 
@@ -6,13 +7,15 @@ use peer_base::util::timeouts::{Deadline, LEAVE};
 
 use crate::os::processes;
 
-/// The grace for an orphan that is still running or waiting for a CPU, and so may be on its way out.
+/// The grace for an orphan that is still running or waiting for a CPU, and so may be on its way
+/// out.
 const BUSY: Duration = Duration::from_secs(2);
 
 pub(super) struct Grace {
     idle: Deadline,
     busy: Deadline,
-    /// The orphans at the time of the exit. Later ones cannot extend the grace. Empty once it is over.
+    /// The orphans at the time of the exit. Later ones cannot extend the grace. Empty once it is
+    /// over.
     orphans: Vec<u32>,
 }
 

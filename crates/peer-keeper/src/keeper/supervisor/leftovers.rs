@@ -1,12 +1,14 @@
 //! What peers leave behind besides processes: System V segments and temporary directories.
 //!
-//! The origin removes both when their scope ends. The keeper removes the rest when the origin is gone.
+//! The origin removes both when their scope ends. The keeper removes the rest when the origin is
+//! gone.
 //!
-//! The kernel records only the pid of a segment's creator, which proves nothing once that process has been reaped. So
-//! the keeper looks for new segments before it signals or reaps a process, and now and then in between.
+//! The kernel records only the pid of a segment's creator, which proves nothing once that process
+//! has been reaped. So the keeper looks for new segments before it signals or reaps a process, and
+//! now and then in between.
 //!
-//! A segment is not removed in three cases: the back end is the portable one, the keeper and the origin are killed
-//! together, or the child that created it exits within a second.
+//! A segment is not removed in three cases: the back end is the portable one, the keeper and the
+//! origin are killed together, or the child that created it exits within a second.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -16,7 +18,8 @@ use crate::os::processes::{self, Seen};
 use crate::os::segments::{self, Listed, Segment};
 use crate::os::{self, directory, secure_dir};
 
-/// How often an idle keeper looks for segments, because it does not see the end of a process that its parent reaps.
+/// How often an idle keeper looks for segments, because it does not see the end of a process that
+/// its parent reaps.
 pub(super) const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -24,13 +27,14 @@ pub(super) struct Leftovers {
     pub(super) directories: HashSet<PathBuf>,
     /// The kernel's table at the last look.
     table: String,
-    /// Whether a descendant has created each segment. That is decided once, so a reused pid cannot change it.
+    /// Whether a descendant has created each segment. That is decided once, so a reused pid cannot
+    /// change it.
     is_own: HashMap<Segment, bool>,
 }
 
 impl Leftovers {
-    /// Returns the segments that descendants have created since the last call, each with the child of the keeper from
-    /// which its creator descends.
+    /// Returns the segments that descendants have created since the last call, each with the child
+    /// of the keeper from which its creator descends.
     pub(super) fn new_segments(&mut self) -> Vec<(u32, Segment)> {
         let (table, mut new) = (os::segment_table(), Vec::new());
         // Without its heading, the table could not be read.

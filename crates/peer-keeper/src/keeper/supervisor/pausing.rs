@@ -39,7 +39,8 @@ impl Supervisor {
             .send(&event(tag, ProcessEvent::Paused { turn, errno }))
     }
 
-    /// Stops the child's processes that are still running, and answers the origin once all of them are stopped.
+    /// Stops the child's processes that are still running, and answers the origin once all of them
+    /// are stopped.
     pub(super) fn continue_pausing(&mut self, tag: ProcessTag) -> io::Result<()> {
         let found = self.below(tag);
         let Some(child) = self.children.get_mut(&tag) else {
@@ -52,8 +53,8 @@ impl Supervisor {
         let mut still = true;
         for Found { seen, .. } in &found {
             let known = child.paused.contains(&(seen.pid, seen.started));
-            // Do not record a process that was already stopped by someone else, because it must stay stopped after a
-            // resume.
+            // Do not record a process that was already stopped by someone else, because it must
+            // stay stopped after a resume.
             let is_still = if known {
                 seen.stands_still()
             } else {

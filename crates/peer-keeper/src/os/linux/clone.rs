@@ -1,7 +1,7 @@
 //! Spawns processes for the keeper, which has only one thread.
 //!
-//! This module calls `clone` directly, for speed. `Command` with `pre_exec` would use `fork`, which takes 0.2 ms
-//! longer. That is a sixth of a node's boot time.
+//! This module calls `clone` directly, for speed. `Command` with `pre_exec` would use `fork`, which
+//! takes 0.2 ms longer. That is a sixth of a node's boot time.
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::io;
@@ -19,8 +19,8 @@ use crate::os::children::{SpawnPlan, Step};
 use crate::os::open_files;
 use crate::os::procfs::Proc;
 
-/// The size of the stack that the child uses before `execve`. A small stack is enough, because the child only makes
-/// system calls.
+/// The size of the stack that the child uses before `execve`. A small stack is enough, because the
+/// child only makes system calls.
 const STACK: usize = 64 << 10;
 
 /// The lowest descriptor number after standard input, output and error.
@@ -29,7 +29,8 @@ const FIRST: RawFd = 3;
 /// The error of a spawn: the step that failed, and the kernel's error.
 pub(crate) type Problem = (Step, io::Error);
 
-/// The data that parent and child share. The child reads and writes it until it executes its program.
+/// The data that parent and child share. The child reads and writes it until it executes its
+/// program.
 struct CloneContext<'a> {
     plan: &'a SpawnPlan<'a>,
     args: Vec<*const c_char>,
@@ -37,9 +38,11 @@ struct CloneContext<'a> {
     joining: Option<Joining>,
     user: Option<Switch>,
     parent: libc::pid_t,
-    /// The highest open descriptor, or 0 if `close_range` is available to close all descriptors at once.
+    /// The highest open descriptor, or 0 if `close_range` is available to close all descriptors at
+    /// once.
     highest: RawFd,
-    /// Whether the child has run. It stays false in qemu and valgrind, whose `clone` does not share memory.
+    /// Whether the child has run. It stays false in qemu and valgrind, whose `clone` does not share
+    /// memory.
     has_run: bool,
     problem: Option<(Step, c_int)>,
 }
@@ -72,9 +75,9 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
     };
     let mut stack = vec![0_u128; STACK / size_of::<u128>()];
     let top = stack.as_mut_ptr_range().end;
-    // SAFETY: the child runs on `stack` and shares this address space. This thread, the only one, is suspended until
-    // the child has called `execve` or exited. `child` makes only system calls. All signals are blocked, so no handler
-    // runs in the child.
+    // SAFETY: the child runs on `stack` and shares this address space. This thread, the only one,
+    // is suspended until the child has called `execve` or exited. `child` makes only system calls.
+    // All signals are blocked, so no handler runs in the child.
     let mut clone = || unsafe {
         libc::clone(
             child,
@@ -91,8 +94,8 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
     if pid < 0 {
         return Err((Step::Fork, io::Error::last_os_error()));
     }
-    // SAFETY: `context` is alive, and the child no longer uses it. The reads are volatile because the compiler does
-    // not know about the child's writes.
+    // SAFETY: `context` is alive, and the child no longer uses it. The reads are volatile because
+    // the compiler does not know about the child's writes.
     let (has_run, problem) = unsafe {
         (
             ptr::read_volatile(&raw const context.has_run),
@@ -107,7 +110,8 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
             Ok(pid.unsigned_abs())
         }
         Some((step, errno)) => {
-            // SAFETY: `pid` is a child of this process that has exited, and nothing else waits for it.
+            // SAFETY: `pid` is a child of this process that has exited, and nothing else waits for
+            // it.
             unsafe { libc::waitpid(pid, ptr::null_mut(), 0) };
             Err((step, io::Error::from_raw_os_error(errno)))
         }
@@ -115,7 +119,8 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
 }
 
 extern "C" fn child(context: *mut c_void) -> c_int {
-    // SAFETY: `spawn` passes a `CloneContext`, and stays suspended until the child has called `execve` or exited.
+    // SAFETY: `spawn` passes a `CloneContext`, and stays suspended until the child has called
+    // `execve` or exited.
     let context = unsafe { &mut *context.cast::<CloneContext<'_>>() };
     context.has_run = true;
     context.problem = prepare_and_execute(context).err();
@@ -131,12 +136,13 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         .as_ref()
         .map_or(Ok(false), Joining::join)
         .map_err(|errno| (Step::Network, errno))?;
-    // SAFETY: these are system calls on descriptors and memory that the suspended parent keeps valid. Every result that
-    // can matter is checked.
+    // SAFETY: these are system calls on descriptors and memory that the suspended parent keeps
+    // valid. Every result that can matter is checked.
     unsafe {
         let errno = || *libc::__errno_location();
         end_with(context.parent);
-        // Each peer gets its own session, so that its descendants cannot join a process group of another peer.
+        // Each peer gets its own session, so that its descendants cannot join a process group of
+        // another peer.
         if libc::setsid() < 0 {
             return Err((Step::Fork, errno()));
         }
@@ -154,10 +160,11 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         let mut limit: libc::rlimit = std::mem::zeroed();
         libc::getrlimit(libc::RLIMIT_LOCKS, &raw mut limit);
         limit.rlim_cur = plan.tag;
-        // Store the tag that identifies this peer's descendants. If this fails, they can be found only through their
-        // parent processes.
+        // Store the tag that identifies this peer's descendants. If this fails, they can be found
+        // only through their parent processes.
         libc::setrlimit(libc::RLIMIT_LOCKS, &raw const limit);
-        // Set the child's nice value. This cannot raise the priority above the keeper's, so it needs no permission.
+        // Set the child's nice value. This cannot raise the priority above the keeper's, so it
+        // needs no permission.
         libc::setpriority(libc::PRIO_PROCESS, 0, plan.nice);
         if let Some(mask) = plan.umask {
             libc::umask(mask);
@@ -185,7 +192,8 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
                 .map_err(|errno| (Step::User, errno.raw_os_error()))?;
             end_with(context.parent);
         }
-        // Lower the limit last, because the earlier steps open descriptors beside all those of the keeper.
+        // Lower the limit last, because the earlier steps open descriptors beside all those of the
+        // keeper.
         open_files::set(plan.open_files);
         let mut refused = libc::ENOENT;
         for program in plan.programs {
@@ -196,15 +204,15 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
             );
             match errno() {
                 libc::ENOENT | libc::ENOTDIR => {}
-                // Remember the error and keep searching, because a later directory in the search path may still contain
-                // an executable file of this name.
+                // Remember the error and keep searching, because a later directory in the search
+                // path may still contain an executable file of this name.
                 libc::EACCES => refused = libc::EACCES,
                 other => return Err((Step::Execute, other)),
             }
         }
         if let Some(program) = opened {
-            // The program may be below a directory that the user cannot enter. This fails for a script, whose
-            // interpreter needs a path.
+            // The program may be below a directory that the user cannot enter. This fails for a
+            // script, whose interpreter needs a path.
             libc::fexecve(program, context.args.as_ptr(), context.env.as_ptr());
         } else if context.user.is_some() && plan.programs.len() > 1 {
             // A closed directory in root's `PATH` must not hide that the program is missing.
@@ -220,20 +228,23 @@ fn end_with(parent: libc::pid_t) {
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
         if libc::getppid() != parent {
-            // The parent exited before the `prctl` call, so the kernel will never send the parent-death signal.
+            // The parent exited before the `prctl` call, so the kernel will never send the
+            // parent-death signal.
             libc::_exit(127);
         }
     }
 }
 
-/// Closes the child's copies of the parent's descriptors, such as the sockets that reserve node names.
+/// Closes the child's copies of the parent's descriptors, such as the sockets that reserve node
+/// names.
 ///
 /// Close-on-exec would close them too, but only after the kernel has resumed the parent.
 ///
 /// # Safety
 /// Nothing in this process may own the descriptors.
 unsafe fn close_all_but_standard(highest: RawFd) {
-    // SAFETY: the caller guarantees that nothing owns the descriptors, and `close` accepts any number.
+    // SAFETY: the caller guarantees that nothing owns the descriptors, and `close` accepts any
+    // number.
     unsafe {
         if highest == 0 {
             libc::syscall(libc::SYS_close_range, FIRST, u32::MAX, 0);

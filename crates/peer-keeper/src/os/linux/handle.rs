@@ -26,8 +26,8 @@ impl ProcessHandle {
         Ok(pidfd_send_signal(&self.0, signal)?)
     }
 
-    /// Waits at most `limit` until a descriptor is ready or a process has exited. Returns one readiness flag per
-    /// descriptor, followed by one per process.
+    /// Waits at most `limit` until a descriptor is ready or a process has exited. Returns one
+    /// readiness flag per descriptor, followed by one per process.
     pub fn poll<'a>(
         processes: &[&'a Self],
         mut polls: Vec<PollFd<'a>>,

@@ -1,7 +1,9 @@
-//! Stops a new process before the first instruction of its program, so that a tracer can attach in time.
+//! Stops a new process before the first instruction of its program, so that a tracer can attach in
+//! time.
 //!
-//! A SIGSTOP from the parent alone can come too late: on a busy machine, the program may have crashed by then.
-//! `PTRACE_TRACEME` is not used, because the program would lose its file capabilities and its set-user-ID bit.
+//! A SIGSTOP from the parent alone can come too late: on a busy machine, the program may have
+//! crashed by then. `PTRACE_TRACEME` is not used, because the program would lose its file
+//! capabilities and its set-user-ID bit.
 
 use std::ffi::c_int;
 
@@ -11,16 +13,19 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::signals::SignalFd;
 
-/// The `fcntl` command that selects the signal for `O_ASYNC`. The crate `libc` lacks it for the GNU C library.
+/// The `fcntl` command that selects the signal for `O_ASYNC`. The crate `libc` lacks it for the GNU
+/// C library.
 const F_SETSIG: c_int = 10;
 
-/// Makes the kernel send SIGSTOP to this process during its next successful `execve`. It only makes system calls, so a
-/// child may call it. If one of them fails, there is no signal.
+/// Makes the kernel send SIGSTOP to this process during its next successful `execve`. It only makes
+/// system calls, so a child may call it. If one of them fails, there is no signal.
 ///
-/// `execve` closes both ends of a pipe, and closing the first end sends the signal to the owner of the other.
+/// `execve` closes both ends of a pipe, and closing the first end sends the signal to the owner of
+/// the other.
 pub(super) fn stop_at_exec() {
     let mut ends = [0; 2];
-    // SAFETY: `pipe2` writes two descriptors to `ends`, and the other calls change only those descriptors.
+    // SAFETY: `pipe2` writes two descriptors to `ends`, and the other calls change only those
+    // descriptors.
     unsafe {
         if libc::pipe2(ends.as_mut_ptr(), libc::O_CLOEXEC) != 0 {
             return;
@@ -35,11 +40,12 @@ pub(super) fn stop_at_exec() {
     }
 }
 
-/// Waits until a child that has called [`stop_at_exec`] has stopped or exited. An earlier SIGCONT would be lost, and
-/// the child would never run. The wait ends at the latest when the origin has given up the spawn.
+/// Waits until a child that has called [`stop_at_exec`] has stopped or exited. An earlier SIGCONT
+/// would be lost, and the child would never run. The wait ends at the latest when the origin has
+/// given up the spawn.
 ///
-/// If the child is known to be inside `execve`, this also sends SIGSTOP, in case the kernel does not. Both signals then
-/// cause a single stop.
+/// If the child is known to be inside `execve`, this also sends SIGSTOP, in case the kernel does
+/// not. Both signals then cause a single stop.
 pub(super) fn wait_for_stop(signals: &SignalFd, child: Pid, is_executing: bool) {
     if is_executing {
         // This fails only if the child has exited.
@@ -51,8 +57,8 @@ pub(super) fn wait_for_stop(signals: &SignalFd, child: Pid, is_executing: bool) 
         | WaitIdOptions::NOHANG;
     let deadline = Deadline::after(KEEPER_ANSWER);
     while matches!(waitid(WaitId::Pid(child), events), Ok(None)) && !deadline.left().is_zero() {
-        // An error only causes another check. The signal may be about another child, but the keeper looks for exited
-        // children after each request.
+        // An error only causes another check. The signal may be about another child, but the keeper
+        // looks for exited children after each request.
         let _ = poll(
             &mut [PollFd::new(signals, PollFlags::IN)],
             Timespec::try_from(deadline.left()).ok().as_ref(),

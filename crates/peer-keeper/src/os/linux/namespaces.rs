@@ -11,8 +11,8 @@ use crate::os::procfs::Proc;
 /// The namespaces that a new process joins.
 pub(super) struct Joining {
     namespaces: Vec<File>,
-    /// The path of the new process's working directory. The directory descriptor cannot be used: it belongs to another
-    /// mount namespace, so `getcwd` would fail.
+    /// The path of the new process's working directory. The directory descriptor cannot be used: it
+    /// belongs to another mount namespace, so `getcwd` would fail.
     directory: CString,
 }
 
@@ -30,8 +30,8 @@ impl Joining {
         }))
     }
 
-    /// Joins the namespaces, and returns whether changing to the working directory succeeded. Runs in the child, and
-    /// does not allocate.
+    /// Joins the namespaces, and returns whether changing to the working directory succeeded. Runs
+    /// in the child, and does not allocate.
     pub(super) fn join(&self) -> Result<bool, c_int> {
         // SAFETY: the descriptors are open, and the path is NUL-terminated.
         unsafe {

@@ -1,5 +1,5 @@
-//! Keeps track of the descendants of peers. The keeper is a child subreaper, so the kernel makes it the parent of
-//! orphaned descendants. An inherited tag shows which peer each orphan descends from.
+//! Keeps track of the descendants of peers. The keeper is a child subreaper, so the kernel makes it
+//! the parent of orphaned descendants. An inherited tag shows which peer each orphan descends from.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -12,7 +12,8 @@ use crate::os::procfs::Proc;
 
 /// The orphaned processes that descend from peers.
 pub(crate) struct Orphans {
-    /// The cached tags, by pid. The cache is valid because an orphan's pid is not reused until the orphan is reaped.
+    /// The cached tags, by pid. The cache is valid because an orphan's pid is not reused until the
+    /// orphan is reaped.
     tags: HashMap<u32, Option<ProcessTag>>,
 }
 
@@ -26,14 +27,15 @@ impl Orphans {
         })
     }
 
-    /// Registers a new peer. Does nothing in this back end, since the kernel tracks the descendants.
+    /// Registers a new peer. Does nothing in this back end, since the kernel tracks the
+    /// descendants.
     pub(crate) fn track(&mut self, _: u32, _: ProcessTag) {}
 
     /// Notes that a peer and all its descendants are gone.
     pub(crate) fn untrack(&mut self, _: ProcessTag) {}
 
-    /// Lists the keeper's children: the peers and the adopted orphans, including those that have exited but are not yet
-    /// reaped.
+    /// Lists the keeper's children: the peers and the adopted orphans, including those that have
+    /// exited but are not yet reaped.
     pub(crate) fn list(&mut self) -> Vec<u32> {
         Proc::OwnThread.children().unwrap_or_else(|_| {
             let own = std::process::id();
@@ -53,8 +55,8 @@ impl Orphans {
     }
 }
 
-/// Lists the children of all threads of `parent`. Returns `None` if `parent` is gone, or if the kernel does not list
-/// children.
+/// Lists the children of all threads of `parent`. Returns `None` if `parent` is gone, or if the
+/// kernel does not list children.
 pub fn listed_children(parent: u32) -> Option<Vec<u32>> {
     let lists: Vec<_> = Proc::Id(parent)
         .threads()
@@ -84,5 +86,6 @@ pub fn is_below_a_peer() -> bool {
     process_tag::is_tag(limit.current, limit.maximum)
 }
 
-/// Kills a peer whose keeper is lost. Does nothing in this back end, since the kernel has already killed the peer.
+/// Kills a peer whose keeper is lost. Does nothing in this back end, since the kernel has already
+/// killed the peer.
 pub fn kill_unkept(_: u32) {}

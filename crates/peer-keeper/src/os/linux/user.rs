@@ -1,4 +1,5 @@
-//! Changes the user of one thread. The C library's functions would change all threads, and take locks to do so.
+//! Changes the user of one thread. The C library's functions would change all threads, and take
+//! locks to do so.
 
 use std::io;
 
@@ -45,7 +46,8 @@ impl Switch {
     }
 }
 
-/// Runs `change`, and restores the dumpable flag. A change of user clears it for all who share the address space.
+/// Runs `change`, and restores the dumpable flag. A change of user clears it for all who share the
+/// address space.
 pub(super) fn staying_dumpable<T>(change: impl FnOnce() -> T) -> T {
     let before = dumpable_behavior();
     let result = change();

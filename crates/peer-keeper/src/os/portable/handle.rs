@@ -9,8 +9,8 @@ use rustix::process::{Signal, kill_process};
 
 use crate::os::processes::{self, Seen};
 
-/// The initial interval for polling whether a process has exited. The interval grows up to `LONGEST`. Polling is needed
-/// because no event reports the exit of a process that is not a child.
+/// The initial interval for polling whether a process has exited. The interval grows up to
+/// `LONGEST`. Polling is needed because no event reports the exit of a process that is not a child.
 const SHORTEST: Duration = Duration::from_millis(1);
 const LONGEST: Duration = Duration::from_millis(50);
 
@@ -34,8 +34,8 @@ impl ProcessHandle {
     fn has_ended(&self) -> bool {
         match Seen::read(self.0.pid) {
             Some(now) => now.started != self.0.started || now.has_ended(),
-            // `Seen::read` also fails when the calling process has run out of descriptors, so check separately whether
-            // the awaited process is gone.
+            // `Seen::read` also fails when the calling process has run out of descriptors, so check
+            // separately whether the awaited process is gone.
             None => processes::is_exiting(self.0.pid),
         }
     }

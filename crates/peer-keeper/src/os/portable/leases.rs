@@ -1,4 +1,5 @@
-//! Reserves names across all processes of one user. Each name is a file, which its owner locks with `flock`.
+//! Reserves names across all processes of one user. Each name is a file, which its owner locks with
+//! `flock`.
 
 use std::fs::{self, File};
 use std::io;
@@ -39,7 +40,8 @@ impl NameLease {
                     error
                 }
             })?;
-            // The previous holder may have removed the file between `create` and `flock`. In that case, try again.
+            // The previous holder may have removed the file between `create` and `flock`. In that
+            // case, try again.
             let inode = file.metadata()?.ino();
             if fs::metadata(&path).is_ok_and(|now| now.ino() == inode) {
                 return Ok(Self { path, _file: file });
@@ -50,7 +52,8 @@ impl NameLease {
 
 impl Drop for NameLease {
     fn drop(&mut self) {
-        // A failed removal is harmless: the file is unlocked when it is closed, which frees the name.
+        // A failed removal is harmless: the file is unlocked when it is closed, which frees the
+        // name.
         let _ = fs::remove_file(&self.path);
     }
 }

@@ -1,9 +1,10 @@
-//! Finds the descendants of peers by scanning all processes. A descendant is either in the peer's session, or has the
-//! peer's tag in its environment. The scan is needed because this back end has no child subreaper.
+//! Finds the descendants of peers by scanning all processes. A descendant is either in the peer's
+//! session, or has the peer's tag in its environment. The scan is needed because this back end has
+//! no child subreaper.
 //!
-//! A descendant survives if it leaves the peer's session and also loses the variable `PEER_TAGS`, which macOS hides in
-//! some system programs. A program that forks all the time may survive, too. So do all programs if the origin and the
-//! keeper are killed together.
+//! A descendant survives if it leaves the peer's session and also loses the variable `PEER_TAGS`,
+//! which macOS hides in some system programs. A program that forks all the time may survive, too.
+//! So do all programs if the origin and the keeper are killed together.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -15,13 +16,13 @@ use rustix::process::{Signal, kill_process_group};
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::processes::{self, Seen};
 
-/// The environment variable that lists the tags of all peers among a process's ancestors, each followed by a comma.
-/// There can be several tags, since a peer may start peers of its own.
+/// The environment variable that lists the tags of all peers among a process's ancestors, each
+/// followed by a comma. There can be several tags, since a peer may start peers of its own.
 pub(super) const TAGS: &str = "PEER_TAGS";
 /// How long to wait for a process to finish `exec`, after which its environment can be read.
 const LOADING: Duration = Duration::from_secs(1);
-/// The maximum number of times that one search lists all processes. One listing is not enough: a listed process may
-/// start a child and exit before it is read.
+/// The maximum number of times that one search lists all processes. One listing is not enough: a
+/// listed process may start a child and exit before it is read.
 const LISTINGS: usize = 50;
 
 pub(crate) struct Orphans {
@@ -29,8 +30,8 @@ pub(crate) struct Orphans {
     since: u64,
     /// Each peer's pid and start time, by tag. The pid is also the id of the peer's session.
     peers: HashMap<ProcessTag, (u32, Option<u64>)>,
-    /// The processes that the latest search found, with their tags. A process keeps the tag with which it was first
-    /// found.
+    /// The processes that the latest search found, with their tags. A process keeps the tag with
+    /// which it was first found.
     known: BTreeMap<u32, (Seen, Option<ProcessTag>)>,
 }
 
@@ -107,8 +108,8 @@ impl Orphans {
     }
 
     fn identify(&self, seen: &Seen) -> Option<ProcessTag> {
-        // A matching session id is not enough. Once the peer's session is empty, an unrelated process may get the same
-        // pid and start a session with the same id.
+        // A matching session id is not enough. Once the peer's session is empty, an unrelated
+        // process may get the same pid and start a session with the same id.
         let is_reused =
             |pid, started| Seen::read(pid).is_some_and(|now| Some(now.started) != started);
         let peer = self
@@ -164,8 +165,8 @@ pub fn is_below_a_peer() -> bool {
     env::var_os(TAGS).is_some()
 }
 
-/// Kills the process group of a peer whose keeper is lost. A search by tag would miss a server that overwrites its
-/// environment.
+/// Kills the process group of a peer whose keeper is lost. A search by tag would miss a server that
+/// overwrites its environment.
 pub fn kill_unkept(peer: u32) {
     // Fails if the group is empty.
     let _ = processes::pid(peer).map(|group| kill_process_group(group, Signal::KILL));

@@ -17,7 +17,8 @@ use crate::os::open_files;
 use crate::os::processes;
 use crate::os::{Start, exit_now, reset_signals};
 
-/// Received descriptors need no close-on-exec flag, since [`spawn`] closes all other descriptors in the child anyway.
+/// Received descriptors need no close-on-exec flag, since [`spawn`] closes all other descriptors in
+/// the child anyway.
 pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::empty();
 
 /// The write end of the pipe that [`SignalFd`] reads.
@@ -35,8 +36,8 @@ impl AsFd for SignalFd {
 /// Blocks every signal but SIGCHLD, whose handler writes to a pipe.
 pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     extern "C" fn notify(_: c_int) {
-        // SAFETY: `write` is async-signal-safe. The keeper drains the pipe, so the call succeeds and leaves `errno`
-        // unchanged.
+        // SAFETY: `write` is async-signal-safe. The keeper drains the pipe, so the call succeeds
+        // and leaves `errno` unchanged.
         unsafe {
             libc::write(
                 CHILD_ENDED.load(Ordering::Relaxed),
@@ -89,8 +90,8 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io
         pointers(plan.args),
         pointers(plan.env.iter().filter(|it| !is_tag(it)).chain([&tag])),
     );
-    // This pipe reports the outcome. A successful `exec` closes it. After a failure, the child writes the failed step
-    // and the error to it.
+    // This pipe reports the outcome. A successful `exec` closes it. After a failure, the child
+    // writes the failed step and the error to it.
     let (mut outcome, mut report) = io::pipe().map_err(failed)?;
     let mut unwanted = open_descriptors().map_err(failed)?;
     unwanted.retain(|fd| *fd > libc::STDERR_FILENO && *fd != report.as_raw_fd());
@@ -141,11 +142,13 @@ fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)
     {
         return Err((Step::Directory, errno));
     }
-    // Set the child's nice value. This cannot raise the priority above the keeper's, so it needs no permission.
+    // Set the child's nice value. This cannot raise the priority above the keeper's, so it needs no
+    // permission.
     let _ = process::setpriority_process(None, plan.nice);
     open_files::set(plan.open_files);
-    // SAFETY: `umask` and `close` accept any number, and all zeroes is an empty signal set. The child never drops the
-    // values that own these descriptors. `setgroups` reads as many groups as the list has.
+    // SAFETY: `umask` and `close` accept any number, and all zeroes is an empty signal set. The
+    // child never drops the values that own these descriptors. `setgroups` reads as many groups as
+    // the list has.
     unsafe {
         if let Some(mask) = plan.umask {
             libc::umask(mask as libc::mode_t);

@@ -1,5 +1,6 @@
-//! Kills a process subtree whose members may be starting new processes. The processes first get SIGSTOP, until a search
-//! finds no new ones. Then they all get SIGKILL. A stopped process cannot fork, so none escapes the kill.
+//! Kills a process subtree whose members may be starting new processes. The processes first get
+//! SIGSTOP, until a search finds no new ones. Then they all get SIGKILL. A stopped process cannot
+//! fork, so none escapes the kill.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -15,8 +16,8 @@ use super::search::Found;
 use crate::os::ProcessHandle;
 use crate::os::processes::{self, Seen, pid};
 
-/// The maximum number of searches per step. The limit is needed because processes may be started as fast as they are
-/// stopped.
+/// The maximum number of searches per step. The limit is needed because processes may be started as
+/// fast as they are stopped.
 const ROUNDS: usize = 200;
 /// The maximum number of processes that are polled for their exit at once.
 const AWAITED: usize = 16;
@@ -28,14 +29,16 @@ pub const KEEPER: &str = "--peer-keeper=1";
 
 type Key = (u32, u64);
 
-/// A descendant of a peer that was still running after the peer exited, and that the keeper therefore killed.
+/// A descendant of a peer that was still running after the peer exited, and that the keeper
+/// therefore killed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeakedProcess {
     pub pid: u32,
     pub command: String,
     /// Whether the process was still in the peer's process group.
     pub in_group: bool,
-    /// The pids and command lines of the process's ancestors that also outlived the peer, nearest first.
+    /// The pids and command lines of the process's ancestors that also outlived the peer, nearest
+    /// first.
     pub ancestors: Vec<(u32, String)>,
     /// Whether the process survived SIGKILL.
     pub alive: bool,
@@ -45,11 +48,12 @@ pub struct LeakedProcess {
 #[derive(Debug)]
 pub struct SubtreeKill {
     found: HashSet<Key>,
-    /// The killed processes. The value is `None` for a process that does not count as leaked. If the peer started peers
-    /// of its own, that applies to the peer's own keeper and to that keeper's descendants, because they would have
-    /// exited anyway.
+    /// The killed processes. The value is `None` for a process that does not count as leaked. If
+    /// the peer started peers of its own, that applies to the peer's own keeper and to that
+    /// keeper's descendants, because they would have exited anyway.
     killed: HashMap<Key, Option<LeakedProcess>>,
-    /// The process group of the peer that leaked the processes. If it is `None`, the processes are not reported.
+    /// The process group of the peer that leaked the processes. If it is `None`, the processes are
+    /// not reported.
     group: Option<u32>,
     deadline: Deadline,
     /// Whether the last step found a new process.
@@ -80,7 +84,8 @@ impl SubtreeKill {
                 return found;
             }
             if round > 0 && self.found.len() == before {
-                // Sleep briefly, because SIGSTOP takes effect only when the process is next scheduled on a CPU.
+                // Sleep briefly, because SIGSTOP takes effect only when the process is next
+                // scheduled on a CPU.
                 let _ = poll(&mut [], Timespec::try_from(STOP_POLL).ok().as_ref());
             }
         }
@@ -94,13 +99,13 @@ impl SubtreeKill {
             .iter()
             .filter(|process| is_new(process) || !process.seen.stands_still())
             .collect();
-        // Signal the process groups first. A signal to a group reaches all members at once, so none can escape by
-        // forking.
+        // Signal the process groups first. A signal to a group reaches all members at once, so none
+        // can escape by forking.
         signal_groups(running.iter().copied(), Signal::STOP);
         let mut still = true;
         for process in running {
-            // Another user's process cannot be stopped, so treat it as stopped. The deadline limits the later wait for
-            // its exit.
+            // Another user's process cannot be stopped, so treat it as stopped. The deadline limits
+            // the later wait for its exit.
             let refused = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
             still &= signal(&process.seen, Signal::STOP)
                 .as_ref()
@@ -117,7 +122,8 @@ impl SubtreeKill {
                 .iter()
                 .take(REPORTED.saturating_sub(self.killed.len()))
             {
-                // Describe the process before killing it, since a killed process has no command line.
+                // Describe the process before killing it, since a killed process has no command
+                // line.
                 self.killed
                     .entry(process.key())
                     .or_insert_with(|| describe(process, self.group, &mut commands));
@@ -130,8 +136,8 @@ impl SubtreeKill {
         }
     }
 
-    /// Adds to `found` the running processes that an earlier search found but this search missed. A search misses a
-    /// process once the ancestors that led to it have exited.
+    /// Adds to `found` the running processes that an earlier search found but this search missed. A
+    /// search misses a process once the ancestors that led to it have exited.
     fn add_lost(&mut self, found: &mut Vec<Found>) {
         let found_again: HashSet<_> = found.iter().map(Found::key).collect();
         self.found.retain(|key| {
@@ -167,7 +173,8 @@ impl SubtreeKill {
         }
     }
 
-    /// Whether to give up on the remaining processes: the deadline has passed, and the last step found no new process.
+    /// Whether to give up on the remaining processes: the deadline has passed, and the last step
+    /// found no new process.
     pub(crate) fn is_overdue(&self) -> bool {
         self.deadline.left().is_zero() && !self.growing
     }
@@ -210,8 +217,8 @@ impl Commands {
     }
 }
 
-/// Describes a leaked process. `group` is the process group of the peer that leaked it. Returns `None` for a keeper and
-/// its descendants, which do not count as leaked.
+/// Describes a leaked process. `group` is the process group of the peer that leaked it. Returns
+/// `None` for a keeper and its descendants, which do not count as leaked.
 fn describe(found: &Found, group: Option<u32>, commands: &mut Commands) -> Option<LeakedProcess> {
     let Seen {
         pid,
@@ -234,8 +241,8 @@ fn describe(found: &Found, group: Option<u32>, commands: &mut Commands) -> Optio
     })
 }
 
-/// Signals the process groups of the given processes, except this process's own group. This is safe because all members
-/// of a group descend from the same peer.
+/// Signals the process groups of the given processes, except this process's own group. This is safe
+/// because all members of a group descend from the same peer.
 fn signal_groups<'a>(of: impl IntoIterator<Item = &'a Found>, signal: Signal) {
     let own = rustix::process::getpgrp();
     let members: HashMap<u32, Seen> = of
@@ -244,7 +251,8 @@ fn signal_groups<'a>(of: impl IntoIterator<Item = &'a Found>, signal: Signal) {
         .collect();
     for (group, member) in members {
         let Ok(id) = pid(group) else { continue };
-        // Check that the process is still in the group. While a group has a member, its id cannot be reused.
+        // Check that the process is still in the group. While a group has a member, its id cannot
+        // be reused.
         let is_its = Seen::read(member.pid)
             .is_some_and(|now| (now.started, now.group) == (member.started, group));
         if id != own && is_its {

@@ -12,10 +12,11 @@ use crate::os::processes::{self, Seen};
 /// The longest command line that is reported, in bytes.
 const COMMAND: usize = 300;
 
-/// Sends a signal to the process that `seen` describes. A later process that has reused the pid is never signalled.
+/// Sends a signal to the process that `seen` describes. A later process that has reused the pid is
+/// never signalled.
 ///
-/// The handle is opened before the start time is checked. On Linux, it is a pidfd, which keeps referring to the checked
-/// process.
+/// The handle is opened before the start time is checked. On Linux, it is a pidfd, which keeps
+/// referring to the checked process.
 pub(crate) fn signal(seen: &Seen, signal: Signal) -> io::Result<()> {
     let held = ProcessHandle::open(seen.pid)?;
     match Seen::read(seen.pid) {

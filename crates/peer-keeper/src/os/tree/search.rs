@@ -8,8 +8,8 @@ use crate::os::processes::{Seen, all};
 
 /// The maximum number of ancestors that are reported per process.
 const ANCESTORS: usize = 16;
-/// The maximum number of scans for tagged processes. One scan is not enough, since a process that exits during a scan
-/// may have started others.
+/// The maximum number of scans for tagged processes. One scan is not enough, since a process that
+/// exits during a scan may have started others.
 const LOOKS: usize = 50;
 
 /// Where a search starts.
@@ -21,7 +21,8 @@ pub enum Roots {
     Tags(HashSet<ProcessTag>),
 }
 
-/// A process that a search has found, with the pids of its ancestors from its parent up to the search root.
+/// A process that a search has found, with the pids of its ancestors from its parent up to the
+/// search root.
 #[derive(Clone, Debug)]
 pub struct Found {
     pub(crate) seen: Seen,
@@ -78,7 +79,8 @@ impl Search {
             }
             let listed = children(seen.pid).into_iter().filter_map(Seen::read);
             let below: Vec<_> = listed.filter(|child| child.parent == seen.pid).collect();
-            // Accept the children only if the parent's pid was not reused while they were being listed.
+            // Accept the children only if the parent's pid was not reused while they were being
+            // listed.
             if Seen::read(seen.pid).is_some_and(|now| now.started == seen.started) {
                 let path = std::iter::once(seen.pid).chain(ancestors.iter().copied());
                 let ancestors: Vec<u32> = path.take(ANCESTORS).collect();
@@ -100,14 +102,15 @@ fn with_tags(tags: &HashSet<ProcessTag>) -> Vec<Seen> {
     let own = std::process::id();
     for _ in 0..LOOKS {
         let mut pids: Vec<u32> = all().filter(|pid| *pid != own).collect();
-        // Check the newest pids first: in a chain of processes that each fork and exit, the live process is among the
-        // newest.
+        // Check the newest pids first: in a chain of processes that each fork and exit, the live
+        // process is among the newest.
         pids.reverse();
         let mut vanished = false;
         let mut bear = |pid| {
             let seen = Seen::read(pid);
             let is_tagged = os::has_tag(pid, tags);
-            // Check that the pid was not reused meanwhile, since the tag would then belong to another process.
+            // Check that the pid was not reused meanwhile, since the tag would then belong to
+            // another process.
             let now =
                 Seen::read(pid).filter(|now| seen.is_some_and(|seen| seen.started == now.started));
             vanished |= now.is_none();

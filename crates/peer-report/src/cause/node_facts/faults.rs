@@ -1,4 +1,5 @@
-//! What the test has done to its nodes: stops, kills, restarts, signals, and faults of networks, disks and clocks.
+//! What the test has done to its nodes: stops, kills, restarts, signals, and faults of networks,
+//! disks and clocks.
 
 use std::time::Duration;
 

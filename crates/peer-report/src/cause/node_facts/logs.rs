@@ -1,9 +1,10 @@
 //! Chooses the logged errors and warnings that stand out.
 //!
-//! The set-up of a test is the control: it lasts until the test's last peer is first ready, and a message that a program
-//! has logged by then is background. So is one that all of several nodes with the same program keep repeating. The other
-//! messages are listed by their [`Kind`], and then in the order in which they appeared, since a cause comes before its
-//! consequences. Rust's panics are left to the ranking of causes.
+//! The set-up of a test is the control: it lasts until the test's last peer is first ready, and a
+//! message that a program has logged by then is background. So is one that all of several nodes
+//! with the same program keep repeating. The other messages are listed by their [`Kind`], and then
+//! in the order in which they appeared, since a cause comes before its consequences. Rust's panics
+//! are left to the ranking of causes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -33,9 +34,11 @@ const AFTERMATH: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Kind {
     New,
-    /// It first appeared during a fault of the test, or just after it. The messages of the latest fault come first.
+    /// It first appeared during a fault of the test, or just after it. The messages of the latest
+    /// fault come first.
     AfterFault,
-    /// It has been repeating since the set-up. That may be a harmless timer, or the retries of the first request.
+    /// It has been repeating since the set-up. That may be a harmless timer, or the retries of the
+    /// first request.
     PeriodicError,
     PeriodicWarning,
     /// It is from the set-up, but most nodes with the same program lack it.
@@ -163,7 +166,8 @@ impl LogFacts {
     }
 }
 
-/// Whether a node has logged a message at a steady pace for the whole time between `from` and `until`.
+/// Whether a node has logged a message at a steady pace for the whole time between `from` and
+/// `until`.
 fn repeats(node: &Standing, message: &Message<'_>, from: Duration, until: Duration) -> bool {
     let times = Vec::from_iter(
         message
@@ -175,7 +179,8 @@ fn repeats(node: &Standing, message: &Message<'_>, from: Duration, until: Durati
     let [first, .., last] = times[..] else {
         return false;
     };
-    // A timer may log several lines at once. Retries with a back-off have most of their lines at the beginning.
+    // A timer may log several lines at once. Retries with a back-off have most of their lines at
+    // the beginning.
     let period = times
         .windows(2)
         .map(|pair| pair[1].abs_diff(pair[0]))

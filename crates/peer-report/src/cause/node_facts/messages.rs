@@ -21,7 +21,8 @@ pub struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    /// Finds the messages in the lines up to `until` for which `is_read` holds, in the order of their first lines.
+    /// Finds the messages in the lines up to `until` for which `is_read` holds, in the order of
+    /// their first lines.
     pub fn all(
         output: &'a [Line],
         sorted: &[Sorted],

@@ -8,12 +8,14 @@
 //! | the memory of its control group, without cached files | the limit of that group, or of a group around it | from 90 % |
 //! | TCP connections that wait for `accept` | | from one |
 //!
-//! The readings are taken after the failure, before the nodes stop, so a server may have closed the test's connections
-//! by then. They cover a node and its descendants, and each amount is that of the process that is nearest to its limit.
-//! The test and the other nodes are usually in the same control group.
+//! The readings are taken after the failure, before the nodes stop, so a server may have closed the
+//! test's connections by then. They cover a node and its descendants, and each amount is that of
+//! the process that is nearest to its limit. The test and the other nodes are usually in the same
+//! control group.
 //!
-//! There are no readings for nodes that are down or run on other hosts, and none on the portable back end. The
-//! descriptors and listeners of another user's process are unknown, and the queues of Unix sockets are not read.
+//! There are no readings for nodes that are down or run on other hosts, and none on the portable
+//! back end. The descriptors and listeners of another user's process are unknown, and the queues of
+//! Unix sockets are not read.
 
 use serde::Serialize;
 
@@ -21,16 +23,19 @@ use crate::facts::limits::{Limits, MemoryLimit, Usage};
 
 /// A node is near a limit if it uses at least this percentage of the limit.
 const NEAR: u64 = 90;
-/// Memory counts as exhausted at this percentage of the limit, because allocations fail before the last byte is used.
+/// Memory counts as exhausted at this percentage of the limit, because allocations fail before the
+/// last byte is used.
 const FULL: u64 = 99;
 
-/// The resource limits that a node is close to, and the number of connections that it has not accepted.
+/// The resource limits that a node is close to, and the number of connections that it has not
+/// accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Pressure {
     pub descriptors: Option<Usage>,
     /// The memory limit that the node is closest to, and its usage in MiB.
     pub memory: Option<(MemoryLimit, Usage)>,
-    /// The number of connections that are waiting for `accept`, summed over all of the node's listeners.
+    /// The number of connections that are waiting for `accept`, summed over all of the node's
+    /// listeners.
     pub unaccepted: u64,
     is_at_limit: bool,
 }
@@ -43,8 +48,8 @@ impl Pressure {
             .memory
             .iter()
             .filter(|(_, usage)| usage.percent() >= NEAR);
-        // The memory limit of a control group never counts as exhausted by this node, because another process in the
-        // group may have used the memory.
+        // The memory limit of a control group never counts as exhausted by this node, because
+        // another process in the group may have used the memory.
         let is_full = |(kind, usage): &(_, Usage)| {
             *kind != MemoryLimit::ControlGroup && usage.percent() >= FULL
         };

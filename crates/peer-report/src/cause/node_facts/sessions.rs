@@ -1,7 +1,8 @@
 //! Follows connections into the processes of any program, and finds those that work for the test.
 //!
-//! All processes of the test's own nodes work for it. A process of a shared node works for the test if the test or one of its
-//! own nodes is connected to it, or if its title has a text that the test has claimed, such as the name of its database.
+//! All processes of the test's own nodes work for it. A process of a shared node works for the test
+//! if the test or one of its own nodes is connected to it, or if its title has a text that the test
+//! has claimed, such as the name of its database.
 
 use std::net::SocketAddr;
 
@@ -66,8 +67,8 @@ impl<'a> Sessions<'a> {
         self.nodes.iter().filter_map(of_node).collect()
     }
 
-    /// The texts by which a line of a shared node shows that it is about the test: a claim, the id of a process that
-    /// serves no other client, or the address of a client.
+    /// The texts by which a line of a shared node shows that it is about the test: a claim, the id
+    /// of a process that serves no other client, or the address of a client.
     pub(super) fn marks(self, node: &'a Standing) -> Vec<String> {
         let pids = self
             .of_test(node)

@@ -1,5 +1,6 @@
-//! The whole diagnosis for failures with competing evidence. `tests/catalogue` and `tests/consumers/servers` check that
-//! each piece of this evidence is collected from real processes.
+//! The whole diagnosis for failures with competing evidence. `tests/catalogue` and
+//! `tests/consumers/servers` check that each piece of this evidence is collected from real
+//! processes.
 
 use std::time::Duration;
 

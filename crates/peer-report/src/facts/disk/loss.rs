@@ -28,12 +28,14 @@ pub struct PowerLoss {
     /// Whether the node has ever synced anything in its directory.
     #[doc(hidden)]
     pub has_synced: bool,
-    /// The seed of a torn power loss, and the list of the unsynced changes that it has kept or lost, if there were any.
+    /// The seed of a torn power loss, and the list of the unsynced changes that it has kept or
+    /// lost, if there were any.
     #[doc(hidden)]
     pub tear: Option<(u64, Option<String>)>,
 }
 
-/// The changes that a power loss has undone in one file or directory: written bytes, a name change, or both.
+/// The changes that a power loss has undone in one file or directory: written bytes, a name change,
+/// or both.
 ///
 /// Needs the feature `faults`.
 ///
@@ -89,20 +91,21 @@ impl PowerLoss {
         self.files.iter().map(FileLoss::bytes).sum()
     }
 
-    /// Returns the files and directories that the power loss has changed, sorted by path. A path appears twice if one
-    /// file had replaced another at that path.
+    /// Returns the files and directories that the power loss has changed, sorted by path. A path
+    /// appears twice if one file had replaced another at that path.
     pub fn files(&self) -> &[FileLoss] {
         &self.files
     }
 
-    /// Returns the files that were exempt from the power loss. They keep all their data, because the node opened them
-    /// with `O_SYNC` or a similar flag. Each file is listed under the path that it had when it was opened.
+    /// Returns the files that were exempt from the power loss. They keep all their data, because
+    /// the node opened them with `O_SYNC` or a similar flag. Each file is listed under the path
+    /// that it had when it was opened.
     pub fn exempt(&self) -> &[PathBuf] {
         &self.exempt
     }
 
-    /// Returns whether the peer's directory contained a regular file. If not, the node may be storing its data
-    /// elsewhere.
+    /// Returns whether the peer's directory contained a regular file. If not, the node may be
+    /// storing its data elsewhere.
     pub fn had_files(&self) -> bool {
         self.had_files
     }

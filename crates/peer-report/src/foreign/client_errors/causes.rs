@@ -1,5 +1,5 @@
-//! Recognises errors that are only symptoms of an earlier failure, so that the test's report can point to the real
-//! cause.
+//! Recognises errors that are only symptoms of an earlier failure, so that the test's report can
+//! point to the real cause.
 
 /// Errors that follow from an earlier panic in the same process.
 const CONSEQUENCES: [&str; 5] = [
@@ -39,8 +39,8 @@ pub fn is_poisoned_lock(text: &str) -> bool {
     text.contains("PoisonError")
 }
 
-/// Whether `text` mentions `name`, which may also be a source location. A match does not count if a letter or a digit
-/// follows it.
+/// Whether `text` mentions `name`, which may also be a source location. A match does not count if a
+/// letter or a digit follows it.
 pub fn mentions(text: &str, name: &str) -> bool {
     text.match_indices(name)
         .any(|(at, _)| !text[at + name.len()..].starts_with(char::is_alphanumeric))

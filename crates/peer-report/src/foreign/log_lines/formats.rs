@@ -1,4 +1,5 @@
-//! Finds the level and the message of a log line. The level is the first token of the line's header that names one.
+//! Finds the level and the message of a log line. The level is the first token of the line's header
+//! that names one.
 //!
 //! | token | example |
 //! |---|---|
@@ -81,7 +82,8 @@ impl Written {
         }
     }
 
-    /// Parses the value of a level field: a name, a letter, or a number as pino and bunyan write it.
+    /// Parses the value of a level field: a name, a letter, or a number as pino and bunyan write
+    /// it.
     fn of_value(value: &str) -> Option<Self> {
         match value {
             "50" | "60" => Some(Self::Error),
@@ -92,7 +94,8 @@ impl Written {
         }
     }
 
-    /// Parses a word that is set apart as a level. Also returns how many bytes of the word belong to the message.
+    /// Parses a word that is set apart as a level. Also returns how many bytes of the word belong
+    /// to the message.
     fn of_word(
         Token {
             text,
@@ -104,7 +107,8 @@ impl Written {
     ) -> Option<(Self, usize)> {
         // Erlang writes `=ERROR REPORT====`.
         let bare = text.trim_start_matches('=');
-        // Python's formats may join their parts with colons, as in `10:00:00,123:kv:ERROR:no quorum`.
+        // Python's formats may join their parts with colons, as in
+        // `10:00:00,123:kv:ERROR:no quorum`.
         let is_level = |rest: &&str| {
             let name = rest.split_once(':').map_or("", |(name, _)| name);
             name.bytes().all(|byte| byte.is_ascii_uppercase()) && Self::named(name).is_some()
@@ -207,8 +211,8 @@ impl<'a> LogEntry<'a> {
     }
 }
 
-/// An indented line continues the previous one, as the source lines in a traceback do. The exception is `tracing`, which
-/// pads its level names with leading spaces.
+/// An indented line continues the previous one, as the source lines in a traceback do. The
+/// exception is `tracing`, which pads its level names with leading spaces.
 pub(super) fn is_continuation(line: &str) -> bool {
     line.starts_with([' ', '\t'])
         && !line
@@ -244,7 +248,8 @@ fn is_json(line: &str) -> bool {
     line.starts_with("{\"") || line.starts_with("{ \"")
 }
 
-/// Whether a word looks like part of a header. Examples are a time, `[main]`, `kv:`, `-`, a month and a time zone.
+/// Whether a word looks like part of a header. Examples are a time, `[main]`, `kv:`, `-`, a month
+/// and a time zone.
 fn is_label(
     Token {
         text,

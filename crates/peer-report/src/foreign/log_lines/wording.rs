@@ -49,7 +49,8 @@ const PHRASES: [&str; 6] = [
     " panicked at ",
 ];
 
-/// Phrases that mark a message as an error, unless a value from [`NOTHING`] follows them, as in ` failed: 0`.
+/// Phrases that mark a message as an error, unless a value from [`NOTHING`] follows them, as in
+/// ` failed: 0`.
 const LABELS: [&str; 2] = [" failed: ", " error: "];
 const NOTHING: [&str; 7] = ["", "0", "none", "nil", "<nil>", "null", "false"];
 
@@ -65,7 +66,8 @@ pub(super) fn is_grave(message: &str) -> bool {
         .any(|words| message.contains(words))
 }
 
-/// Whether Redis logs this at each start. It listens by then, so the message may follow the set-up of a test.
+/// Whether Redis logs this at each start. It listens by then, so the message may follow the set-up
+/// of a test.
 pub(super) fn is_redis_greeting(message: &str) -> bool {
     message == "Server initialized" || message.starts_with("WARNING")
 }

@@ -1,7 +1,7 @@
 //! Examines the descriptors of any process.
 //!
-//! `/proc` is slow, so the methods whose names begin with `may` rule out most descriptors with `kcmp`. They return true
-//! where that system call is not available.
+//! `/proc` is slow, so the methods whose names begin with `may` rule out most descriptors with
+//! `kcmp`. They return true where that system call is not available.
 
 use std::ffi::c_long;
 use std::io;
@@ -42,7 +42,8 @@ impl Table {
     /// Whether `fd` refers to the socket with this inode number.
     pub(super) fn is_socket(&self, fd: RawFd, inode: u64) -> bool {
         if self.is_own {
-            // SAFETY: all zeroes is a valid `stat64`, and `fstat64` accepts a number that is not open.
+            // SAFETY: all zeroes is a valid `stat64`, and `fstat64` accepts a number that is not
+            // open.
             return unsafe {
                 let mut stat: libc::stat64 = std::mem::zeroed();
                 libc::fstat64(fd, &raw mut stat) == 0
@@ -90,7 +91,8 @@ impl Table {
 
     /// Calls `kcmp`, which a kernel may lack and a sandbox may forbid.
     fn compare(&self, kind: c_long, fd: RawFd, other: usize) -> Result<c_long, Errno> {
-        // SAFETY: `kcmp` changes nothing, and validates its pointer. `errno` belongs to this thread.
+        // SAFETY: `kcmp` changes nothing, and validates its pointer. `errno` belongs to this
+        // thread.
         unsafe {
             match libc::syscall(libc::SYS_kcmp, self.tid, self.tid, kind, fd as usize, other) {
                 ..0 => Err(Errno::from_raw_os_error(*libc::__errno_location())),

@@ -1,6 +1,7 @@
 //! Finds the IPv4 address among the arguments of a system call, whose pointers may be invalid.
 //!
-//! The kernel validates each pointer before a wrapper reads it, so an invalid pointer still results in `EFAULT`.
+//! The kernel validates each pointer before a wrapper reads it, so an invalid pointer still results
+//! in `EFAULT`.
 //!
 //! Nothing here allocates or takes a lock, because the system call may come from a signal handler.
 
@@ -11,8 +12,8 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 /// The maximum size of a socket address that the kernel accepts, in bytes.
 const LONGEST_ADDRESS: usize = size_of::<libc::sockaddr_storage>();
 
-/// Returns the first result of `select` for the IPv4 addresses that a system call refers to. Skips an address that the
-/// kernel will reject, so that the calling thread gets the kernel's error.
+/// Returns the first result of `select` for the IPv4 addresses that a system call refers to. Skips
+/// an address that the kernel will reject, so that the calling thread gets the kernel's error.
 ///
 /// `read` fills a buffer from the calling thread's memory, and returns whether it succeeded.
 pub(super) fn find<T>(
@@ -42,8 +43,8 @@ pub(super) fn find<T>(
         .find_map(examine)
 }
 
-/// Whether a system call may send packets to an IP address, judged without reading memory. The length of an address is
-/// then the only sign of its family.
+/// Whether a system call may send packets to an IP address, judged without reading memory. The
+/// length of an address is then the only sign of its family.
 pub(super) fn may_send_to_ip(call: c_long, args: [u64; 6]) -> bool {
     let length = match call {
         libc::SYS_bind => return false,
@@ -65,7 +66,8 @@ fn name_in_header(at: u64, read: impl Fn(u64, &mut [u8]) -> bool) -> Option<(u64
     read(at, &mut header).then_some(())?;
     let length =
         i32::from_ne_bytes(*header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?);
-    // The kernel truncates an oversized address in a `msghdr`, although it rejects one elsewhere. Do the same.
+    // The kernel truncates an oversized address in a `msghdr`, although it rejects one elsewhere.
+    // Do the same.
     Some((
         u64::from_ne_bytes(*header.first_chunk()?),
         u32::try_from(length).ok()?.min(LONGEST_ADDRESS as u32),
@@ -87,7 +89,8 @@ fn ip_of(address: &[u8]) -> Option<Ipv4Addr> {
     }
 }
 
-/// Reads up to one page of this process's memory, even in a sandbox that forbids `process_vm_readv`. Changes `errno`.
+/// Reads up to one page of this process's memory, even in a sandbox that forbids
+/// `process_vm_readv`. Changes `errno`.
 ///
 /// # Safety
 /// No other thread may unmap or write the memory meanwhile.
@@ -95,8 +98,8 @@ pub(super) unsafe fn read_own(at: u64, bytes: &mut [u8]) -> bool {
     /// The size in bytes of the kernel's signal set, which is how much `rt_sigprocmask` reads.
     const WORD: u64 = 8;
     let is_readable = |at: u64| {
-        // SAFETY: the kernel reads the signal set at this address, and then rejects the invalid operation `-1`. So the
-        // call only tests readability and changes nothing.
+        // SAFETY: the kernel reads the signal set at this address, and then rejects the invalid
+        // operation `-1`. So the call only tests readability and changes nothing.
         let result = unsafe {
             libc::syscall(
                 libc::SYS_rt_sigprocmask,
@@ -114,8 +117,8 @@ pub(super) unsafe fn read_own(at: u64, bytes: &mut [u8]) -> bool {
     if !is_readable(at) || !last.is_some_and(is_readable) {
         return false;
     }
-    // SAFETY: the range spans at most the pages of its first and its last byte, and the kernel has just read from both
-    // pages.
+    // SAFETY: the range spans at most the pages of its first and its last byte, and the kernel has
+    // just read from both pages.
     unsafe { bytes.as_mut_ptr().copy_from(at as *const u8, bytes.len()) };
     true
 }

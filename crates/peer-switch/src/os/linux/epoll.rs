@@ -1,7 +1,8 @@
 //! Transfers the epoll registrations of a socket to its replacement.
 //!
-//! The kernel identifies a registration by the socket and by the descriptor number that was passed to `epoll_ctl`. So the
-//! new socket must be registered under the old number, or its owner could not change the registration later.
+//! The kernel identifies a registration by the socket and by the descriptor number that was passed
+//! to `epoll_ctl`. So the new socket must be registered under the old number, or its owner could
+//! not change the registration later.
 
 use std::ffi::c_int;
 use std::io::{self, BufRead, BufReader};
@@ -23,7 +24,8 @@ pub(super) struct Registration {
 }
 
 impl Registration {
-    /// Finds the registration of the socket `fd`, whose inode number is `inode`, in an epoll instance of a thread.
+    /// Finds the registration of the socket `fd`, whose inode number is `inode`, in an epoll
+    /// instance of a thread.
     pub(super) fn find(epoll: RawFd, tid: u32, fd: RawFd, inode: u64) -> Option<Self> {
         let (start, inode) = (format!("tfd: {fd:8} "), format!("ino:{inode:x}"));
         let lines = BufReader::new(Proc::Id(tid).open(&format!("fdinfo/{epoll}")).ok()?).lines();
@@ -57,7 +59,8 @@ impl Registration {
     }
 }
 
-/// Keeps the registrations of this thread's descriptor `fd`, while `replace` makes it refer to another socket.
+/// Keeps the registrations of this thread's descriptor `fd`, while `replace` makes it refer to
+/// another socket.
 pub(super) fn transfer(
     fd: RawFd,
     registrations: &[Registration],
@@ -75,10 +78,12 @@ pub(super) fn transfer(
         .and(replaced)
 }
 
-/// Transfers the registrations that the process `pid` has for its descriptor `fd` from `old` to `new`.
+/// Transfers the registrations that the process `pid` has for its descriptor `fd` from `old` to
+/// `new`.
 ///
-/// The number `fd` may be in use in this process, so this runs on a thread with a descriptor table of its own. The
-/// calling thread must have blocked all signals, because a handler would not find its descriptors in that table.
+/// The number `fd` may be in use in this process, so this runs on a thread with a descriptor table
+/// of its own. The calling thread must have blocked all signals, because a handler would not find
+/// its descriptors in that table.
 pub(super) fn transfer_in(
     pid: u32,
     fd: RawFd,
@@ -92,8 +97,8 @@ pub(super) fn transfer_in(
     // The other process may have raised its own limit of open files.
     open_files::raise_to(fd as u64 + 1);
     let with_own_table = || {
-        // SAFETY: this gives the thread an empty table, and closes nothing for other threads. From here on, the thread
-        // uses only descriptors that it opens.
+        // SAFETY: this gives the thread an empty table, and closes nothing for other threads. From
+        // here on, the thread uses only descriptors that it opens.
         if unsafe {
             libc::syscall(
                 libc::SYS_close_range,

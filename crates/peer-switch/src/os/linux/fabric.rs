@@ -1,12 +1,12 @@
-//! The namespaces of a test network, one for each simulated host. A veth pair, called a *cable*, connects each
-//! namespace to this process, which acts as the network's switch.
+//! The namespaces of a test network, one for each simulated host. A veth pair, called a *cable*,
+//! connects each namespace to this process, which acts as the network's switch.
 //!
-//! The switch creates a user namespace, and the other namespaces inside it. It forwards every frame itself, so a
-//! network needs neither `tc`, `nft` nor netem. Only the switch and the peers keep the namespaces alive, so nothing has
-//! to be removed after they exit.
+//! The switch creates a user namespace, and the other namespaces inside it. It forwards every frame
+//! itself, so a network needs neither `tc`, `nft` nor netem. Only the switch and the peers keep the
+//! namespaces alive, so nothing has to be removed after they exit.
 //!
-//! The switch forwards by IP address and the hosts use no ARP, because all namespaces share one ARP table of only 1,024
-//! entries.
+//! The switch forwards by IP address and the hosts use no ARP, because all namespaces share one ARP
+//! table of only 1,024 entries.
 
 use std::collections::BTreeMap;
 use std::ffi::c_int;
@@ -27,19 +27,21 @@ use super::netlink::Netlink;
 use super::refusal::{of_id_map, of_namespaces};
 
 const LOOPBACK: u32 = 1;
-/// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels create in every
-/// namespace.
+/// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels
+/// create in every namespace.
 const ETH0: u32 = 100;
-/// If the test runs as root, root's user and group id are mapped to this id inside the user namespace. Peers must not
-/// run as root, because some servers refuse to run as root, and because root could undo injected faults.
+/// If the test runs as root, root's user and group id are mapped to this id inside the user
+/// namespace. Peers must not run as root, because some servers refuse to run as root, and because
+/// root could undo injected faults.
 const NOBODY: u32 = 65_534;
-/// How many bytes a cable buffers while the switch is behind with reading. `net.core.rmem_max` may impose a lower
-/// limit.
+/// How many bytes a cable buffers while the switch is behind with reading. `net.core.rmem_max` may
+/// impose a lower limit.
 const BACKLOG: usize = 4 << 20;
 const PACKET_VNET_HDR: c_int = 15;
 const PACKET_QDISC_BYPASS: c_int = 20;
 
-/// The namespaces of one test network. They exist until this process and all processes inside them have exited.
+/// The namespaces of one test network. They exist until this process and all processes inside them
+/// have exited.
 pub(crate) struct Fabric {
     /// The network namespace that holds the switch's end of every cable.
     hub: File,
@@ -62,8 +64,8 @@ struct Host {
 }
 
 impl Fabric {
-    /// Moves this process, which must be single-threaded, into new namespaces. Inside them, `/etc/hosts` begins with
-    /// `names`, and every host has the MAC address `mac`.
+    /// Moves this process, which must be single-threaded, into new namespaces. Inside them,
+    /// `/etc/hosts` begins with `names`, and every host has the MAC address `mac`.
     pub(crate) fn new(names: &str, mac: [u8; 6]) -> io::Result<Self> {
         open_files::raise_to(open_files::PLENTY);
         become_owner()?;
@@ -98,8 +100,8 @@ impl Fabric {
 
     fn build(&self, ip: Ipv4Addr, name: &str) -> io::Result<Host> {
         enter(&self.hub)?;
-        // Create the packet socket without a protocol. If it had one, the later `bind` would be slow, because the
-        // kernel would wait for an RCU grace period.
+        // Create the packet socket without a protocol. If it had one, the later `bind` would be
+        // slow, because the kernel would wait for an RCU grace period.
         let cable = Socket::new(Domain::PACKET, Type::RAW.nonblocking(), None)?;
         let (network, netlink) = new_network()?;
         unshare(libc::CLONE_NEWUTS)?;
@@ -123,7 +125,8 @@ impl Fabric {
         })
     }
 
-    /// Returns the paths of the namespaces that a process must enter to join a host, in the order of entering.
+    /// Returns the paths of the namespaces that a process must enter to join a host, in the order
+    /// of entering.
     pub(crate) fn namespaces(&self, host: u8) -> Vec<String> {
         let Host {
             mounts,
@@ -143,8 +146,8 @@ impl Fabric {
             .into()
     }
 
-    /// Returns the non-blocking socket that carries the IPv4 frames of a host. Each frame is preceded by a
-    /// `virtio_net_hdr`.
+    /// Returns the non-blocking socket that carries the IPv4 frames of a host. Each frame is
+    /// preceded by a `virtio_net_hdr`.
     pub(crate) fn cable(&self, host: u8) -> BorrowedFd<'_> {
         self.hosts[&host].cable.as_fd()
     }
@@ -161,7 +164,8 @@ impl Fabric {
         Ok(ready.iter().map(|event| event.data.u64() as u8).collect())
     }
 
-    /// How many frames of a host the kernel has dropped since the last call, because its cable was full.
+    /// How many frames of a host the kernel has dropped since the last call, because its cable was
+    /// full.
     pub(crate) fn take_overflow(&self, host: u8) -> u64 {
         match option(
             &self.hosts[&host].cable,
@@ -182,7 +186,8 @@ impl Fabric {
             .set_segments(ETH0, if is_small { 1 } else { u16::MAX.into() })
     }
 
-    /// Creates a socket in a host's namespace, from the arguments of `socket(2)`. `mark` identifies the test network.
+    /// Creates a socket in a host's namespace, from the arguments of `socket(2)`. `mark` identifies
+    /// the test network.
     pub(crate) fn socket(
         &self,
         host: u8,
@@ -239,12 +244,13 @@ fn new_mounts() -> io::Result<File> {
 
 fn new_network() -> io::Result<(File, Netlink)> {
     unshare(libc::CLONE_NEWNET)?;
-    // These writes fail in a container whose `/proc/sys` is read-only. It is harmless if IPv6 stays enabled, because
-    // the cables ignore IPv6 frames.
+    // These writes fail in a container whose `/proc/sys` is read-only. It is harmless if IPv6 stays
+    // enabled, because the cables ignore IPv6 frames.
     let _ = set_sysctl("net/ipv6/conf/default/disable_ipv6", "1");
     let _ = set_sysctl("net/ipv4/ip_unprivileged_port_start", "0");
-    // Turn off the rate limit for replies to invalid TCP segments. To reset a connection, the switch injects one and
-    // needs the reply. The limit could suppress that reply right after a keepalive probe.
+    // Turn off the rate limit for replies to invalid TCP segments. To reset a connection, the
+    // switch injects one and needs the reply. The limit could suppress that reply right after a
+    // keepalive probe.
     let _ = set_sysctl("net/ipv4/tcp_invalid_ratelimit", "0");
     // Reuse the ports of closed connections, which the kernel does by default only on loopback.
     let _ = set_sysctl("net/ipv4/tcp_tw_reuse", "1");
@@ -253,8 +259,8 @@ fn new_network() -> io::Result<(File, Netlink)> {
 
 /// Binds a packet socket to the switch's end of a cable.
 fn plug(cable: &Socket, interface: u32) -> io::Result<()> {
-    // A veth device defers checksums and segmentation. The `virtio_net_hdr` tells the receiver which of this work is
-    // still pending.
+    // A veth device defers checksums and segmentation. The `virtio_net_hdr` tells the receiver
+    // which of this work is still pending.
     set_option(
         cable,
         libc::SOL_PACKET,

@@ -1,16 +1,17 @@
-//! The seccomp filter that suspends the socket calls of a test's threads and child processes, and the thread that
-//! answers them.
+//! The seccomp filter that suspends the socket calls of a test's threads and child processes, and
+//! the thread that answers them.
 //!
-//! A signal cancels a suspended call until that thread has received it, and before Linux 5.19 until it has answered. The
-//! call then fails with `EINTR` unless the handler has `SA_RESTART`. So the wrappers, which move their sockets
-//! themselves, make their calls [`exempt`] from the filter.
+//! A signal cancels a suspended call until that thread has received it, and before Linux 5.19 until
+//! it has answered. The call then fails with `EINTR` unless the handler has `SA_RESTART`. So the
+//! wrappers, which move their sockets themselves, make their calls [`exempt`] from the filter.
 //!
-//! Child processes have no wrappers. Tracing them would protect their calls, but would lock out debuggers and
-//! sanitizers.
+//! Child processes have no wrappers. Tracing them would protect their calls, but would lock out
+//! debuggers and sanitizers.
 //!
-//! One listener serves all networks, and lives as long as any thread has the filter. Only the harness's worker threads
-//! install the filter, after the I/O thread has started, so libtest's threads, the keeper and the nodes never have it.
-//! It is not applied to the threads that already exist, because plain tests could then no longer use `sudo`.
+//! One listener serves all networks, and lives as long as any thread has the filter. Only the
+//! harness's worker threads install the filter, after the I/O thread has started, so libtest's
+//! threads, the keeper and the nodes never have it. It is not applied to the threads that already
+//! exist, because plain tests could then no longer use `sudo`.
 
 use std::cell::Cell;
 use std::io;
@@ -36,15 +37,16 @@ const RULES: [Rule; 6] = [
     Rule::always(libc::SYS_prctl).when(0, libc::PR_SET_DUMPABLE as u32),
 ];
 
-/// Intercepts every socket system call that takes an address. This applies to the calling thread, and to the threads
-/// and child processes that it starts later.
+/// Intercepts every socket system call that takes an address. This applies to the calling thread,
+/// and to the threads and child processes that it starts later.
 pub fn redirect_thread() -> io::Result<()> {
     if is_installed() {
         return Ok(());
     }
     let (sender, installed) = mpsc::channel();
-    // Start the thread that answers the intercepted system calls before installing the filter, so that this new thread
-    // does not inherit the filter. The thread exits after the last filtered thread has exited.
+    // Start the thread that answers the intercepted system calls before installing the filter, so
+    // that this new thread does not inherit the filter. The thread exits after the last filtered
+    // thread has exited.
     threads::spawn("peer-sockets", move || {
         installed.into_iter().for_each(|listener| serve(&listener))
     })?;
@@ -58,12 +60,14 @@ pub fn redirect_thread() -> io::Result<()> {
         .map_err(io::Error::other)
 }
 
-/// Returns a number that identifies the filters of this process. As a descriptor, it is negative and so invalid.
+/// Returns a number that identifies the filters of this process. As a descriptor, it is negative
+/// and so invalid.
 fn tag() -> u32 {
     (1 << 31) | redirect::owner().unwrap_or_default()
 }
 
-/// Whether the calling thread has the filter. Only then does a `connect` on the descriptor [`tag`] succeed.
+/// Whether the calling thread has the filter. Only then does a `connect` on the descriptor [`tag`]
+/// succeed.
 pub(super) fn is_installed() -> bool {
     // SAFETY: the descriptor is invalid, so the kernel reads nothing.
     while unsafe { libc::syscall(libc::SYS_connect, tag() as usize, 0_usize, 0_usize) } != 0 {
@@ -74,8 +78,9 @@ pub(super) fn is_installed() -> bool {
     true
 }
 
-/// Returns the argument to pass in place of `fd`, so that the filter does not suspend a system call. The kernel ignores
-/// the upper half. Returns `None` if the calling thread has no seccomp filter at all.
+/// Returns the argument to pass in place of `fd`, so that the filter does not suspend a system
+/// call. The kernel ignores the upper half. Returns `None` if the calling thread has no seccomp
+/// filter at all.
 pub(super) fn exempt(fd: RawFd) -> Option<usize> {
     // SAFETY: this operation has no arguments, and changes nothing.
     let is_filtered = unsafe { libc::prctl(libc::PR_GET_SECCOMP) } > 0;
@@ -105,8 +110,8 @@ fn serve(listener: &Listener) {
     }
 }
 
-/// Returns the test network that a call addresses, if any. Fails if that is unknown, because the call might then send
-/// packets for a node through the machine's own network.
+/// Returns the test network that a call addresses, if any. Fails if that is unknown, because the
+/// call might then send packets for a node through the machine's own network.
 fn route_of(call: &Notification, memories: &Memories) -> io::Result<Option<Route>> {
     let Some(number) = call.call else {
         return Ok(None);

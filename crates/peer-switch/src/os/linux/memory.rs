@@ -15,8 +15,8 @@ use super::descriptors::Table;
 pub(super) struct Memories(BTreeMap<u32, File>);
 
 impl Memories {
-    /// Opens the memory of a process that is about to clear `PR_SET_DUMPABLE`, as `ssh-agent` does. Its addresses then
-    /// stay readable, so that it can still use those outside the test networks.
+    /// Opens the memory of a process that is about to clear `PR_SET_DUMPABLE`, as `ssh-agent` does.
+    /// Its addresses then stay readable, so that it can still use those outside the test networks.
     pub(super) fn keep(&mut self, tid: u32) {
         self.0
             .retain(|_, memory| read_file(memory, 0, &mut [0]).is_some());
@@ -25,7 +25,8 @@ impl Memories {
         }
     }
 
-    /// Fills `bytes`, and returns whether the address is valid. Returns `None` if the kernel denies the access.
+    /// Fills `bytes`, and returns whether the address is valid. Returns `None` if the kernel denies
+    /// the access.
     pub(super) fn read(&self, tid: u32, at: u64, bytes: &mut [u8]) -> Option<bool> {
         let here = libc::iovec {
             iov_base: bytes.as_mut_ptr().cast(),
@@ -35,7 +36,8 @@ impl Memories {
             iov_base: at as *mut c_void,
             iov_len: bytes.len(),
         };
-        // SAFETY: the kernel writes at most `bytes.len()` bytes into `bytes`, and validates the remote address.
+        // SAFETY: the kernel writes at most `bytes.len()` bytes into `bytes`, and validates the
+        // remote address.
         let read = unsafe {
             libc::process_vm_readv(
                 tid as libc::pid_t,

@@ -1,4 +1,5 @@
-//! The files that peers in a test network see in place of the machine's: host names and network interfaces.
+//! The files that peers in a test network see in place of the machine's: host names and network
+//! interfaces.
 //!
 //! Each function changes the mount namespace of this process.
 
@@ -15,7 +16,8 @@ pub(super) fn add_names(names: &str) -> io::Result<()> {
     // The new files need a directory only until they are mounted, and `/dev` always exists.
     mount("peer", "/dev", "tmpfs", MountFlags::empty(), None)?;
     cover("hosts", |known| format!("{names}{known}"))?;
-    // Daemons such as systemd-resolved and nscd run outside the network, and would answer that the names do not exist.
+    // Daemons such as systemd-resolved and nscd run outside the network, and would answer that the
+    // names do not exist.
     cover("nsswitch.conf", with_hosts_file_first)?;
     if Path::new(NSCD).is_dir() {
         mount("peer", NSCD, "tmpfs", MountFlags::RDONLY, None)?;
@@ -44,10 +46,11 @@ fn with_hosts_file_first(nsswitch: &str) -> String {
     nsswitch.lines().map(edit).collect()
 }
 
-/// Makes `/sys/class/net` list the interfaces of this process's network namespace. The rest of `/sys` keeps its mounts,
-/// such as the cgroups from which servers read their limits.
+/// Makes `/sys/class/net` list the interfaces of this process's network namespace. The rest of
+/// `/sys` keeps its mounts, such as the cgroups from which servers read their limits.
 pub(super) fn show_interfaces() -> io::Result<()> {
-    // The kernel refuses a new sysfs in a container that hides parts of `/sys`. The network works without it.
+    // The kernel refuses a new sysfs in a container that hides parts of `/sys`. The network works
+    // without it.
     if mount("peer", "/sys/class/net", "sysfs", MountFlags::RDONLY, None).is_ok() {
         mount_bind(
             "/sys/class/net/devices/virtual/net",

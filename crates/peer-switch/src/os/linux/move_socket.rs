@@ -13,8 +13,8 @@ use super::descriptors::Table;
 use super::epoll::{Registration, transfer};
 use super::search::Search;
 
-/// The socket options that are copied to the new socket, grouped by protocol level. Applications commonly set these
-/// before `connect` or `bind`.
+/// The socket options that are copied to the new socket, grouped by protocol level. Applications
+/// commonly set these before `connect` or `bind`.
 const OPTIONS: &[(c_int, &[c_int])] = &[
     (
         SOL_SOCKET,
@@ -88,8 +88,8 @@ pub(super) fn imitate(old: &Socket, new: &Socket) -> io::Result<()> {
             changed.map_or(Ok(()), |value| set_option(new, level, name, &value))?;
         }
     }
-    // Copy a buffer size only if it was changed, since setting it turns off automatic tuning. Halve it, because the
-    // kernel doubles the value that is set.
+    // Copy a buffer size only if it was changed, since setting it turns off automatic tuning. Halve
+    // it, because the kernel doubles the value that is set.
     if old.recv_buffer_size()? != new.recv_buffer_size()? {
         new.set_recv_buffer_size(old.recv_buffer_size()? / 2)?;
     }
@@ -103,8 +103,8 @@ pub(super) fn imitate(old: &Socket, new: &Socket) -> io::Result<()> {
     else {
         return Ok(());
     };
-    // If the local port is taken, bind to any free port. The kernel may have assigned the same port to a socket that
-    // was moved into this namespace earlier.
+    // If the local port is taken, bind to any free port. The kernel may have assigned the same port
+    // to a socket that was moved into this namespace earlier.
     new.bind(&local.into())
         .or_else(|_| new.bind(&SocketAddr::new(local.ip(), 0).into()))
 }
@@ -118,8 +118,8 @@ pub(super) fn replace_own(old: &Socket, new: &Socket) -> io::Result<()> {
         rustix::fs::fstat(old)?.st_ino,
     );
     let registrations = search.registrations(fd, inode);
-    // The kernel removes this registration when the last descriptor of the old socket closes. That saves the search for
-    // duplicates in the usual case.
+    // The kernel removes this registration when the last descriptor of the old socket closes. That
+    // saves the search for duplicates in the usual case.
     let witness = epoll::create(epoll::CreateFlags::CLOEXEC)?;
     epoll::add(
         &witness,
@@ -145,7 +145,8 @@ pub(super) fn replace_own(old: &Socket, new: &Socket) -> io::Result<()> {
 }
 
 fn overwrite(fd: RawFd, new: &Socket) -> io::Result<()> {
-    // SAFETY: `fd` stays open, and stays a socket of the same kind, so its owner can go on using it.
+    // SAFETY: `fd` stays open, and stays a socket of the same kind, so its owner can go on using
+    // it.
     let result = unsafe {
         let is_closed_on_exec = libc::fcntl(fd, libc::F_GETFD) & libc::FD_CLOEXEC != 0;
         libc::dup3(

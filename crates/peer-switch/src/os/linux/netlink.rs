@@ -23,8 +23,8 @@ impl Netlink {
         )?))
     }
 
-    /// Adds a veth pair. The end with index `near` stays in this namespace. The end with index `far` becomes `eth0` in
-    /// `namespace`, with ARP turned off.
+    /// Adds a veth pair. The end with index `near` stays in this namespace. The end with index
+    /// `far` becomes `eth0` in `namespace`, with ARP turned off.
     pub(super) fn add_cable(
         &self,
         near: u32,
@@ -83,8 +83,8 @@ impl Netlink {
         )
     }
 
-    /// Routes 224.0.0.0/3 to the interface. That range covers the multicast addresses and the broadcast address
-    /// 255.255.255.255.
+    /// Routes 224.0.0.0/3 to the interface. That range covers the multicast addresses and the
+    /// broadcast address 255.255.255.255.
     pub(super) fn add_multicast_route(&self, interface: u32) -> io::Result<()> {
         let kind = [
             libc::RT_TABLE_MAIN,

@@ -1,4 +1,5 @@
-//! Passes descriptors to the origin: from the switch of a test network, and from the test's child processes.
+//! Passes descriptors to the origin: from the switch of a test network, and from the test's child
+//! processes.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -43,7 +44,8 @@ pub(crate) fn send_socket(over: &UnixStream, socket: &OwnedFd) -> io::Result<()>
     Ok(())
 }
 
-/// Receives a socket descriptor. Returns `None` if this process has reached its limit of open files.
+/// Receives a socket descriptor. Returns `None` if this process has reached its limit of open
+/// files.
 pub(crate) fn receive_socket(over: &UnixStream) -> io::Result<Option<OwnedFd>> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);

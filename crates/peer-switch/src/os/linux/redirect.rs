@@ -1,14 +1,17 @@
 //! Moves a socket into a test network when it first uses an address of that network.
 //!
-//! Each network has its own subnet, and the address alone determines the network. So any number of tests can share a
-//! thread. The more obvious ways to let a test's own clients reach the nodes all fail:
+//! Each network has its own subnet, and the address alone determines the network. So any number of
+//! tests can share a thread. The more obvious ways to let a test's own clients reach the nodes all
+//! fail:
 //!
 //! - A single thread cannot enter a user namespace.
 //! - A test that ran in a child process would lose its fixtures.
-//! - Assigning all sockets of a test's threads to its network would break a global pool that the test happens to start.
+//! - Assigning all sockets of a test's threads to its network would break a global pool that the
+//!   test happens to start.
 //!
-//! Socket calls are intercepted in two ways. The `wrappers` module overrides the C library's functions for all threads
-//! of this process. The `filter` module covers the child processes and the direct system calls of a test's threads.
+//! Socket calls are intercepted in two ways. The `wrappers` module overrides the C library's
+//! functions for all threads of this process. The `filter` module covers the child processes and
+//! the direct system calls of a test's threads.
 
 use std::ffi::c_int;
 use std::io;
@@ -22,14 +25,15 @@ use socket2::{Domain, Socket, Type};
 
 use super::move_socket;
 
-/// A function that returns the `SO_MARK` value of the test network that contains an address, if there is one. It must
-/// not allocate or take a lock.
+/// A function that returns the `SO_MARK` value of the test network that contains an address, if
+/// there is one. It must not allocate or take a lock.
 type MarkOf = fn(Ipv4Addr) -> Option<u32>;
 /// Creates a socket in the network of this address, from the arguments of `socket(2)`.
 type SocketIn = fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>;
 
 struct Router {
-    /// The pid of the process that owns the networks. A forked child must not use its parent's networks.
+    /// The pid of the process that owns the networks. A forked child must not use its parent's
+    /// networks.
     pid: u32,
     has_network: fn() -> bool,
     mark_of: MarkOf,
@@ -53,7 +57,8 @@ pub(crate) fn redirect_process(
     Ok(())
 }
 
-/// Returns the pid of the process that owns the test networks, or `None` if it has never created one.
+/// Returns the pid of the process that owns the test networks, or `None` if it has never created
+/// one.
 pub(super) fn owner() -> Option<u32> {
     ROUTER.get().map(|router| router.pid)
 }
@@ -90,16 +95,17 @@ impl Route {
         socket.mark().is_ok_and(|mark| mark == self.mark)
     }
 
-    /// Creates a socket in the test network with the same settings as `old`. Returns `None` if `old` is already in that
-    /// network, or if the kernel will reject the intercepted system call anyway.
+    /// Creates a socket in the test network with the same settings as `old`. Returns `None` if
+    /// `old` is already in that network, or if the kernel will reject the intercepted system call
+    /// anyway.
     pub(super) fn replacement(&self, old: &Socket) -> io::Result<Option<Socket>> {
         let (domain, kind) = (old.domain()?, old.r#type()?);
         let is_in_use = kind == Type::STREAM && (old.peer_addr().is_ok() || old.is_listener()?);
         if self.has(old) || is_in_use || ![Domain::IPV4, Domain::IPV6].contains(&domain) {
             return Ok(None);
         }
-        // A socket that is bound to a specific address, or was already moved to another network, is in use elsewhere
-        // and must not be moved.
+        // A socket that is bound to a specific address, or was already moved to another network, is
+        // in use elsewhere and must not be moved.
         if old.mark()? != 0
             || old
                 .local_addr()?
@@ -118,7 +124,8 @@ impl Route {
 
     /// Moves a socket of the calling thread into the test network.
     pub(super) fn take_own(&self, old: &Socket) -> io::Result<()> {
-        /// Serializes the moves, since two threads may send the first datagram on the same socket at once.
+        /// Serializes the moves, since two threads may send the first datagram on the same socket
+        /// at once.
         static MOVING: Mutex<()> = Mutex::new(());
         let _moving = MOVING.lock();
         self.replacement(old)?

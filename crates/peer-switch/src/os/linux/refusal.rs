@@ -14,8 +14,8 @@ const SETFCAP: &str = "root needs the capability CAP_SETFCAP for this; run the t
                        capability, in Docker with `--cap-add SETFCAP`";
 const NO_FILTER: &str = "set PEER_NET_FILTER=off to run without the filter";
 
-/// Returns a function that describes an error in one `step` of namespace setup. If the kernel refused the step, the
-/// error has the kind `Unsupported` and suggests a fix.
+/// Returns a function that describes an error in one `step` of namespace setup. If the kernel
+/// refused the step, the error has the kind `Unsupported` and suggests a fix.
 pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Error {
     move |error| {
         let is = |name, value| sysctl(&format!("kernel/{name}")).is_ok_and(|it| it == value);
@@ -51,8 +51,8 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
     }
 }
 
-/// Returns a function that describes a failure to map this process's ids into a new user namespace. Call this before
-/// entering the namespace, in which the process has all capabilities.
+/// Returns a function that describes a failure to map this process's ids into a new user namespace.
+/// Call this before entering the namespace, in which the process has all capabilities.
 pub(super) fn of_id_map() -> impl Fn(io::Error) -> io::Error {
     let lacks_setfcap = rustix::process::geteuid().is_root()
         && capabilities(None).is_ok_and(|sets| !sets.effective.contains(CapabilitySet::SETFCAP));

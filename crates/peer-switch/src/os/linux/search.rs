@@ -1,18 +1,20 @@
-//! Finds what else in a process refers to an unconnected socket: duplicates of its descriptor, and epoll registrations.
+//! Finds what else in a process refers to an unconnected socket: duplicates of its descriptor, and
+//! epoll registrations.
 //!
-//! The kernel offers no lookup from a socket to either, and examining a descriptor takes a system call. So a search
-//! first narrows down the candidates.
+//! The kernel offers no lookup from a socket to either, and examining a descriptor takes a system
+//! call. So a search first narrows down the candidates.
 //!
-//! Recording duplicates and registrations as they are made would need a filter on `dup` and `epoll_ctl`, which signals
-//! could then interrupt.
+//! Recording duplicates and registrations as they are made would need a filter on `dup` and
+//! `epoll_ctl`, which signals could then interrupt.
 //!
-//! A move in the test process polls all of its descriptors, and each move searches the epoll registrations of its
-//! process. With 10,000 of either, a `connect` takes milliseconds. If another thread closes a duplicate during a move,
-//! the move could hit a descriptor that has just reused the number.
+//! A move in the test process polls all of its descriptors, and each move searches the epoll
+//! registrations of its process. With 10,000 of either, a `connect` takes milliseconds. If another
+//! thread closes a duplicate during a move, the move could hit a descriptor that has just reused
+//! the number.
 //!
-//! A child with more than 256 descriptors is searched in full only each time that its descriptor table grows. In
-//! between, a move misses a duplicate, or a new epoll instance, whose number is above 63 and more than 64 away from
-//! that of the socket.
+//! A child with more than 256 descriptors is searched in full only each time that its descriptor
+//! table grows. In between, a move misses a duplicate, or a new epoll instance, whose number is
+//! above 63 and more than 64 away from that of the socket.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::os::fd::RawFd;
@@ -24,7 +26,8 @@ use super::epoll::Registration;
 const POLLED: usize = 256;
 /// A child's descriptor table of up to this size is always searched in full.
 const SMALL_TABLE: RawFd = 256;
-/// In a larger table, this many descriptors at the start and on each side of the socket are always searched.
+/// In a larger table, this many descriptors at the start and on each side of the socket are always
+/// searched.
 const NEAR: RawFd = 64;
 /// How many children with large tables are remembered.
 const REMEMBERED: usize = 64;
@@ -73,8 +76,8 @@ impl Search {
 
 /// The epoll instances that earlier searches have found in children with many descriptors.
 ///
-/// `poll` cannot examine another process, and a full search for each of 10,000 connections would take minutes. So a large
-/// table is searched in full only when its size has changed.
+/// `poll` cannot examine another process, and a full search for each of 10,000 connections would
+/// take minutes. So a large table is searched in full only when its size has changed.
 #[derive(Default)]
 pub(super) struct KnownEpolls(VecDeque<(Table, Vec<RawFd>)>);
 
@@ -109,8 +112,9 @@ impl KnownEpolls {
     }
 }
 
-/// Sorts the descriptors of this process by what `poll` reports. Files and established TCP connections report only
-/// `POLLOUT`. An unconnected TCP socket adds `POLLHUP`, and a UDP socket `POLLWRBAND`. An epoll instance reports none.
+/// Sorts the descriptors of this process by what `poll` reports. Files and established TCP
+/// connections report only `POLLOUT`. An unconnected TCP socket adds `POLLHUP`, and a UDP socket
+/// `POLLWRBAND`. An epoll instance reports none.
 fn own_candidates(size: RawFd) -> Option<(Vec<RawFd>, Vec<RawFd>)> {
     let (mut sockets, mut epolls) = (Vec::new(), Vec::new());
     let events = libc::POLLOUT | libc::POLLWRBAND;

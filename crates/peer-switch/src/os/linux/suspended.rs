@@ -1,4 +1,5 @@
-//! Moves the socket of a thread that the filter has suspended. The thread may belong to any process.
+//! Moves the socket of a thread that the filter has suspended. The thread may belong to any
+//! process.
 
 use std::collections::VecDeque;
 use std::io;
@@ -13,13 +14,15 @@ use super::passing::copy_descriptor;
 use super::redirect::Route;
 use super::search::{KnownEpolls, Search};
 
-/// How many interrupted moves are kept. A program need not repeat an interrupted call, so the oldest are dropped.
+/// How many interrupted moves are kept. A program need not repeat an interrupted call, so the
+/// oldest are dropped.
 const KEPT: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Moves {
-    /// The moves that a signal has interrupted, which happens only before Linux 5.19. The repeated system call continues
-    /// its move. If it began again, a fast timer could keep it from ever finishing.
+    /// The moves that a signal has interrupted, which happens only before Linux 5.19. The repeated
+    /// system call continues its move. If it began again, a fast timer could keep it from ever
+    /// finishing.
     interrupted: VecDeque<Move>,
     epolls: KnownEpolls,
 }
@@ -28,7 +31,8 @@ struct Move {
     /// The inode number of the old socket.
     inode: u64,
     new: Socket,
-    /// The descriptors that still refer to the old socket. That of the system call is last, since it identifies the move.
+    /// The descriptors that still refer to the old socket. That of the system call is last, since
+    /// it identifies the move.
     remaining: VecDeque<(RawFd, Vec<Registration>)>,
 }
 

@@ -1,8 +1,8 @@
 //! Overrides the C library functions that pass an address to a socket.
 //!
-//! Until the process has a test network, each wrapper only calls the original function. Afterwards, it first reads the
-//! address. For an address outside the test networks, a wrapper neither allocates nor takes a lock, so it stays safe in
-//! a signal handler and after `fork`.
+//! Until the process has a test network, each wrapper only calls the original function. Afterwards,
+//! it first reads the address. For an address outside the test networks, a wrapper neither
+//! allocates nor takes a lock, so it stays safe in a signal handler and after `fork`.
 
 use std::ffi::{CStr, c_int, c_long, c_uint, c_void};
 use std::os::fd::BorrowedFd;
@@ -15,9 +15,10 @@ use socket2::SockRef;
 use super::redirect::{self, Route};
 use super::{destination, filter};
 
-/// Defines a weak symbol that jumps to the function of the same name, so that an executable's own definition takes
-/// precedence. Stable Rust has no attribute for this. A build with a sanitizer keeps strong symbols, because the
-/// sanitizer's own weak symbols would otherwise replace the wrappers.
+/// Defines a weak symbol that jumps to the function of the same name, so that an executable's own
+/// definition takes precedence. Stable Rust has no attribute for this. A build with a sanitizer
+/// keeps strong symbols, because the sanitizer's own weak symbols would otherwise replace the
+/// wrappers.
 macro_rules! weak_symbol {
     ($name:ident, $architecture:literal, $jump:literal) => {
         #[cfg(all(target_arch = $architecture, not(sanitized)))]
@@ -56,7 +57,8 @@ macro_rules! wrap {
             unsafe extern "C" fn $name(fd: c_int, $($argument: $type),*) -> $result {
                 type Function = Option<unsafe extern "C" fn(c_int, $($type),*) -> $result>;
                 let original = ORIGINALS.get().map(|it| it.$name).unwrap_or_default();
-                // SAFETY: the arguments are those of this call, and `dlsym` has returned a function of this type.
+                // SAFETY: the arguments are those of this call, and `dlsym` has returned a function
+                // of this type.
                 unsafe {
                     let function = std::mem::transmute::<usize, Function>(original.address);
                     match (prepare(libc::$call, &[fd as u64, $($argument as u64),*]), function) {
@@ -81,8 +83,8 @@ wrap! {
     sendmmsg(messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int = SYS_sendmmsg;
 }
 
-/// An ELF constructor that looks up the original functions. It must run before the `before_main` hook, because in a
-/// node that hook never returns.
+/// An ELF constructor that looks up the original functions. It must run before the `before_main`
+/// hook, because in a node that hook never returns.
 #[used]
 #[unsafe(link_section = ".init_array.00199")]
 static FIND_ORIGINALS: extern "C" fn() = find_originals;
@@ -92,7 +94,8 @@ static FIND_ORIGINALS: extern "C" fn() = find_originals;
 struct Original {
     /// 0 in a static executable.
     address: usize,
-    /// Whether the function belongs to another library than the C library. A system call cannot stand in for it then.
+    /// Whether the function belongs to another library than the C library. A system call cannot
+    /// stand in for it then.
     is_preloaded: bool,
 }
 
@@ -102,7 +105,8 @@ impl Original {
         let name = CStr::from_bytes_with_nul(name.as_bytes())
             .unwrap_or_default()
             .as_ptr();
-        // SAFETY: both names are C strings. With `RTLD_NOLOAD`, `dlopen` only finds a library that is already loaded.
+        // SAFETY: both names are C strings. With `RTLD_NOLOAD`, `dlopen` only finds a library that
+        // is already loaded.
         unsafe {
             let address = libc::dlsym(libc::RTLD_NEXT, name);
             let c_library =
@@ -116,9 +120,9 @@ impl Original {
     }
 }
 
-/// Moves the socket of a system call into a test network, if the address argument belongs to such a network. Returns
-/// the descriptor argument that [exempts](filter::exempt) the call from the filter, if it needs one. Changes `errno`
-/// only if it fails.
+/// Moves the socket of a system call into a test network, if the address argument belongs to such a
+/// network. Returns the descriptor argument that [exempts](filter::exempt) the call from the
+/// filter, if it needs one. Changes `errno` only if it fails.
 ///
 /// # Safety
 /// No other thread may unmap or write what the arguments point to.
@@ -130,8 +134,9 @@ unsafe fn prepare(call: c_long, given: &[u64]) -> Result<Option<usize>, Errno> {
         given[0] as c_int,
         std::array::from_fn(|at| given.get(at).copied().unwrap_or(0)),
     );
-    // SAFETY: `errno` belongs to this thread. The caller guarantees that the memory behind the arguments stays mapped
-    // and unchanged. The descriptor stays open, because its owner is in a call that uses it.
+    // SAFETY: `errno` belongs to this thread. The caller guarantees that the memory behind the
+    // arguments stays mapped and unchanged. The descriptor stays open, because its owner is in a
+    // call that uses it.
     unsafe {
         let (errno, read) = (libc::__errno_location(), |at, bytes: &mut [u8]| {
             destination::read_own(at, bytes)

@@ -21,8 +21,8 @@ pub(super) enum Layout<'de> {
     Entries,
     /// The fields of a struct, as a map.
     Fields,
-    /// The fields of a struct, as a map. Each key is the one of these names that resembles the written name, or else
-    /// the position of the field.
+    /// The fields of a struct, as a map. Each key is the one of these names that resembles the
+    /// written name, or else the position of the field.
     RenamedFields(Names),
     /// The variant with this name, as a map with one entry.
     Variant(&'de str),
@@ -122,7 +122,8 @@ impl<'a, 'de> Parts<'a, 'de> {
         if let Some(similar) = fields.iter().find(|field| is_similar(field, name)) {
             return Token::Str(similar);
         }
-        // The names include aliases. Without those, another count means that one side skips a field.
+        // The names include aliases. Without those, another count means that one side skips a
+        // field.
         self.reader.doubts.may_be_shifted |= self.count != fields.len();
         Token::Unsigned {
             value: position as u128,
@@ -180,7 +181,8 @@ pub(super) struct Variant<'a, 'de> {
 }
 
 impl<'a, 'de> Variant<'a, 'de> {
-    /// Returns `None` if `token` cannot begin a variant. As in JSON, a string and a map with one entry can.
+    /// Returns `None` if `token` cannot begin a variant. As in JSON, a string and a map with one
+    /// entry can.
     pub(super) fn begin(
         reader: &'a mut Reader<'de>,
         token: Token<'de>,

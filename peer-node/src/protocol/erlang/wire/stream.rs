@@ -1,5 +1,5 @@
-//! The framing of terms in OTP's `peer` module: a term either has a length prefix, or is encoded as special characters
-//! within text.
+//! The framing of terms in OTP's `peer` module: a term either has a length prefix, or is encoded as
+//! special characters within text.
 
 use peer_base::util::buffers;
 
@@ -12,9 +12,10 @@ use crate::term::tag;
 pub enum Framing {
     /// Each term has a four-byte length prefix. Used over TCP.
     Length,
-    /// Used over standard input and output, where the stream also carries text. A term is sent with its length and its
-    /// checksum. Each of their bytes becomes two bytes, `11hhhh11` and `11llll11`, which hold the high and the low
-    /// nibble. Ordinary text never contains a run of such bytes.
+    /// Used over standard input and output, where the stream also carries text. A term is sent with
+    /// its length and its checksum. Each of their bytes becomes two bytes, `11hhhh11` and
+    /// `11llll11`, which hold the high and the low nibble. Ordinary text never contains a run of
+    /// such bytes.
     Characters,
 }
 
@@ -41,14 +42,14 @@ impl Framing {
     }
 }
 
-/// Whether `byte` can be part of an encoded term. UTF-8 text also contains such bytes, but in text they are always
-/// followed by a continuation byte.
+/// Whether `byte` can be part of an encoded term. UTF-8 text also contains such bytes, but in text
+/// they are always followed by a continuation byte.
 fn is_special(byte: u8) -> bool {
     byte & 0xc3 == 0xc3
 }
 
-/// A function that appends the substitute message for an oversized term. Its arguments are the term's first [`HEAD`]
-/// bytes, its length, and the limit.
+/// A function that appends the substitute message for an oversized term. Its arguments are the
+/// term's first [`HEAD`] bytes, its length, and the limit.
 type Substitute = fn(&[u8], usize, usize, &mut Vec<u8>) -> Result<(), Problem>;
 
 /// Finds the terms in the incoming byte stream, and translates them into this crate's messages.
@@ -57,7 +58,8 @@ pub struct Decoder {
     framing: Framing,
     translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>,
     substitute: Option<Substitute>,
-    /// How many more bytes of the stream must be skipped, because they belong to an oversized term that was replaced.
+    /// How many more bytes of the stream must be skipped, because they belong to an oversized term
+    /// that was replaced.
     skipped: usize,
     /// The received nibbles that may belong to terms. Those before `start` are already consumed.
     halves: Vec<u8>,
@@ -83,11 +85,12 @@ const START: usize = AROUND + 2;
 const VERSION: [u8; 2] = [tag::VERSION >> 4, tag::VERSION & 15];
 /// The nibbles of the tuple tag, which follows the version byte in every message.
 const TUPLE: [u8; 2] = [tag::SMALL_TUPLE >> 4, tag::SMALL_TUPLE & 15];
-/// The number of bytes at the start of a term that are enough to tell which message it is. This is less than any frame
-/// limit.
+/// The number of bytes at the start of a term that are enough to tell which message it is. This is
+/// less than any frame limit.
 const HEAD: usize = 1024;
-/// Text can look like the start of a term. After this many such false starts, the decoder treats all buffered nibbles
-/// as text. The limit is needed because each check takes time proportional to the term length in the false header.
+/// Text can look like the start of a term. After this many such false starts, the decoder treats
+/// all buffered nibbles as text. The limit is needed because each check takes time proportional to
+/// the term length in the false header.
 const TRIES: usize = 16;
 
 impl Decode for Decoder {
@@ -134,7 +137,8 @@ impl Decoder {
         }
     }
 
-    /// Makes the decoder skip oversized terms without buffering them, and emit the message from `substitute` instead.
+    /// Makes the decoder skip oversized terms without buffering them, and emit the message from
+    /// `substitute` instead.
     pub fn substituting(self, substitute: Substitute) -> Self {
         Self {
             substitute: Some(substitute),
@@ -192,8 +196,8 @@ impl Decoder {
             let next = bytes.get(at + 1);
             if !is_special(byte) || next.is_some_and(|next| (0x80..0xc0).contains(next)) {
                 if (1..START).contains(&(self.halves.len() - self.start)) {
-                    // Text has arrived before the term header was complete. So the buffered nibbles were not a term,
-                    // but text such as Latin-1.
+                    // Text has arrived before the term header was complete. So the buffered nibbles
+                    // were not a term, but text such as Latin-1.
                     self.item.clear();
                     self.drop_halves(usize::MAX);
                     return (at, Some(Item::Console(&self.item)));
@@ -219,7 +223,8 @@ impl Decoder {
                 .is_none_or(|wanted| self.halves.len() - self.start < wanted)
             {
                 if next.is_none() {
-                    // Wait for more input: the last byte may begin a UTF-8 character, even in the middle of a term.
+                    // Wait for more input: the last byte may begin a UTF-8 character, even in the
+                    // middle of a term.
                     self.halves.pop();
                     return (at, None);
                 }
@@ -241,8 +246,9 @@ impl Decoder {
         }
     }
 
-    /// Returns the number of nibbles needed to process the term at `start`, including its length and checksum. Returns
-    /// `None` if the term's header is incomplete, and 0 if the nibbles cannot be a term.
+    /// Returns the number of nibbles needed to process the term at `start`, including its length
+    /// and checksum. Returns `None` if the term's header is incomplete, and 0 if the nibbles cannot
+    /// be a term.
     fn wanted(&self, limit: usize) -> Option<usize> {
         let (length, version) = self
             .halves
@@ -268,9 +274,9 @@ impl Decoder {
         })
     }
 
-    /// Extracts a complete term, or the text before it, from the buffered nibbles. If the length or the checksum is
-    /// invalid, no term starts at the first nibble. That nibble is then converted back to text, and the search
-    /// continues at the next nibble.
+    /// Extracts a complete term, or the text before it, from the buffered nibbles. If the length or
+    /// the checksum is invalid, no term starts at the first nibble. That nibble is then converted
+    /// back to text, and the search continues at the next nibble.
     fn settle(&mut self, limit: usize) -> Found {
         self.item.clear();
         self.is_unsettled = false;
@@ -347,8 +353,8 @@ impl Decoder {
             .map(|()| message)
     }
 
-    /// Translates `term` into a message in `self.item`. A term that is not a valid message is copied unchanged, and is
-    /// rejected later when the frame is decoded.
+    /// Translates `term` into a message in `self.item`. A term that is not a valid message is
+    /// copied unchanged, and is rejected later when the frame is decoded.
     fn translate(&mut self, term: &[u8]) {
         self.item.clear();
         if (self.translate)(term, &mut self.item).is_err() {
@@ -418,8 +424,8 @@ mod tests {
     fn any_text_may_stand_between_terms() {
         let long = [&[tag::VERSION][..], &[0xff; 300], &[0; 5000]].concat();
         let terms = [&b"\x83a\x05"[..], &long[..301], &long];
-        // The cases: UTF-8, Latin-1 characters that look like encoded nibbles, long runs of such characters, and binary
-        // data.
+        // The cases: UTF-8, Latin-1 characters that look like encoded nibbles, long runs of such
+        // characters, and binary data.
         for text in [
             "é€\n".as_bytes(),
             b"\xdf\n",

@@ -13,7 +13,8 @@ use tokio::select;
 
 use crate::{DEADLINE, SECOND, installed};
 
-/// Only the first start founds a cluster. With the strict check, etcd would refuse most changes during a partition.
+/// Only the first start founds a cluster. With the strict check, etcd would refuse most changes
+/// during a partition.
 fn script(node: &peer::Member) -> String {
     let members: Vec<_> = node
         .all()
@@ -57,7 +58,8 @@ async fn membership_changes_in_partitions_are_linearizable(nodes: Nodes) -> peer
     let workload = async {
         select! { ran = clients => ran, reached = enough => Ok(reached?) }
     };
-    // A new member exits if it reaches no other. Each of these gaps is long enough for one of its attempts.
+    // A new member exits if it reaches no other. Each of these gaps is long enough for one of its
+    // attempts.
     let nemesis = Nemesis::new(&nodes)
         .gaps(2 * SECOND..3 * SECOND)
         .lasting(Duration::ZERO..SECOND / 10);

@@ -1,5 +1,5 @@
-//! Each test of a faulty server passes if `peer` finds the bug, and each control passes if `peer` raises no alarm.
-//! `--nocapture` shows the findings. `.ci/run databases` installs the servers.
+//! Each test of a faulty server passes if `peer` finds the bug, and each control passes if `peer`
+//! raises no alarm. `--nocapture` shows the findings. `.ci/run databases` installs the servers.
 
 mod etcd;
 mod mariadb;
@@ -27,7 +27,8 @@ fn installed(program: impl Into<PathBuf>) -> PathBuf {
     program
 }
 
-/// Returns a path in the folder where `.ci/run` installs the versions that Debian's own release lacks.
+/// Returns a path in the folder where `.ci/run` installs the versions that Debian's own release
+/// lacks.
 fn cached(path: &str) -> PathBuf {
     let home = env::var_os("HOME").unwrap_or("/tmp".into());
     env::var_os("XDG_CACHE_HOME")

@@ -33,7 +33,8 @@ fn server(node: &peer::Member, setting: &str) -> peer::Result<(std::path::PathBu
 
 /// Appends through all nodes before and after one fault, and then reads each replica.
 async fn run(nodes: &Nodes, fault: Fault) -> peer::Result<History<Log<u64>>> {
-    // In a few starts, one server sends no Raft replies until it restarts, and the stream cannot be placed.
+    // In a few starts, one server sends no Raft replies until it restarts, and the stream cannot be
+    // placed.
     while let Err(error) = eventually(10 * SECOND, || client::create(&nodes[0], STREAM)).await {
         peer::comment(format!("restarting the cluster: {error}"));
         for node in nodes {

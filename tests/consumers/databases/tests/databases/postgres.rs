@@ -78,7 +78,8 @@ async fn serializable_prevents_write_skew() -> peer::Result {
     history.check().await
 }
 
-/// The bug needs a row that one transaction inserts and a second updates, while a third cannot see it yet.
+/// The bug needs a row that one transaction inserts and a second updates, while a third cannot see
+/// it yet.
 fn fresh_keys() -> History<Lists> {
     History::new()
         .isolation(Isolation::Serializable)

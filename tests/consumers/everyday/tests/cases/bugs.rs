@@ -1,4 +1,5 @@
-//! Bugs of `tally` that are neither a hang nor a crash. Each is adapted from the public report at its URL.
+//! Bugs of `tally` that are neither a hang nor a crash. Each is adapted from the public report at
+//! its URL.
 
 use everyday::tally::ask;
 use peer::prelude::*;
@@ -82,7 +83,8 @@ async fn all_keys_survive_a_restart(nodes: Nodes) -> peer::Result {
     Ok(())
 }
 
-/// The length of a record counts characters instead of bytes, so recovery drops the rest of the log.
+/// The length of a record counts characters instead of bytes, so recovery drops the rest of the
+/// log.
 /// <https://github.com/patrickrb/FT8AF/pull/525>
 #[peer_test(nodes = 3, exec = TALLY, own_dirs, ports = ["db"], args = |node| tally(node), env = bug("length"))]
 async fn a_rolling_restart_keeps_the_values(nodes: Nodes) -> peer::Result {

@@ -1,4 +1,5 @@
-//! Twenty tests that fail. The target `score` rates their reports, and `fixed` runs them without their bugs.
+//! Twenty tests that fail. The target `score` rates their reports, and `fixed` runs them without
+//! their bugs.
 
 mod bugs;
 mod clusters;

@@ -1,4 +1,5 @@
-//! What the report of each case should name. The cases are model-labelled, from their source and before any report.
+//! What the report of each case should name. The cases are model-labelled, from their source and
+//! before any report.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,8 @@ use crate::rule::{Kind, Labels};
 pub struct Case {
     pub name: &'static str,
     pub kind: Kind,
-    /// The name in the comments `planted: NAME` and `waits: NAME`, which mark the fault and its endless waits.
+    /// The name in the comments `planted: NAME` and `waits: NAME`, which mark the fault and its
+    /// endless waits.
     marker: Option<&'static str>,
     /// Parts of the log messages that show the fault.
     messages: &'static [&'static str],

@@ -1,5 +1,5 @@
-//! Runs the failing tests of the target `cases`, and scores their reports. It needs `redis-server`, `nats-server` and
-//! `tar`.
+//! Runs the failing tests of the target `cases`, and scores their reports. It needs `redis-server`,
+//! `nats-server` and `tar`.
 //!
 //! `cargo test -p everyday --test score -- --nocapture` shows the table.
 

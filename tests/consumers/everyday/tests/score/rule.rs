@@ -35,7 +35,8 @@ pub fn section<'a>(output: &'a str, name: &str) -> Option<Vec<&'a str>> {
     let end = lines
         .iter()
         .position(|line| line.trim_start().starts_with("rerun:"))?;
-    // The standard library prints the test's own panic before the report, and ends it with a note about backtraces.
+    // The standard library prints the test's own panic before the report, and ends it with a note
+    // about backtraces.
     let is_note = |line: &&str| line.starts_with("note: ") && line.contains("RUST_BACKTRACE");
     let start = lines[..end]
         .iter()
@@ -44,7 +45,8 @@ pub fn section<'a>(output: &'a str, name: &str) -> Option<Vec<&'a str>> {
     Some(lines[start..=end].to_vec())
 }
 
-/// Rates the first block of a section: its lines up to the first empty one. An accusation without a label is wrong.
+/// Rates the first block of a section: its lines up to the first empty one. An accusation without a
+/// label is wrong.
 pub fn score(kind: Kind, labels: &Labels, section: &[&str]) -> Score {
     let block: Vec<_> = section
         .iter()

@@ -15,7 +15,8 @@ async fn fails() -> peer::Result {
     ];
     assert_ne!(here.text(), there.text(), "the host did not get a copy");
 
-    // The program `toy` exists only in that release. It is no node, so its start fails with its output.
+    // The program `toy` exists only in that release. It is no node, so its start fails with its
+    // output.
     let toy = ct_peer!({ exec: "toy", release: "v1" })
         .await
         .unwrap_err()

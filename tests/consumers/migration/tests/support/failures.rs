@@ -1,4 +1,5 @@
-//! Plain tests that fail, or depend on their order, and the tests that run them. Two executables include this file.
+//! Plain tests that fail, or depend on their order, and the tests that run them. Two executables
+//! include this file.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -60,7 +61,8 @@ pub fn run_executable(executable: &Path, arguments: &[&str]) -> Ran {
     }
 }
 
-/// Returns the exit code and the output. A plain test has no timetrap, so this has a deadline of its own.
+/// Returns the exit code and the output. A plain test has no timetrap, so this has a deadline of
+/// its own.
 fn finish(command: &mut Command) -> (Option<i32>, String) {
     const DEADLINE: Duration = Duration::from_secs(120);
     let child = command
@@ -108,7 +110,8 @@ impl Ran {
             .unwrap_or_default()
     }
 
-    /// The lines from the report in the last section about this test on, without the output of its servers.
+    /// The lines from the report in the last section about this test on, without the output of its
+    /// servers.
     fn section(&self, test: &str) -> impl Iterator<Item = &str> {
         let section = self
             .text
@@ -124,7 +127,8 @@ impl Ran {
             .filter(|line| !line.starts_with("DIRECTORY") && !line.contains(" | "))
     }
 
-    /// The line in which the report names the test's failure, if there is a report that blames no node.
+    /// The line in which the report names the test's failure, if there is a report that blames no
+    /// node.
     fn own_failure(&self, test: &str) -> Option<&str> {
         let (summary, name) = (
             self.summary(&format!("failures::{test}")),

@@ -70,7 +70,8 @@ impl Redis {
 
     /// Sends SIGSEGV from outside, and returns when the server has closed its connections.
     pub fn crash(&self) {
-        // The crash handler of redis allocates memory, so it deadlocks if the signal interrupts the allocator.
+        // The crash handler of redis allocates memory, so it deadlocks if the signal interrupts the
+        // allocator.
         assert_eq!(self.ask("CONFIG SET crash-log-enabled no").unwrap(), "+OK");
         let mut connection = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         let kill = format!("kill -SEGV {}", self.peer.os_pid().unwrap());
@@ -110,7 +111,8 @@ pub fn ask(port: u16, command: &str) -> io::Result<String> {
     Ok(reply.trim_end().to_owned())
 }
 
-/// Blocks on its own runtime in each request and in `Drop`, as the crate `postgres` does. That panics inside another runtime.
+/// Blocks on its own runtime in each request and in `Drop`, as the crate `postgres` does. That
+/// panics inside another runtime.
 pub struct Client {
     runtime: tokio::runtime::Runtime,
     port: u16,

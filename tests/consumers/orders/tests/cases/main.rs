@@ -1,4 +1,5 @@
-//! Twenty-two tests that fail. The target `score` rates their reports, and `fixed` runs sixteen without their bugs.
+//! Twenty-two tests that fail. The target `score` rates their reports, and `fixed` runs sixteen
+//! without their bugs.
 
 mod errors;
 mod hangs;

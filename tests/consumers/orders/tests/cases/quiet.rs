@@ -89,7 +89,8 @@ async fn an_order_is_paid_beside_cached_pages() -> peer::Result {
     Ok(())
 }
 
-/// A large message exceeds a subscriber's output buffer, so Redis drops the connection and the message.
+/// A large message exceeds a subscriber's output buffer, so Redis drops the connection and the
+/// message.
 /// <https://github.com/redis/redis/issues/3893>
 #[peer_test]
 async fn a_feed_adds_its_products() -> peer::Result {

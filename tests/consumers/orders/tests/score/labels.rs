@@ -1,4 +1,5 @@
-//! What the report of each case should say. The cases were model-labelled before any report was read.
+//! What the report of each case should say. The cases were model-labelled before any report was
+//! read.
 
 pub struct Bug {
     pub test: &'static str,

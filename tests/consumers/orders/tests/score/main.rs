@@ -1,5 +1,5 @@
-//! Runs the failing tests of the target `cases` under both runners, and scores the first lines of their reports. It needs
-//! PostgreSQL, `redis-server` and nextest.
+//! Runs the failing tests of the target `cases` under both runners, and scores the first lines of
+//! their reports. It needs PostgreSQL, `redis-server` and nextest.
 //!
 //! `cargo test -p orders --test score -- --nocapture` shows the table.
 
@@ -12,7 +12,8 @@ use std::process::Command;
 use labels::{BUGS, Bug, WRONG_TESTS};
 use serde_json::Value;
 
-/// The bugs whose decisive fact is no warning or error. The first block must have that of every other bug.
+/// The bugs whose decisive fact is no warning or error. The first block must have that of every
+/// other bug.
 const UNEXPLAINED: [&str; 3] = [
     "quiet::a_screened_order_is_paid",
     "quiet::a_new_price_is_shown",

@@ -109,7 +109,8 @@ fn give_up() {
 
 #[remote]
 fn crash() {
-    // SAFETY: none. `strlen` saves no return address, so on aarch64 only the link register leads here.
+    // SAFETY: none. `strlen` saves no return address, so on aarch64 only the link register leads
+    // here.
     std::hint::black_box(unsafe { libc::strlen(std::hint::black_box(8 as *const _)) }); // the crash
 }
 

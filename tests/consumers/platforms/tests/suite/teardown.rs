@@ -1,6 +1,8 @@
-//! Kills a test executable or its runner, and checks that all below it ends. `KILLS=500` repeats that more often.
+//! Kills a test executable or its runner, and checks that all below it ends. `KILLS=500` repeats
+//! that more often.
 //!
-//! Each process holds a *lifeline*, a connection to the test. Its end proves the end of the process.
+//! Each process holds a *lifeline*, a connection to the test. Its end proves the end of the
+//! process.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -12,8 +14,8 @@ use peer::prelude::*;
 
 use crate::child;
 
-/// What a node starts: whether it leaves the session, clears its environment, and loses its parent. A process that does
-/// the first two can escape the portable back end.
+/// What a node starts: whether it leaves the session, clears its environment, and loses its parent.
+/// A process that does the first two can escape the portable back end.
 const DESCENDANTS: [(&str, [bool; 3]); 3] = [
     ("child", [false, false, false]),
     ("daemon", [true, false, true]),
@@ -42,7 +44,8 @@ async fn nothing_survives_sigkill() -> peer::Result {
             .env("XDG_RUNTIME_DIR", priv_dir()?)
             .stdout(Stdio::null())
             .spawn()?;
-        // Later rounds kill while processes start. A lifeline that arrives late is checked in the next round.
+        // Later rounds kill while processes start. A lifeline that arrives late is checked in the
+        // next round.
         let count = if round < 2 {
             LIFELINES
         } else {
@@ -63,7 +66,8 @@ async fn nothing_survives_sigkill() -> peer::Result {
     Ok(())
 }
 
-/// A file that this process writes could still be open in the child of another thread, and could not be executed.
+/// A file that this process writes could still be open in the child of another thread, and could
+/// not be executed.
 fn copy_executable(to: &std::path::Path) -> io::Result<()> {
     Command::new("cp")
         .arg(env::current_exe()?)

@@ -1,5 +1,6 @@
-//! A store whose nodes call each other over HTTP, gRPC and a line protocol, with tasks and with threads. All nodes run the same
-//! code. A request names an operation, and a route such as `10`: the nodes that a transfer visits next.
+//! A store whose nodes call each other over HTTP, gRPC and a line protocol, with tasks and with
+//! threads. All nodes run the same code. A request names an operation, and a route such as `10`:
+//! the nodes that a transfer visits next.
 
 use std::io::{BufRead, Write};
 use std::sync::{Arc, LazyLock, RwLock, mpsc as std_mpsc};

@@ -1,4 +1,5 @@
-//! `ledger PORT FOLLOWER..` stores blobs, answers one line with one line, and logs as much as a real server does.
+//! `ledger PORT FOLLOWER..` stores blobs, answers one line with one line, and logs as much as a
+//! real server does.
 
 use std::io;
 use std::sync::{Condvar, LazyLock, Mutex};

@@ -1,4 +1,5 @@
-//! A gRPC server on tonic. It is a node, and replaces the panic hook by one that prints no location.
+//! A gRPC server on tonic. It is a node, and replaces the panic hook by one that prints no
+//! location.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! Planted bugs, one for each kind of evidence and each library. The first finding must have the node and the line.
+//! Planted bugs, one for each kind of evidence and each library. The first finding must have the
+//! node and the line.
 
 use peer::prelude::*;
 use peer_base::diag::hang::WaitKind;

@@ -1,4 +1,5 @@
-//! Starts several instances of a server, and sends requests with the client that its users would take.
+//! Starts several instances of a server, and sends requests with the client that its users would
+//! take.
 
 use peer::prelude::*;
 use servers::queue_client::QueueClient;
@@ -6,8 +7,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// The time-out of a request that is to succeed, and of one that meets a bug. The heaps of three nodes must be
-/// copied twice in that time, also on a busy machine.
+/// The time-out of a request that is to succeed, and of one that meets a bug. The heaps of three
+/// nodes must be copied twice in that time, also on a busy machine.
 pub const PATIENT: Duration = Duration::from_secs(30);
 pub const IMPATIENT: Duration = Duration::from_secs(4);
 

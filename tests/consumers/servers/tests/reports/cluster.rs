@@ -1,4 +1,5 @@
-//! Three nodes that all run the same code, and call each other. All have long polls and slow background work.
+//! Three nodes that all run the same code, and call each other. All have long polls and slow
+//! background work.
 
 use peer::prelude::*;
 use peer_base::diag::hang::{Activity, WaitKind};
@@ -113,7 +114,8 @@ case!(
     }
 );
 
-/// Asserts that the task at the marked line is in no cycle: another finding would show that line again.
+/// Asserts that the task at the marked line is in no cycle: another finding would show that line
+/// again.
 fn only_waits(report: &Report, kind: WaitKind, mark: &str) {
     report.follows(waits(kind), mark);
     assert!(

@@ -22,8 +22,8 @@ const IDLE: u64 = 2000;
 /// A busy machine has delayed an answer for so long that a copy may be right.
 const LATE: &str = "an answer came late";
 
-/// How long a client waits for an answer. The heaps must be copied twice in this time, also on a busy machine, and
-/// those of the size [`HEAP`] take about a second of CPU time.
+/// How long a client waits for an answer. The heaps must be copied twice in this time, also on a
+/// busy machine, and those of the size [`HEAP`] take about a second of CPU time.
 fn patience() -> Duration {
     if std::env::var_os("HEAP").is_some() {
         2 * IMPATIENT
@@ -138,7 +138,8 @@ async fn answered() -> peer::Result {
         for requests in [0, 1, 2, 50] {
             let port = start(server, "").await?;
             if requests == 0 {
-                // A server listens before it serves. Until then, it would not answer the preface of an idle client.
+                // A server listens before it serves. Until then, it would not answer the preface of
+                // an idle client.
                 Client::to(server, port).await?.answered(operation).await?;
             }
             let mut client = Client::to(server, port).await?;

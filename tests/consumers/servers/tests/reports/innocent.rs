@@ -1,6 +1,8 @@
-//! Healthy servers, and tests that are wrong. No report may name a node before the failure, not even as a candidate.
+//! Healthy servers, and tests that are wrong. No report may name a node before the failure, not
+//! even as a candidate.
 //!
-//! The ranking accuses more after a time-out than after an assertion, so each server has only one case of the latter.
+//! The ranking accuses more after a time-out than after an assertion, so each server has only one
+//! case of the latter.
 
 use peer::prelude::*;
 

@@ -1,4 +1,5 @@
-//! Failures of a server with a noisy log: the facts in their reports, and the length of the reports.
+//! Failures of a server with a noisy log: the facts in their reports, and the length of the
+//! reports.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -118,7 +119,8 @@ fn the_terminal_has_one_screen_unless_it_must_have_all() {
         Report::with(concat!(module_path!(), "::reads_its_blob_again"), variables)
     };
     let brief = run(&[("RUST_BACKTRACE", "1"), PACKAGE]);
-    // `BUG` is among the options of the nodes. Each of the six links has logged ten slow heartbeats.
+    // `BUG` is among the options of the nodes. Each of the six links has logged ten slow
+    // heartbeats.
     let beats = |report: &Report| report.text.matches("the heartbeat is slow").count();
     assert!(brief.lines() <= 40 && !brief.text.contains("BUG") && beats(&brief) <= 2);
     brief.says("assert_eq!(client.ask(\"get a\")?, \"ok\");");
@@ -274,7 +276,8 @@ async fn goes_on_after_a_panic(requests: usize, reconnects: bool) -> peer::Resul
     let mut client = Client::of(&node)?;
     client.ask("metrics")?;
     node.wait_for_line("no metrics").await?;
-    // The kernel dates a closed connection by a coarse clock, so one that follows the panic closely may not count.
+    // The kernel dates a closed connection by a coarse clock, so one that follows the panic closely
+    // may not count.
     servers::work(500).await;
     for _ in 0..requests {
         if reconnects {

@@ -1,6 +1,8 @@
-//! Tests that fail against real servers, and how their reports begin. The expected causes are model-labelled.
+//! Tests that fail against real servers, and how their reports begin. The expected causes are
+//! model-labelled.
 //!
-//! They check that evidence is collected. The unit tests of `peer-report` check its ranking and its wording.
+//! They check that evidence is collected. The unit tests of `peer-report` check its ranking and its
+//! wording.
 
 mod bugs;
 mod builds;

@@ -1,4 +1,5 @@
-//! Servers in whose executables private names of libraries are renamed, as a new release of a library might do.
+//! Servers in whose executables private names of libraries are renamed, as a new release of a
+//! library might do.
 
 use std::env::var;
 use std::process::Command;
@@ -20,7 +21,8 @@ async fn run() -> peer::Result {
     server.request(port, operation, IMPATIENT).await
 }
 
-/// Runs a deadlocked copy of `program`. In it, the last letter of each of `names` is replaced wherever the name occurs.
+/// Runs a deadlocked copy of `program`. In it, the last letter of each of `names` is replaced
+/// wherever the name occurs.
 fn renamed(program: &str, names: &[&str]) -> Report {
     let copy = priv_dir()
         .unwrap()
@@ -29,7 +31,8 @@ fn renamed(program: &str, names: &[&str]) -> Report {
         .iter()
         .map(|name| format!("s/{name}/{}Z/g;", &name[..name.len() - 1]))
         .collect();
-    // A child process writes the file, so that no other child of this process inherits a descriptor for writing it.
+    // A child process writes the file, so that no other child of this process inherits a descriptor
+    // for writing it.
     let patch = r#"LC_ALL=C sed "$0" "$1" >"$2" && chmod +x "$2""#;
     assert!(
         Command::new("sh")

@@ -109,7 +109,8 @@ impl Report {
         assert!(self.text.contains(text), "the report lacks: {text}");
     }
 
-    /// How many lines it has, without the panic that libtest prints before it and the error after it.
+    /// How many lines it has, without the panic that libtest prints before it and the error after
+    /// it.
     pub fn lines(&self) -> usize {
         let start = self
             .text
@@ -244,7 +245,8 @@ impl Report {
             .count()
     }
 
-    /// Asserts the kind of the first finding, that it begins on the second node, and that it has the marked line.
+    /// Asserts the kind of the first finding, that it begins on the second node, and that it has
+    /// the marked line.
     #[track_caller]
     pub fn begins_with(&self, head: Head, mark: &str) {
         assert_eq!(self.head(), head);
@@ -259,7 +261,8 @@ impl Report {
         assert!(Self::has_line(self.finding(), mark), "no {}", marked(mark));
     }
 
-    /// Asserts that the first finding names a function of a library, a message of the server or a kind of wait.
+    /// Asserts that the first finding names a function of a library, a message of the server or a
+    /// kind of wait.
     #[track_caller]
     pub fn names(&self, part: &str) {
         assert!(
@@ -291,7 +294,8 @@ pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// Runs at most four commands at a time. Some servers spin, and `peer` limits the time for collecting evidence.
+/// Runs at most four commands at a time. Some servers spin, and `peer` limits the time for
+/// collecting evidence.
 fn run_in_turn(command: &mut Command) -> Output {
     static FREE: Mutex<usize> = Mutex::new(4);
     static FREED: Condvar = Condvar::new();

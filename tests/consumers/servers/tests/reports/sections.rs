@@ -36,7 +36,8 @@ async fn annotated() -> peer::Result {
     Err("the price is wrong".into())
 }
 
-/// Returns what the runner shows for the failed one of these tests, without the reason that is meant for nextest itself.
+/// Returns what the runner shows for the failed one of these tests, without the reason that is
+/// meant for nextest itself.
 fn section(names: &[&str], as_nextest: bool) -> String {
     let mut command = Command::new(std::env::current_exe().unwrap());
     let folder = peer::priv_dir().unwrap();

@@ -1,4 +1,5 @@
-//! redb 4.1.0 saves a header that describes a longer file with the same sync as the new length. 5.0.1 does not.
+//! redb 4.1.0 saves a header that describes a longer file with the same sync as the new length.
+//! 5.0.1 does not.
 
 use peer::prelude::*;
 

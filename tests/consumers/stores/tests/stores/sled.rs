@@ -7,7 +7,8 @@ use crate::assert_reports;
 /// Returns whether the row existed before.
 #[remote]
 fn put() -> peer::Result<bool> {
-    // By default, a thread calls `fsync` at its start and every 500 ms. That would save the row in some runs.
+    // By default, a thread calls `fsync` at its start and every 500 ms. That would save the row in
+    // some runs.
     let db = Box::leak(Box::new(
         sled::Config::new().path("db").flush_every_ms(None).open()?,
     ));

@@ -1,4 +1,5 @@
-//! surrealkv 0.21.2 keeps appending to its log after a failed sync. Recovery stops at the pages that this sync dropped.
+//! surrealkv 0.21.2 keeps appending to its log after a failed sync. Recovery stops at the pages
+//! that this sync dropped.
 
 use std::sync::LazyLock;
 
@@ -26,7 +27,8 @@ async fn has(key: u32) -> peer::Result<bool> {
         .is_some_and(|row| *row == value(key)))
 }
 
-/// Fails the second of three commits. Returns whether the two acknowledged ones survive a power loss.
+/// Fails the second of three commits. Returns whether the two acknowledged ones survive a power
+/// loss.
 async fn survivors(
     node: &Peer,
     fault: impl Future<Output = Result<(), peer::Error>>,

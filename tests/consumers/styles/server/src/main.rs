@@ -1,4 +1,5 @@
-//! `notes ADDRESS [MODE ARGUMENT]` answers one line on each connection. The address is a port or the path of a socket.
+//! `notes ADDRESS [MODE ARGUMENT]` answers one line on each connection. The address is a port or
+//! the path of a socket.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -14,7 +14,8 @@ fn count(ran: &Ran, line: &str) -> usize {
     ran.record.iter().filter(|it| it.starts_with(line)).count()
 }
 
-/// Waits for the run and for the host of its server. Returns whether the server's directory was kept, and removes it.
+/// Waits for the run and for the host of its server. Returns whether the server's directory was
+/// kept, and removes it.
 fn finish(run: Run) -> (Ran, bool) {
     let pids = run.recorded("server");
     block_on(eventually(LONG, async || {

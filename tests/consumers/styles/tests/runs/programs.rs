@@ -86,7 +86,8 @@ fn repeated_calls_do_not_suspend_the_timetrap() {
     );
 }
 
-/// Links a test executable into an empty target directory. Returns its new path, and the path that `notes` has there.
+/// Links a test executable into an empty target directory. Returns its new path, and the path that
+/// `notes` has there.
 fn moved(tests: &Path) -> (String, PathBuf) {
     let profile = priv_dir().unwrap().join("debug");
     let moved = profile.join("deps").join(tests.file_name().unwrap());

@@ -69,7 +69,8 @@ pub fn executable(target: &str) -> &'static Path {
     &BUILT[target]
 }
 
-/// A run keeps a processor busy, and its tests have time limits. So only three tests start runs at a time.
+/// A run keeps a processor busy, and its tests have time limits. So only three tests start runs at
+/// a time.
 fn wait_for_turn() {
     static TURNS: Semaphore = Semaphore::const_new(3);
     thread_local!(static TURN: SemaphorePermit<'static> = block_on(TURNS.acquire()).unwrap());
@@ -142,8 +143,8 @@ impl Run {
 
     pub fn of(command: &[&str], mode: &str) -> Self {
         wait_for_turn();
-        // The shell ends when no process has the output of the runner open. If the runner itself were the peer, its end
-        // would also end the processes that it has left.
+        // The shell ends when no process has the output of the runner open. If the runner itself
+        // were the peer, its end would also end the processes that it has left.
         let script =
             r#"{ "$@" 2>&1 & echo $! >"$STYLES_RECORD.pid"; wait $!; echo "status $?"; } | cat"#;
         let options = StartOptions::new()

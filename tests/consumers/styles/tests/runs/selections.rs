@@ -5,7 +5,8 @@ use peer::Reason;
 use crate::run::Runner::{Libtest, Nextest};
 use crate::run::{Ran, Run, Runner};
 
-/// Each selection with the number of tests that each fixture serves, if they run one after the other.
+/// Each selection with the number of tests that each fixture serves, if they run one after the
+/// other.
 const SELECTIONS: [(Runner, &str, &[usize]); 15] = [
     (Libtest, "", &[3]),
     (Libtest, "get", &[2]),

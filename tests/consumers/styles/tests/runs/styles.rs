@@ -12,7 +12,8 @@ const STYLES: [&str; 5] = [
     "annotated_panics_on_a_thread",
 ];
 
-/// Plain tests whose error `peer` cannot see. They have the crashes and the output of their servers.
+/// Plain tests whose error `peer` cannot see. They have the crashes and the output of their
+/// servers.
 const UNSEEN: [&str; 4] = ["plain", "guarded", "on_a_thread", "in_tokio"];
 
 /// The report of a failure, or the last output with the way to a report.

@@ -49,7 +49,8 @@ impl Server {
         ask(&self.address, request)
     }
 
-    /// Waits until the server is down. Unlike `gone`, this does not tell `peer` that the exit is expected.
+    /// Waits until the server is down. Unlike `gone`, this does not tell `peer` that the exit is
+    /// expected.
     pub fn wait_unaware(peer: &Peer) {
         block_on(eventually(LONG, async || {
             format!("{peer:?}").contains("Down")
@@ -125,7 +126,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Runs a scenario. `check` receives the result of its request, and may panic while the servers still run.
+/// Runs a scenario. `check` receives the result of its request, and may panic while the servers
+/// still run.
 pub fn scenario(
     name: &str,
     guard: Guard,

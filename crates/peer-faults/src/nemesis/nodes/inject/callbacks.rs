@@ -15,7 +15,8 @@ use crate::nemesis::nodes::board::Stage;
 use crate::nemesis::nodes::evidence::error;
 use crate::nemesis::nodes::member::Member;
 
-/// How long a node may take to exit after the function `begin` of a fault with `stops_node` has returned.
+/// How long a node may take to exit after the function `begin` of a fault with `stops_node` has
+/// returned.
 const LEAVING: Duration = Duration::from_secs(5);
 
 impl Injector<'_> {
@@ -26,7 +27,8 @@ impl Injector<'_> {
         members: &[&Member],
         took_effect: impl FnOnce(),
     ) -> Result<(), Error> {
-        // Until `begin` has returned, other faults may restart the node, because `begin` may be waiting for it.
+        // Until `begin` has returned, other faults may restart the node, because `begin` may be
+        // waiting for it.
         let mut allowances = Vec::new();
         for member in members.iter().filter(|_| custom.stops_node) {
             // A crash that has already begun is not excused.

@@ -1,4 +1,5 @@
-//! Injects the faults of clocks. A clock outlives the node's process, so these faults need no turn on the node.
+//! Injects the faults of clocks. A clock outlives the node's process, so these faults need no turn
+//! on the node.
 
 use std::sync::Arc;
 

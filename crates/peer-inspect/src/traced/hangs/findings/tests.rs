@@ -61,8 +61,9 @@ fn endpoint(local: u16, remote: u16) -> Endpoint {
     )
 }
 
-/// Analyses these nodes while the test waits for a reply from the first one. Each connection is given as (client port,
-/// client node, server node). Each node listens on the port that equals its index.
+/// Analyses these nodes while the test waits for a reply from the first one. Each connection is
+/// given as (client port, client node, server node). Each node listens on the port that equals its
+/// index.
 fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
     let open = |endpoint, is_listener| Socket {
         endpoint,
@@ -348,7 +349,8 @@ fn a_semaphore_without_a_holder_says_so() {
 fn a_request_that_the_test_has_given_up_comes_first() {
     let failed_at = Instant::now() + Duration::from_secs(9);
     let (read_at, ids) = (failed_at + Duration::from_millis(300), [NodeId::named("0")]);
-    // For each request: its port, its age at the failure in milliseconds, and when it was last seen.
+    // For each request: its port, its age at the failure in milliseconds, and when it was last
+    // seen.
     let requests = [
         (1, 5000, read_at),
         (2, 3000, failed_at),

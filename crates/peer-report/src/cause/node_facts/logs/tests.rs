@@ -7,8 +7,9 @@ fn time(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
-/// Lists the facts of a test that fails after ten seconds. `a`, `b` and `c` run the same program, `shared` is shared,
-/// and `api` is the last to be ready, after 100 ms. A killed node is back after 5.5 s.
+/// Lists the facts of a test that fails after ten seconds. `a`, `b` and `c` run the same program,
+/// `shared` is shared, and `api` is the last to be ready, after 100 ms. A killed node is back after
+/// 5.5 s.
 fn listed(lines: &[(u64, &str, &str)], killed_at: Option<u64>) -> LogFacts {
     let nodes = ["a", "b", "c", "db", "shared", "api"].map(|name| Standing {
         role: if name.len() == 1 { "kv" } else { name }.to_owned(),

@@ -11,7 +11,8 @@ use tokio::time::timeout;
 
 use crate::DEADLINE;
 
-/// How long a request waits for a reply. A member without a leader would hold it for several seconds.
+/// How long a request waits for a reply. A member without a leader would hold it for several
+/// seconds.
 const SILENCE: Duration = Duration::from_secs(1);
 
 pub async fn get(node: &Peer, key: &str) -> io::Result<Option<u64>> {
@@ -33,7 +34,8 @@ pub async fn put(node: &Peer, key: &str, value: u64) -> io::Result<()> {
     post(node, "kv/put", pair).await.map(drop)
 }
 
-/// Asks the other members in turn to remove `node`. Returns whether one of them was cut off, and missed the removal.
+/// Asks the other members in turn to remove `node`. Returns whether one of them was cut off, and
+/// missed the removal.
 pub async fn remove(nodes: &[Peer], node: &Peer) -> peer::Result<bool> {
     let status = eventually(DEADLINE, || post(node, "maintenance/status", json!({}))).await?;
     let request = json!({ "ID": status["header"]["member_id"] });
@@ -49,7 +51,8 @@ pub async fn remove(nodes: &[Peer], node: &Peer) -> peer::Result<bool> {
     Ok(false)
 }
 
-/// Adds `node` as a new member. Then waits until all others know it, because it exits if it asks one that does not.
+/// Adds `node` as a new member. Then waits until all others know it, because it exits if it asks
+/// one that does not.
 pub async fn add(nodes: &[Peer], node: &Peer) -> peer::Result {
     let request = json!({ "peerURLs": [peer_url(node)] });
     eventually(DEADLINE, || {

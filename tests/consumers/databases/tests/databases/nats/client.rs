@@ -15,8 +15,8 @@ const SILENCE: Duration = Duration::from_secs(2);
 
 /// Creates a stream with a replica on each of three servers. Its subject is its name.
 ///
-/// A server divides a stream into files of 8 MB, which a short test would never fill. A stream that begins with a low
-/// limit has files of 32 kB, also after the limit is lifted.
+/// A server divides a stream into files of 8 MB, which a short test would never fill. A stream that
+/// begins with a low limit has files of 32 kB, also after the limit is lifted.
 pub async fn create(node: &Peer, stream: &str) -> Result<()> {
     let configure = async |verb: &str, limit: i64| {
         let config = json!({ "name": stream, "num_replicas": 3, "max_bytes": limit });
@@ -25,12 +25,14 @@ pub async fn create(node: &Peer, stream: &str) -> Result<()> {
             .request(&format!("$JS.API.STREAM.{verb}.{stream}"), config)
             .await
     };
-    // The creation fails if an earlier attempt has succeeded. The update fails if there is still no stream.
+    // The creation fails if an earlier attempt has succeeded. The update fails if there is still no
+    // stream.
     let _ = configure("CREATE", 100_000).await;
     configure("UPDATE", -1).await.map(drop)
 }
 
-/// Returns the sequence number of the new message. Spaces pad it to 4 kB, so that 7 messages fill a file.
+/// Returns the sequence number of the new message. Spaces pad it to 4 kB, so that 7 messages fill a
+/// file.
 pub async fn append(node: &Peer, stream: &str, value: u64) -> Result<u64> {
     let reply = Connection::open(node)
         .await?
@@ -91,8 +93,8 @@ impl Connection {
         Ok(this)
     }
 
-    /// Creates a consumer on the connected server, and returns the subject to which it delivers. The cluster places
-    /// each consumer on a random replica, and removes the unused ones.
+    /// Creates a consumer on the connected server, and returns the subject to which it delivers.
+    /// The cluster places each consumer on a random replica, and removes the unused ones.
     async fn consume_locally(&mut self, stream: &str) -> Result<String> {
         loop {
             let subject = unique_subject();

@@ -21,7 +21,8 @@ pub async fn create_table(server: &Peer) -> Result<(), Error> {
 }
 
 async fn connect(server: &Peer) -> Result<Client, Error> {
-    // By default, a deadlock would last as long as the time-out of the history, and the server would log each conflict.
+    // By default, a deadlock would last as long as the time-out of the history, and the server
+    // would log each conflict.
     let options = "--deadlock_timeout=20ms --log_min_messages=log";
     let config = format!("host={} user=postgres options='{options}'", server.ip());
     let (client, connection) = tokio_postgres::connect(&config, NoTls).await?;
@@ -29,7 +30,8 @@ async fn connect(server: &Peer) -> Result<Client, Error> {
     Ok(client)
 }
 
-/// Runs one transaction, which pauses after each step. `idle` keeps the connection if it can be used again.
+/// Runs one transaction, which pauses after each step. `idle` keeps the connection if it can be
+/// used again.
 pub async fn transact(
     server: &Peer,
     idle: &mut Option<Client>,

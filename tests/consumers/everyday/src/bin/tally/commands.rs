@@ -1,4 +1,5 @@
-//! The requests of clients. Any member answers reads from its own data, and the leader runs all other requests.
+//! The requests of clients. Any member answers reads from its own data, and the leader runs all
+//! other requests.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The leader's side of replication. It sends frames of entries, and a follower answers each with its last index.
+//! The leader's side of replication. It sends frames of entries, and a follower answers each with
+//! its last index.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,7 +1,9 @@
-//! A replicated key-value server with planted bugs: `tally ID PORT..`, with one port for each member.
+//! A replicated key-value server with planted bugs: `tally ID PORT..`, with one port for each
+//! member.
 //!
-//! Member 0 is always the leader. The files are in the working directory. `TALLY_BUG` switches one bug on. A comment
-//! at the end of a line marks each fault, and each wait that a fault makes endless.
+//! Member 0 is always the leader. The files are in the working directory. `TALLY_BUG` switches one
+//! bug on. A comment at the end of a line marks each fault, and each wait that a fault makes
+//! endless.
 
 mod audit;
 mod backup;
