@@ -74,7 +74,10 @@ async fn commits(table: &mut Table) -> peer::Result {
             let shell = sqlite(options).await?;
             execute(
                 &shell,
-                &format!("{TABLE} INSERT INTO log SELECT value, randomblob(4000) FROM generate_series(1, {rows});"),
+                &format!(
+                    "{TABLE} INSERT INTO log SELECT value, randomblob(4000) FROM \
+                     generate_series(1, {rows});"
+                ),
             )
             .await?;
             let update = |n| {
@@ -172,7 +175,10 @@ async fn states(table: &mut Table) -> peer::Result {
         for n in 0..20 {
             execute(
                 &shell,
-                &format!("PRAGMA synchronous = extra; {TABLE} INSERT INTO log VALUES ({n}, randomblob(10000));"),
+                &format!(
+                    "PRAGMA synchronous = extra; {TABLE} INSERT INTO log VALUES ({n}, \
+                     randomblob(10000));"
+                ),
             )
             .await?;
             acks.record(n);

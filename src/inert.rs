@@ -20,7 +20,8 @@ pub mod prelude {
 
 #[cfg(feature = "test")]
 compile_error!(
-    "tests with `peer` need Linux or macOS. In Cargo.toml, move the dev-dependency `peer` below the line\n\n    \
-     [target.'cfg(unix)'.dev-dependencies]\n\nand begin each test file that uses it with `#![cfg(unix)]`. \
-     A server depends on `peer-node`, which compiles here."
+    "tests with `peer` need Linux or macOS. In Cargo.toml, move the dev-dependency `peer` below \
+     the line\n\n    [target.'cfg(unix)'.dev-dependencies]\n\n\
+     and begin each test file that uses it with `#![cfg(unix)]`. A server depends on `peer-node`, \
+     which compiles here."
 );

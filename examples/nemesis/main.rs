@@ -20,7 +20,8 @@ fn main() -> peer::Result {
 
 fn expect_failure() -> peer::Result {
     println!(
-        "Three raft members have a planted bug. For about 20 s, a nemesis kills, pauses and powers them off.\n"
+        "Three raft members have a planted bug. For about 20 s, a nemesis kills, pauses and powers \
+         them off.\n"
     );
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args([

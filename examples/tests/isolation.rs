@@ -35,7 +35,8 @@ async fn execute(db: &Database, steps: &[Step]) -> Result<Vec<Vec<u64>>, Request
             format!("SELECT concat('list ', (SELECT list FROM lists WHERE key = '{key}'));")
         }
         Step::Append(key, value) => format!(
-            "INSERT INTO lists VALUES ('{key}', '{value}') ON CONFLICT (key) DO UPDATE SET list = lists.list || ' {value}';"
+            "INSERT INTO lists VALUES ('{key}', '{value}') ON CONFLICT (key) DO UPDATE SET list = \
+             lists.list || ' {value}';"
         ),
     };
     // The sleep lets more transactions overlap.

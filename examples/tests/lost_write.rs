@@ -8,8 +8,15 @@ use peer::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 // With "everysec" instead of "always", a power loss loses writes, and the test fails.
-#[peer_test(nodes = 1, disks, strict, program = "redis-server", ports = ["db"], ready = Ready::Line("Ready to accept"),
-    args = |node| ["--port", node.port("db"), "--appendonly", "yes", "--appendfsync", "always"])]
+#[peer_test(
+    nodes = 1,
+    disks,
+    strict,
+    program = "redis-server",
+    ports = ["db"],
+    ready = Ready::Line("Ready to accept"),
+    args = |node| ["--port", node.port("db"), "--appendonly", "yes", "--appendfsync", "always"]
+)]
 async fn no_write_is_lost(nodes: Nodes) -> peer::Result {
     let (node, history) = (&nodes[0], History::<Set<u64>>::new());
     let workload = history.clients(3, async |client| {

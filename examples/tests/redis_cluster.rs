@@ -3,8 +3,14 @@
 
 use peer::prelude::*;
 
-#[peer_test(nodes = 3, program = "redis-server", own_dirs, ports = ["db", "bus"], ready = Ready::Line("Ready to accept"),
-    args = |node| ["--cluster-enabled", "yes", "--port", node.port("db"), "--cluster-port", node.port("bus")])]
+#[peer_test(
+    nodes = 3,
+    program = "redis-server",
+    own_dirs,
+    ports = ["db", "bus"],
+    ready = Ready::Line("Ready to accept"),
+    args = |node| ["--cluster-enabled", "yes", "--port", node.port("db"), "--cluster-port", node.port("bus")]
+)]
 async fn three_members_form_a_cluster(nodes: Nodes) -> peer::Result {
     let members = nodes
         .iter()

@@ -9,8 +9,15 @@ use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-#[peer_test(nodes = 1, disks, strict, program = "redis-server", ports = ["db"], ready = Ready::Line("Ready to accept"),
-    args = |node| ["--port", node.port("db"), "--appendonly", "yes", "--appendfsync", "always"])]
+#[peer_test(
+    nodes = 1,
+    disks,
+    strict,
+    program = "redis-server",
+    ports = ["db"],
+    ready = Ready::Line("Ready to accept"),
+    args = |node| ["--port", node.port("db"), "--appendonly", "yes", "--appendfsync", "always"]
+)]
 async fn keeps_every_record(nodes: Nodes) -> peer::Result {
     let (node, history) = (&nodes[0], History::<Log<u64>>::new());
     let first_offset = |_rank| 0;

@@ -19,8 +19,16 @@ fn acquires(servers: &[Peer], client: &str) -> bool {
     servers.iter().filter(grants).count() >= 3
 }
 
-#[peer_test(nodes = 5, clocks, own_dirs, strict, program = "redis-server", ports = ["db"],
-    args = |node| ["--bind", "127.0.0.1", "--port", node.port("db")], ready = Ready::Line("Ready to accept"))]
+#[peer_test(
+    nodes = 5,
+    clocks,
+    own_dirs,
+    strict,
+    program = "redis-server",
+    ports = ["db"],
+    args = |node| ["--bind", "127.0.0.1", "--port", node.port("db")],
+    ready = Ready::Line("Ready to accept")
+)]
 async fn two_clients_hold_the_lock(nodes: Nodes) -> peer::Result {
     assert!(acquires(&nodes[..3], "alice")); // she reaches only these servers
     assert!(!acquires(&nodes[2..], "bob")); // the control: with true clocks, the lock holds

@@ -55,8 +55,13 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
         .collect();
     if let [first, rest @ ..] = &repeats[..] {
         rest.iter().for_each(|second| {
-            errors
-                .at(second, format!("`{first}` already sets how often the tests run: remove one of the two arguments"))
+            errors.at(
+                second,
+                format!(
+                    "`{first}` already sets how often the tests run: remove one of the two \
+                     arguments"
+                ),
+            )
         });
     }
     let (options, others): (Vec<_>, Vec<_>) = arguments
@@ -194,7 +199,10 @@ fn versions(
     {
         errors.at(
             nodes,
-            format!("{count} versions need at least {count} nodes: raise `nodes`, or remove the argument `nodes`"),
+            format!(
+                "{count} versions need at least {count} nodes: raise `nodes`, or remove the \
+                 argument `nodes`"
+            ),
         );
     }
     Some(quote!(versions: &[#list],))
@@ -345,7 +353,8 @@ fn timetrap(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
         None => {
             errors.at(
                 &argument.value,
-                "write a time such as \"30s\", \"500ms\", \"2m\" or \"1h\", or \"off\" for no limit",
+                "write a time such as \"30s\", \"500ms\", \"2m\" or \"1h\", or \"off\" for no \
+                 limit",
             );
             None
         }

@@ -74,8 +74,11 @@ impl Attributes {
             Some("should_panic") => {
                 match expected_panic(meta) {
                     Some(yes) => self.should_panic = under(condition, &yes, &self.should_panic),
-                    None => errors
-                        .at(meta, "write `#[should_panic]` or `#[should_panic(expected = \"part of the message\")]`"),
+                    None => errors.at(
+                        meta,
+                        "write `#[should_panic]` or `#[should_panic(expected = \"part of the \
+                         message\")]`",
+                    ),
                 }
                 self.may_panic = true;
                 self.test.push(written);

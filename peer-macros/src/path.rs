@@ -63,8 +63,8 @@ pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors)
             errors.add(syn::Error::new(
                 Span::call_site(),
                 format!(
-                    "this package does not depend on `{package}`: add the dependency, or write its path, as in \
-                    `{CRATE}`"
+                    "this package does not depend on `{package}`: add the dependency, or write its \
+                     path, as in `{CRATE}`"
                 ),
             ));
         }

@@ -196,7 +196,8 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
             .is_some_and(|text| text.contains("rstest"));
         let remedy = match is_generated {
             true => {
-                "`#[rstest]` does not recognise `#[peer_test]`: keep this attribute, and write `#[peer::test]` below it"
+                "`#[rstest]` does not recognise `#[peer_test]`: keep this attribute, and write \
+                 `#[peer::test]` below it"
             }
             false => "`#[peer_test]` already makes this function a test: remove this attribute",
         };
@@ -225,8 +226,11 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
         .map(|nodes| quote!(#nodes))
         .or_else(|| serial.map(|serial| quote!(#serial)))
     {
-        errors
-            .at(place, "`#[serial]` does not work for tests with parameters: write `#[peer_test(exclusive)]` instead");
+        errors.at(
+            place,
+            "`#[serial]` does not work for tests with parameters: write `#[peer_test(exclusive)]` \
+             instead",
+        );
     }
     let is_unit = |ty: &&Type| matches!(ty, Type::Tuple(tuple) if tuple.elems.is_empty());
     if let Some(result) = function

@@ -66,19 +66,21 @@ fn check_type(ty: TokenStream, errors: &mut Errors) {
             TokenTree::Punct(sign) if sign.as_char() == '&' => {
                 errors.at(
                     token,
-                    "a call cannot send a reference to another process: use an owned type, such as `String` for `&str`",
+                    "a call cannot send a reference to another process: use an owned type, such as \
+                     `String` for `&str`",
                 );
             }
             TokenTree::Ident(word) if word == "impl" => {
                 errors.at(
                     token,
-                    "a remote function needs concrete types: replace `impl` with a concrete type (to \
-                    return a future, write `async fn`)",
+                    "a remote function needs concrete types: replace `impl` with a concrete type \
+                     (to return a future, write `async fn`)",
                 );
             }
             TokenTree::Ident(word) if word == "_" => errors.at(
                 token,
-                "a call can only send owned data: use a concrete type or the lifetime `'static` in place of `_`",
+                "a call can only send owned data: use a concrete type or the lifetime `'static` in \
+                 place of `_`",
             ),
             _ => {}
         }

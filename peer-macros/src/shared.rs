@@ -121,7 +121,11 @@ fn decode(ty: &Type, at: usize, errors: &mut Errors) -> TokenStream {
     match ty {
         Type::Group(group) => return decode(&group.elem, at, errors),
         _ if find(ty.to_token_stream().into_iter().skip(1).collect(), "&").is_some() => {
-            errors.at(ty, "only a whole argument can be a reference: write an owned type inside, as in `&[String]`");
+            errors.at(
+                ty,
+                "only a whole argument can be a reference: write an owned type inside, as in \
+                 `&[String]`",
+            );
         }
         Type::ImplTrait(_) => {
             errors.at(ty, "this function cannot be generic: write a concrete type")

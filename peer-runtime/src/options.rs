@@ -703,8 +703,15 @@ impl StartOptions {
             .hint(hint));
         }
         match self.on.as_ref().filter(|_| self.clears_env) {
-            Some(host) => Err(Error::option("on", host, "`env_clear` of the `Command` works only on this machine")
-                .hint("instead of calling `env_clear`, put `env -i` in front of the program's command line")),
+            Some(host) => Err(Error::option(
+                "on",
+                host,
+                "`env_clear` of the `Command` works only on this machine",
+            )
+            .hint(
+                "instead of calling `env_clear`, put `env -i` in front of the program's command \
+                 line",
+            )),
             None => Ok(()),
         }
     }

@@ -22,7 +22,8 @@ impl Hold {
             return Ok(());
         }
         Err(Error::new(
-            "a handle to it has outlived its test; return it from a `#[peer::shared]` function instead",
+            "a handle to it has outlived its test; return it from a `#[peer::shared]` function \
+             instead",
         ))
     }
 }

@@ -96,7 +96,8 @@ impl Product {
         };
         Err(Error::new(format!(
             "cannot find {name} ({versions}) in {place}{others}\nhelp: {help}\n\
-             help: if it is installed elsewhere, set `{bin_variable}` to the directory of its programs"
+             help: if it is installed elsewhere, set `{bin_variable}` to the directory of its \
+             programs"
         )))
     }
 }

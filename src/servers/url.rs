@@ -10,10 +10,12 @@ use super::error::{Error, Result};
 const ENCODE: &str = "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
 
 /// The parameters of libpq that decide how to reach a server and log in, each between spaces.
-const LIBPQ: &str = " application_name channel_binding connect_timeout gssdelegation gssencmode gsslib hostaddr \
-    keepalives keepalives_count keepalives_idle keepalives_interval krbsrvname options passfile require_auth \
-    requirepeer requiressl service ssl_max_protocol_version ssl_min_protocol_version sslcert sslcertmode sslcrl \
-    sslcrldir sslkey sslmode sslnegotiation sslrootcert sslsni target_session_attrs tcp_user_timeout ";
+const LIBPQ: &str = " application_name channel_binding connect_timeout gssdelegation gssencmode \
+                     gsslib hostaddr keepalives keepalives_count keepalives_idle \
+                     keepalives_interval krbsrvname options passfile require_auth requirepeer \
+                     requiressl service ssl_max_protocol_version ssl_min_protocol_version sslcert \
+                     sslcertmode sslcrl sslcrldir sslkey sslmode sslnegotiation sslrootcert sslsni \
+                     target_session_attrs tcp_user_timeout ";
 
 /// All parts except `query` are decoded. A missing part is empty.
 #[derive(Clone, Default, Serialize, Deserialize)]

@@ -30,8 +30,11 @@ async fn boot_exit_in_main() -> peer::Result {
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn boot_panic_before_enter() -> peer::Result {
-    ct_peer!({ exec: build("echo 'fn main() { panic!(\"cannot read mydb.toml\") }' | rustc --crate-name kv -o kv -") })
-        .await?;
+    ct_peer!({
+        exec: build("echo 'fn main() { panic!(\"cannot read mydb.toml\") }' | rustc --crate-name \
+                     kv -o kv -"),
+    })
+    .await?;
     Ok(())
 }
 
@@ -45,8 +48,9 @@ async fn boot_abort() -> peer::Result {
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn boot_missing_library() -> peer::Result {
-    let script = "echo 'int gone(void) { return 0; }' > gone.c && echo 'int gone(void); int main(void) { return gone(); }' > kv.c \
-        && cc -shared -fPIC -o libgone.so gone.c && cc -o kv kv.c -L. -lgone && rm libgone.so";
+    let script = "echo 'int gone(void) { return 0; }' > gone.c && echo 'int gone(void); int \
+                  main(void) { return gone(); }' > kv.c && cc -shared -fPIC -o libgone.so gone.c \
+                  && cc -o kv kv.c -L. -lgone && rm libgone.so";
     ct_peer!({ exec: build(script) }).await?;
     Ok(())
 }
@@ -61,7 +65,11 @@ async fn boot_missing_executable() -> peer::Result {
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn boot_never_enters() -> peer::Result {
-    ct_peer!({ exec: ("sh", ["-c", "exec sleep 100"]), wait_boot: WaitBoot::For(Duration::from_millis(100)) }).await?;
+    ct_peer!({
+        exec: ("sh", ["-c", "exec sleep 100"]),
+        wait_boot: WaitBoot::For(Duration::from_millis(100)),
+    })
+    .await?;
     Ok(())
 }
 
@@ -93,7 +101,11 @@ async fn spawn_behind_unwrap(nodes: Nodes) {
 #[ignore = "run by score.rs"]
 async fn restart_behind_text() -> Result<(), String> {
     let script = "mkdir lock || exit 78; echo listening; exec sleep 100";
-    let start = ct_peer!({ program: ("sh", ["-c", script]), own_dir: true, ready: Ready::Line("listening") });
+    let start = ct_peer!({
+        program: ("sh", ["-c", script]),
+        own_dir: true,
+        ready: Ready::Line("listening"),
+    });
     start
         .await
         .unwrap()

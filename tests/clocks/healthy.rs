@@ -15,7 +15,8 @@ async fn never_fails(command: &str) -> peer::Result {
         shell("while :; do :; done").await,
     ];
     let script = format!(
-        "n=0; while [ $n -lt {starts} ] && {command}; do n=$((n + 1)); echo; done; echo = $n; read _"
+        "n=0; while [ $n -lt {starts} ] && {command}; do n=$((n + 1)); echo; done; echo = $n; read \
+         _"
     );
     assert_eq!(answer(&shell(&script).await).await, [starts]);
     Ok(())
@@ -28,8 +29,8 @@ async fn many_starts_of_shells_and_subshells_with_jobs() -> peer::Result {
 
 #[peer_test(strict, weight = 4, timetrap = "10m")]
 async fn many_starts_of_a_launcher_with_a_signal_handler() -> peer::Result {
-    let text = "import os, signal\nsignal.signal(signal.SIGCHLD, lambda *_: None)\nos.fork() or os._exit(0)\n\
-        os.execvp('true', ['true'])";
+    let text = "import os, signal\nsignal.signal(signal.SIGCHLD, lambda *_: None)\n\
+                os.fork() or os._exit(0)\nos.execvp('true', ['true'])";
     // The command may be a slow script of a version manager.
     let python = StartOptions::new().program(installed("python3", "python3"));
     let python =
@@ -87,7 +88,8 @@ async fn a_sanitizer_can_trace_a_process_with_a_signal_handler() -> peer::Result
         skip("LeakSanitizer is not installed; apt-get install gcc");
     }
     let text = "#include <signal.h>\n#include <stdlib.h>\n\
-        int main(void) { return sigaction(SIGTERM, &(struct sigaction){.sa_handler = exit}, NULL); }";
+                int main(void) { return sigaction(SIGTERM, &(struct sigaction){.sa_handler = \
+                exit}, NULL); }";
     let program = compiled("checked.c", text, &["-fsanitize=leak"]);
     assert_eq!(
         peer::run(StartOptions::new().program(&program).clock(true)).await?,

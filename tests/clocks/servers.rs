@@ -101,7 +101,8 @@ async fn a_lease_of_etcd_expires_under_the_same_leader() -> peer::Result {
     .await?;
     let lease = |method: &str| {
         let text = format!(
-            "POST /v3/lease/{method} HTTP/1.0\r\nContent-Length: 19\r\n\r\n{{\"ID\":1,\"TTL\":3600}}"
+            "POST /v3/lease/{method} HTTP/1.0\r\nContent-Length: 19\r\n\r\n\
+             {{\"ID\":1,\"TTL\":3600}}"
         );
         request(nodes[0].port("client"), &text, '{')
             .parse::<Value>()

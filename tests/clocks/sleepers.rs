@@ -61,9 +61,11 @@ async fn c() -> peer::Result {
 /// The tracer repeats a call that an ignored signal has interrupted.
 #[peer_test(strict)]
 async fn an_ignored_signal_loses_no_skipped_time() -> peer::Result {
-    let text = "import ctypes, select, time\ninput(); print('= 2', flush=True); begun = time.monotonic(); poller = select.epoll()\n\
-        result = ctypes.CDLL(None).epoll_wait(poller.fileno(), bytes(16), 1, 3600000)\n\
-        print(f'= {result} {int(time.monotonic() - begun)}\\n' * 2, flush=True); input()";
+    let text = "import ctypes, select, time\n\
+                input(); print('= 2', flush=True); begun = time.monotonic(); poller = \
+                select.epoll()\nresult = ctypes.CDLL(None).epoll_wait(poller.fileno(), bytes(16), \
+                1, 3600000)\nprint(f'= {result} {int(time.monotonic() - begun)}\\n' * 2, \
+                flush=True); input()";
     let sleeper = start(
         StartOptions::new()
             .program(installed("python3", "python3"))

@@ -118,7 +118,8 @@ async fn a_traced_server_passes_its_clock_on_from_any_thread() -> peer::Result {
 
 #[peer_test(strict, timetrap = "5m")]
 async fn the_end_of_a_job_does_not_interrupt_the_exec_of_its_shell() {
-    let script = "n=0; while [ $n -lt 300 ] && /bin/sh -c ': & : & : & exec /bin/true'; do n=$((n + 1)); echo; done";
+    let script = "n=0; while [ $n -lt 300 ] && /bin/sh -c ': & : & : & exec /bin/true'; do n=$((n \
+                  + 1)); echo; done";
     assert_eq!(
         answer(&shell(&format!("{script}; echo = $n; read _")).await).await,
         [300]

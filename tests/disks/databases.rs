@@ -80,7 +80,8 @@ fn on_disk(name: &str) -> StartOptions {
 async fn redis(appendfsync: &str, rewrite_size: &str) -> peer::Result<u64> {
     let (port, cli) = (free_port()?, installed("redis-cli", "redis-tools"));
     let settings = format!(
-        "--bind 127.0.0.1 --port {port} --appendonly yes --appendfsync {appendfsync} --auto-aof-rewrite-min-size {rewrite_size}"
+        "--bind 127.0.0.1 --port {port} --appendonly yes --appendfsync {appendfsync} \
+         --auto-aof-rewrite-min-size {rewrite_size}"
     );
     let options =
         on_disk(&format!("redis-{appendfsync}")).program(installed("redis-server", "redis-server"));
@@ -106,19 +107,22 @@ async fn redis_loses_writes_unless_it_always_syncs() -> peer::Result {
 }
 
 /// Counts the rows, and not their highest number, so that a gap shows.
-const PREPARE: &str = "CREATE TABLE IF NOT EXISTS log (n integer PRIMARY KEY, padding text); SELECT count(*) FROM log;";
+const PREPARE: &str = "CREATE TABLE IF NOT EXISTS log (n integer PRIMARY KEY, padding text); \
+                       SELECT count(*) FROM log;";
 
 /// A script that feeds its arguments with `PREPARE`, and then with inserts for ever.
 fn inserts(padding: &str) -> String {
     let insert = format!(
-        "INSERT INTO log SELECT coalesce(max(n), 0) + 1, {padding} FROM log; SELECT max(n) FROM log;"
+        "INSERT INTO log SELECT coalesce(max(n), 0) + 1, {padding} FROM log; SELECT max(n) FROM \
+         log;"
     );
     format!(r#"{{ echo "{PREPARE}"; yes "{insert}"; }} | "$0" "$@""#)
 }
 
 async fn sqlite(journal: &str, synchronous: &str, checkpoint: u32) -> peer::Result<u64> {
     let pragmas = format!(
-        "PRAGMA journal_mode = {journal}; PRAGMA synchronous = {synchronous}; PRAGMA wal_autocheckpoint = {checkpoint};"
+        "PRAGMA journal_mode = {journal}; PRAGMA synchronous = {synchronous}; PRAGMA \
+         wal_autocheckpoint = {checkpoint};"
     );
     let options = on_disk(&format!("sqlite-{journal}-{synchronous}"))
         .program(("sh", ["-c", &inserts("zeroblob(500)")]));
@@ -149,7 +153,8 @@ async fn sqlite_loses_writes_unless_it_syncs_each_commit() -> peer::Result {
 /// PostgreSQL refuses to run as root. Its user needs a capability to enter the directory of root's
 /// test.
 fn unprivileged_shell() -> (&'static str, Vec<&'static str>) {
-    let drop = "--reuid=postgres --regid=postgres --clear-groups --inh-caps=+dac_override --ambient-caps=+dac_override sh";
+    let drop = "--reuid=postgres --regid=postgres --clear-groups --inh-caps=+dac_override \
+                --ambient-caps=+dac_override sh";
     if rustix::process::geteuid().is_root() {
         ("setpriv", drop.split(' ').collect())
     } else {
@@ -183,7 +188,11 @@ async fn postgres(all_settings: &[&str], cut: Cut) -> peer::Result<Vec<u64>> {
         format!("host=127.0.0.1 port={port} user=postgres"),
     );
     let count = async || {
-        Ok(ct_peer!({ program: "sh", args: ["-c", &script, &psql, "-qAtX", "-vON_ERROR_STOP=1", &database] }).await?)
+        Ok(ct_peer!({
+            program: "sh",
+            args: ["-c", &script, &psql, "-qAtX", "-vON_ERROR_STOP=1", &database],
+        })
+        .await?)
     };
     let mut losses = Vec::new();
     for settings in all_settings {

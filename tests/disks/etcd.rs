@@ -37,8 +37,10 @@ async fn start(etcd: &Path, more_flags: &str) -> peer::Result<Peer> {
     let (client, raft) = (free_port()?, free_port()?);
     let flags = format!(
         "--data-dir=data --heartbeat-interval=20 --election-timeout=100 {more_flags} \
-         --listen-client-urls=http://127.0.0.1:{client} --advertise-client-urls=http://127.0.0.1:{client} \
-         --listen-peer-urls=http://127.0.0.1:{raft} --initial-advertise-peer-urls=http://127.0.0.1:{raft} \
+         --listen-client-urls=http://127.0.0.1:{client} \
+         --advertise-client-urls=http://127.0.0.1:{client} \
+         --listen-peer-urls=http://127.0.0.1:{raft} \
+         --initial-advertise-peer-urls=http://127.0.0.1:{raft} \
          --initial-cluster=default=http://127.0.0.1:{raft}"
     );
     let options = StartOptions::new()

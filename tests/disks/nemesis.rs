@@ -120,7 +120,8 @@ async fn slow_syncs_outlast_an_overlapping_delay(nodes: Nodes) -> peer::Result {
         );
         Ok(())
     };
-    let faults = "start delay_syncs 1h 0 for 1h\ndelay_syncs 1ms 0 for 1ms\nkill 0 for 1ms\ncustom mark 0 for 1h";
+    let faults = "start delay_syncs 1h 0 for 1h\ndelay_syncs 1ms 0 for 1ms\nkill 0 for 1ms\n\
+                  custom mark 0 for 1h";
     let nemesis = Nemesis::new(&nodes).faults([Fault::custom("mark", mark, async |_| Ok(()))]);
     nemesis
         .schedule(format!("peer schedule 3\n{faults}\nend"))

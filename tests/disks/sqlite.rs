@@ -15,9 +15,13 @@ async fn ask(shell: &Peer, sql: &str) -> peer::Result<String> {
 }
 
 async fn explore(journal: &str, synchronous: &str, commits: u64) -> peer::Result<Coverage> {
-    let shell =
-        ct_peer!({ program: installed("sqlite3", "sqlite3"), args: ["-bail", "db"], input: Input::Fed, disk: true })
-            .await?;
+    let shell = ct_peer!({
+        program: installed("sqlite3", "sqlite3"),
+        args: ["-bail", "db"],
+        input: Input::Fed,
+        disk: true,
+    })
+    .await?;
     let exploration = Exploration::new(&shell)
         .seed(number("DISK_SEED", 0))
         .budget(peer::UNLIMITED)

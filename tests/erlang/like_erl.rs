@@ -178,7 +178,8 @@ async fn cookies_come_from_flags_and_files() -> peer::Result {
 
     let options = format!(r#"O#{{env => [{{"HOME", {home:?}}}, {{"XDG_CONFIG_HOME", false}}]}}"#);
     let created = format!(
-        "F = {:?}, {{ok, C}} = file:read_file(F), ok = file:delete(F), binary_to_atom(C) == peer:call(P, erlang, get_cookie, [])",
+        "F = {:?}, {{ok, C}} = file:read_file(F), ok = file:delete(F), binary_to_atom(C) == \
+         peer:call(P, erlang, get_cookie, [])",
         home.join(".erlang.cookie")
     );
     origin.check("", &options, &created, "true").await?;

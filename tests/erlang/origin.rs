@@ -88,7 +88,8 @@ async fn an_exception_has_class_reason_and_stack() -> peer::Result {
             .apply::<(), _>("erlang", "binary_to_atom", (5,))
             .await
             .unwrap_err();
-        let text = "exception error: bad argument\n    in function  binary_to_atom/1\n       called as binary_to_atom(5)";
+        let text = "exception error: bad argument\n    in function  binary_to_atom/1\n       \
+                    called as binary_to_atom(5)";
         assert!(
             error.is_badarg() && error.to_string().contains(text),
             "{error}"
@@ -238,10 +239,16 @@ async fn any_bytes_may_be_printed_between_messages() -> peer::Result {
     let node = peer::start_link(erlang(Connection::StandardIo)).await?;
     // `display` writes to the descriptor itself. The first character begins with a byte that
     // messages use, too.
-    let print = "spawn(fun() -> [os:cmd(\"printf '\\\\303\\\\251\\\\337\\\\n' >/proc/\" ++ os:getpid() ++ \"/fd/1\") || _ <- lists:seq(1, 50)] end)";
+    let print = "spawn(fun() -> [os:cmd(\"printf '\\\\303\\\\251\\\\337\\\\n' >/proc/\" ++ \
+                 os:getpid() ++ \"/fd/1\") || _ <- lists:seq(1, 50)] end)";
     let _: Term = node.eval(print).await?;
     // These look like the length of a long message.
-    let _: Term = node.eval("os:cmd(\"printf '\\\\303\\\\303\\\\303\\\\307\\\\303\\\\303\\\\303\\\\303 text\\\\n' >/proc/\" ++ os:getpid() ++ \"/fd/1\")").await?;
+    let _: Term = node
+        .eval(
+            "os:cmd(\"printf '\\\\303\\\\303\\\\303\\\\307\\\\303\\\\303\\\\303\\\\303 text\\\\n' \
+             >/proc/\" ++ os:getpid() ++ \"/fd/1\")",
+        )
+        .await?;
     for n in 0..300_u32 {
         assert_eq!(node.apply::<u32, _>("erlang", "abs", (n,)).await?, n);
     }

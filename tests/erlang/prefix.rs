@@ -162,7 +162,8 @@ struct Docker(String);
 
 impl Drop for Docker {
     fn drop(&mut self) {
-        let remove = "docker ps -aq --filter network=$0 | xargs -r docker rm -f; docker network rm $0; docker rmi -f $0";
+        let remove = "docker ps -aq --filter network=$0 | xargs -r docker rm -f; docker network rm \
+                      $0; docker rmi -f $0";
         run(command("sh").args(["-c", remove, &self.0]));
     }
 }
@@ -195,13 +196,18 @@ async fn two_containers_join() -> peer::Result {
     let (name, cookie) = (&docker.0, rand::random::<u128>());
     let start = |host| {
         let entry = format!(
-            "{erl} -boot no_dot_erlang -kernel inet_dist_listen_min 4445 -erl_epmd_port 4445 -setcookie {cookie}"
+            "{erl} -boot no_dot_erlang -kernel inet_dist_listen_min 4445 -erl_epmd_port 4445 \
+             -setcookie {cookie}"
         );
         let args = format!(
             "run --rm -i -h {host} --dns 127.0.0.1 --network {name} {mounts}{name} {entry}"
         );
         let exec = ("docker", args.split(' ').collect::<Vec<_>>());
-        ct_peer!({ erlang: Erlang::new().distributed(), exec: exec, wait_boot: WaitBoot::For(DEADLINE) })
+        ct_peer!({
+            erlang: Erlang::new().distributed(),
+            exec: exec,
+            wait_boot: WaitBoot::For(DEADLINE),
+        })
     };
     let (one, two) = (start("one").await?, start("two").await?);
     assert_eq!(two.node(), format!("{}@two", two.name()));

@@ -42,14 +42,16 @@ async fn shop(options: &str) -> peer::Result<Erlang> {
         Supervisor.start_link([], strategy: :one_for_one)
       end
     end"#;
-    let runtime = "import Config\nconfig :shop, runtime: Enum.map(~w(RELEASE_NAME RELEASE_VSN TEA CUP), &System.fetch_env!/1)";
+    let runtime = "import Config\nconfig :shop, runtime: Enum.map(~w(RELEASE_NAME RELEASE_VSN TEA \
+                   CUP), &System.fetch_env!/1)";
     let files = [
         ("mix.exs", &*project),
         ("lib/shop.ex", application),
         ("config/runtime.exs", runtime),
         (
             "rel/env.sh.eex",
-            "export ERL_CRASH_DUMP=/dev/null TEA=green CUP=small ELIXIR_ERL_OPTIONS='+A 3'\necho sourced\n",
+            "export ERL_CRASH_DUMP=/dev/null TEA=green CUP=small ELIXIR_ERL_OPTIONS='+A 3'\n\
+             echo sourced\n",
         ),
         (
             "rel/vm.args.eex",
@@ -101,7 +103,11 @@ async fn a_mix_release_boots_with_its_configuration_or_fails() -> peer::Result {
         }
     }
     let env = [("ELIXIR_ERL_OPTIONS", "+A 5")];
-    let node = ct_peer!({ erlang: shop.elixir().flags(["+S", "3:3", "-shop", "motto", "mine"]), env: env }).await?;
+    let node = ct_peer!({
+        erlang: shop.elixir().flags(["+S", "3:3", "-shop", "motto", "mine"]),
+        env: env,
+    })
+    .await?;
     assert_eq!(node.eval::<u8>("System.schedulers()").await?, 3);
     assert_eq!(
         node.eval::<String>("Application.get_env(:shop, :motto)")
@@ -161,7 +167,8 @@ async fn a_rebar3_release_fills_in_its_templates() -> peer::Result {
             ),
             (
                 "src/bank.erl",
-                "-module(bank). -export([env/0]). env() -> lists:sort(application:get_all_env(bank)).",
+                "-module(bank). -export([env/0]). env() -> \
+                 lists:sort(application:get_all_env(bank)).",
             ),
             (
                 "config/sys.config.src",

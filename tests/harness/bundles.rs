@@ -300,8 +300,8 @@ fn the_directory_is_read_as_people_type_it() {
     says(
         with(&outside, "on"),
         &[
-            "no bundle (the directory with the failure report) was written: this executable is outside cargo's \
-             target directory; set PEER_DUMP_DIR",
+            "no bundle (the directory with the failure report) was written: this executable is \
+             outside cargo's target directory; set PEER_DUMP_DIR",
         ],
     );
 }

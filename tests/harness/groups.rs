@@ -54,19 +54,20 @@ fn missing_fixtures_are_reported_before_any_test_runs() {
     for arguments in [&["--list"][..], &[]] {
         let ran = run(&mut suite("suite_refused", arguments)).failed();
         for problem in [
-            "`wants_a_cluster` (refused.rs<async fn ^wants_a_cluster(_cluster: &Cluster) {}>) takes \
-             `&suite_refused::Cluster`, but no `init` hook above it returns one",
-            "a group can have only one `#[init_per_group]`: remove the one at \
-             refused.rs<async fn ^init_per_group() -> Cluster {> or at refused.rs<async fn ^second_one() {}>",
+            "`wants_a_cluster` (refused.rs<async fn ^wants_a_cluster(_cluster: &Cluster) {}>) \
+             takes `&suite_refused::Cluster`, but no `init` hook above it returns one",
+            "a group can have only one `#[init_per_group]`: remove the one at refused.rs<async fn \
+             ^init_per_group() -> Cluster {> or at refused.rs<async fn ^second_one() {}>",
             "`#[end_per_group]` (refused.rs<async fn ^stray() {}>) is outside of any group: \
              move it directly into a module with `#[peer_group]`",
-            "`weight` of the group at refused.rs<mod ^without_init {> reserves capacity for the nodes that the hook \
-             `#[init_per_group]` starts",
-            "`without_init::end_per_testcase` (refused.rs<async fn ^by_reference(_status: &peer::TestStatus) {}>) \
-             takes `&TestStatus`: write `TestStatus`",
+            "`weight` of the group at refused.rs<mod ^without_init {> reserves capacity for the \
+             nodes that the hook `#[init_per_group]` starts",
+            "`without_init::end_per_testcase` (refused.rs<async fn ^by_reference(_status: \
+             &peer::TestStatus) {}>) takes `&TestStatus`: write `TestStatus`",
             "is `shared`, so its nodes cannot join a test network",
             "runs in the process of a `shared` hook, so it cannot take `&suite_refused::Cluster`",
-            "`peer::main!(weight = 3)` reserves capacity for the nodes that the hook `#[init_per_suite]` starts",
+            "`peer::main!(weight = 3)` reserves capacity for the nodes that the hook \
+             `#[init_per_suite]` starts",
         ] {
             support::says(golden::with_source(&ran.stderr), &[problem]);
         }

@@ -155,7 +155,8 @@ fn a_test_that_waits_for_other_runs_says_so() {
         stock_with(Some(&slots), &tests),
     );
     own.says(
-        "test hanging::passes has been waiting for 10s for 1 of the 1 node slots that all runs of this user share",
+        "test hanging::passes has been waiting for 10s for 1 of the 1 node slots that all runs of \
+         this user share",
     );
     stock.says("[peer] test hanging::passes has been waiting for 10s for 1 of the 1 node slots");
     holder.interrupt();

@@ -141,8 +141,13 @@ mod with_an_image {
     #[peer_test]
     async fn a_program_has_a_host_name_and_an_address(image: &Image) -> peer::Result {
         let script = "/busybox nc -ll -p 7000 -e /busybox echo $PEER_IP $(/busybox hostname)";
-        let program =
-            ct_peer!({ on: image.name().parse::<Host>()?, program: "/busybox", args: ["sh", "-c", script], ready: Ready::Tcp(7000) }).await?;
+        let program = ct_peer!({
+            on: image.name().parse::<Host>()?,
+            program: "/busybox",
+            args: ["sh", "-c", script],
+            ready: Ready::Tcp(7000),
+        })
+        .await?;
         let connected = std::net::TcpStream::connect(program.addr(7000))?;
         let expected = format!(
             "{} {}\n",

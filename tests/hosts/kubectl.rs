@@ -62,7 +62,8 @@ impl Cluster {
     fn template(&self, metadata: &str, container: &str) -> peer::Result<String> {
         let path = self.folder.join(peer::random_name("pod") + ".yaml");
         let spec = format!(
-            "nodeName: lab, hostNetwork: true, restartPolicy: Never, containers: [{{name: db, {container}}}]"
+            "nodeName: lab, hostNetwork: true, restartPolicy: Never, containers: [{{name: db, \
+             {container}}}]"
         );
         std::fs::write(
             &path,

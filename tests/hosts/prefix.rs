@@ -61,8 +61,16 @@ pub(crate) async fn a_crash_has_its_line(host: Host) -> peer::Result {
 #[peer_test]
 #[ignore = "run by `a_bundle_has_the_files_of_a_host`"]
 async fn driven_files() -> peer::Result {
-    let script = "mkdir data; echo 7 >data/a:b; seq 300000 >db.log; cp db.log big; echo key >.env; echo up; exec cat";
-    ct_peer!({ on: here()?, program: ("sh", ["-c", script]), own_dir: true, input: Input::Fed, ready: Ready::Line("up") }).await?;
+    let script = "mkdir data; echo 7 >data/a:b; seq 300000 >db.log; cp db.log big; echo key >.env; \
+                  echo up; exec cat";
+    ct_peer!({
+        on: here()?,
+        program: ("sh", ["-c", script]),
+        own_dir: true,
+        input: Input::Fed,
+        ready: Ready::Line("up"),
+    })
+    .await?;
     panic!("no quorum")
 }
 

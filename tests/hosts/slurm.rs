@@ -47,10 +47,12 @@ impl Slurm {
         fs::write(
             at("slurm.conf"),
             format!(
-                "ClusterName=tests\nSlurmctldHost={host}(127.0.0.1)\nSlurmUser=root\nAuthType=auth/munge\n\
-                 AuthInfo=socket={socket}\nSlurmctldPort={}\nStateSaveLocation={}\nSlurmdSpoolDir={}\n\
-                 SlurmctldPidFile={}\nSlurmdPidFile={}\nProctrackType=proctrack/linuxproc\nTaskPlugin=task/none\n\
-                 SelectType=select/cons_tres\nSelectTypeParameters=CR_Core\nSlurmdParameters=config_overrides\n\
+                "ClusterName=tests\nSlurmctldHost={host}(127.0.0.1)\nSlurmUser=root\n\
+                 AuthType=auth/munge\nAuthInfo=socket={socket}\nSlurmctldPort={}\n\
+                 StateSaveLocation={}\nSlurmdSpoolDir={}\nSlurmctldPidFile={}\nSlurmdPidFile={}\n\
+                 ProctrackType=proctrack/linuxproc\nTaskPlugin=task/none\n\
+                 SelectType=select/cons_tres\nSelectTypeParameters=CR_Core\n\
+                 SlurmdParameters=config_overrides\n\
                  NodeName=DEFAULT CPUs=64 CoresPerSocket=64 State=UNKNOWN\n\
                  NodeName=a NodeHostname={host} NodeAddr=127.0.0.1 Port={}\n\
                  NodeName=b NodeHostname={host} NodeAddr=127.0.0.1 Port={}\n\
@@ -78,8 +80,13 @@ impl Slurm {
         ct_peer!({ program: munged, args: args, ready: Ready::Line("work threads") }).await?;
         let configuration = folder.join("slurm.conf");
         let env = || [("SLURM_CONF", configuration.as_os_str())];
-        ct_peer!({ program: slurmctld, args: ["-D"], env: env(), ready: Ready::Line("Running as primary controller") })
-            .await?;
+        ct_peer!({
+            program: slurmctld,
+            args: ["-D"],
+            env: env(),
+            ready: Ready::Line("Running as primary controller"),
+        })
+        .await?;
         for machine in ["a", "b"] {
             let ready = Ready::Probe(("sh", ["-c", "sinfo --nodes=$0 | grep idle", machine]));
             ct_peer!({ program: &slurmd, args: ["-D", "-N", machine], env: env(), ready: ready })

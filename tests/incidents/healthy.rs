@@ -105,7 +105,8 @@ async fn go() -> peer::Result {
 
 #[peer_test(strict, timetrap = "2m")]
 async fn node_js() -> peer::Result {
-    let script = "require('http').createServer((_, reply) => reply.end()).listen(process.argv[1], '127.0.0.1')";
+    let script = "require('http').createServer((_, reply) => reply.end()).listen(process.argv[1], \
+                  '127.0.0.1')";
     lives(listening(installed("node", "nodejs"), &["-e", script])?).await
 }
 

@@ -376,7 +376,8 @@ mod dependent {
         let pid = SHARED.get().unwrap().os_pid().unwrap();
         CLIENT.get_or_init(|| {
             started(&format!(
-                "trap 'kill -0 {pid} && exit' TERM; echo up; while kill -0 {pid}; do :; done; kill -ABRT $$"
+                "trap 'kill -0 {pid} && exit' TERM; echo up; while kill -0 {pid}; do :; done; kill \
+                 -ABRT $$"
             ))
         });
     }

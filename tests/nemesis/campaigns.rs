@@ -110,7 +110,10 @@ async fn a_campaign_ends_with_its_time_and_other_tests_run_as_usual() {
         .args(tests)
         .env("PEER_SEED", "7"))
     .passed();
-    ran.says(&["`campaign::fixed`: PEER_CAMPAIGN runs this test only once, because it plays a fixed schedule"]);
+    ran.says(&[
+        "`campaign::fixed`: PEER_CAMPAIGN runs this test only once, because it plays a fixed \
+         schedule",
+    ]);
     assert!(!ran.stderr.contains("did not use"), "{}", ran.stderr);
     let events: Vec<Value> = ran
         .stdout

@@ -69,7 +69,8 @@ async fn no_link_leads_the_damage_outside_and_a_miss_fails(nodes: Nodes) -> peer
         nemesis.run(Duration::ZERO, pending()).await.unwrap_err(),
         &[
             "`flip_bit \"**/*.log\"` tested nothing",
-            "\"directory\" is a symbolic link; \"hard.log\" has another hard link; \"soft.log\" is a symbolic link",
+            "\"directory\" is a symbolic link; \"hard.log\" has another hard link; \"soft.log\" is \
+             a symbolic link",
         ],
     );
     assert!(files.iter().all(|file| fs::read(file).unwrap() == ZEROS));

@@ -97,7 +97,8 @@ async fn a_restart_that_waits_for_another_fault_keeps_the_overlaps() -> peer::Re
         Fault::custom("look", is_blocked, async |_| Ok(())),
     ];
     // The pause and the second kill hit a node that is booting.
-    let lines = "start custom block 0 for 9ms\nkill 0 for 1ms\npause 0 for 1ms\nkill 0 for 1ms\ncustom look 0 for 1ms";
+    let lines = "start custom block 0 for 9ms\nkill 0 for 1ms\npause 0 for 1ms\nkill 0 for 1ms\n\
+                 custom look 0 for 1ms";
     playing(&nodes, lines)
         .faults(faults)
         .run(Duration::ZERO, pending())

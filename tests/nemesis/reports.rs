@@ -235,7 +235,8 @@ async fn shrinking_compares_first_causes_and_keeps_another_failure() {
 #[peer_test(strict)]
 #[ignore = "another test runs it"]
 async fn panics_after_an_error() -> peer::Result {
-    let script = "echo ERROR lost a peer; read go; echo \"thread 'raft' panicked at src/log.rs:7:1:\"; echo a gap; echo note: run with";
+    let script = "echo ERROR lost a peer; read go; echo \"thread 'raft' panicked at \
+                  src/log.rs:7:1:\"; echo a gap; echo note: run with";
     let nodes = [
         ct_peer!({ program: ("sh", ["-c", &format!("{script}; exec cat")]), input: Input::Fed })
             .await?,

@@ -75,8 +75,9 @@ async fn only_a_new_seed_draws_default_faults_on_roles() {
         drawn("7"),
         "peer schedule 1\nwait 1ms\npause 1 for 1ms\nwait 1ms\nkill 1 for 1ms\nwait 1ms\nend\n"
     );
-    let on_roles = "peer schedule 4\nwait 1ms\nkill 0 for 1ms where leader is 0\n\
-        wait 1ms\npause 1 for 1ms where leader is 1\nwait 1ms\npause 2 for 1ms\nwait 1ms\nkill 2 for 1ms\nwait 1ms\nend\n";
+    let on_roles = "peer schedule 4\nwait 1ms\nkill 0 for 1ms where leader is 0\nwait 1ms\n\
+                    pause 1 for 1ms where leader is 1\nwait 1ms\npause 2 for 1ms\nwait 1ms\n\
+                    kill 2 for 1ms\nwait 1ms\nend\n";
     assert_eq!(drawn("2000000000000007"), on_roles);
     says(drawn(""), &["where leader is"]);
 }

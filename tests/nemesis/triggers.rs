@@ -79,7 +79,8 @@ async fn a_trigger_can_aim_elsewhere_and_fire_during_another_fault() -> peer::Re
 #[ignore = "other tests run it"]
 async fn fragile_after_a_restart() -> peer::Result {
     let nodes = [ct_peer!(server("echo >> boots; echo boot $(wc -l < boots)")).await?];
-    let lines = "pause it for 1ms when never\npause 0 for 1ms\nkill it for 1ms when \"boot 2\"\nkill 0 for 1ms\npause 0 for 1ms";
+    let lines = "pause it for 1ms when never\npause 0 for 1ms\nkill it for 1ms when \"boot 2\"\n\
+                 kill 0 for 1ms\npause 0 for 1ms";
     playing(&nodes, lines)
         .run(Duration::ZERO, pending())
         .await?;
@@ -102,7 +103,8 @@ async fn a_triggered_fault_is_recorded_replayed_and_shrunk() {
         [4, 5]
     );
     assert!(!text(bundle.join("played.txt")).contains("never"));
-    let shrunk = "peer schedule 6\nrepeat 1\nwait 0ns\nkill it for 1ms when \"boot 2\" after 0ns\nwait 0ns\nkill 0 for 1ms\nwait 0ns\nend\n";
+    let shrunk = "peer schedule 6\nrepeat 1\nwait 0ns\nkill it for 1ms when \"boot 2\" after 0ns\n\
+                  wait 0ns\nkill 0 for 1ms\nwait 0ns\nend\n";
     assert_eq!(text(bundle.join("shrunk.txt")), shrunk);
     let mut replay = dumping(driven!("fragile_after_a_restart"), &folder);
     run(replay.env("PEER_NEMESIS", bundle.join("shrunk.txt")))

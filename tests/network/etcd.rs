@@ -33,8 +33,16 @@ fn etcdctl(node: &Peer, args: &[&str]) -> Ran {
         .args(args))
 }
 
-#[peer_test(nodes = 3, network, own_dirs, program = |_| program("etcd"), args = |node| arguments(node),
-    ready = Ready::Tcp(2379), wait_boot = WaitBoot::For(DEADLINE), timetrap = "3m")]
+#[peer_test(
+    nodes = 3,
+    network,
+    own_dirs,
+    program = |_| program("etcd"),
+    args = |node| arguments(node),
+    ready = Ready::Tcp(2379),
+    wait_boot = WaitBoot::For(DEADLINE),
+    timetrap = "3m"
+)]
 async fn only_a_serializable_read_is_stale(nodes: Nodes, net: Net) -> peer::Result {
     let get = |consistency| {
         etcdctl(

@@ -153,8 +153,15 @@ async fn default_reads_are_linearizable(nodes: Nodes) -> peer::Result {
     history.check().await
 }
 
-#[peer_test(nodes = 3, network, own_dirs, program = |_| program("etcd"), args = |node| arguments(node),
-    shutdown = Shutdown::HaltWithin(Duration::from_secs(1)), timetrap = "2m")]
+#[peer_test(
+    nodes = 3,
+    network,
+    own_dirs,
+    program = |_| program("etcd"),
+    args = |node| arguments(node),
+    shutdown = Shutdown::HaltWithin(Duration::from_secs(1)),
+    timetrap = "2m"
+)]
 async fn serializable_reads_are_stale(nodes: Nodes) -> peer::Result {
     let history = formed(&nodes).await?;
     let is_invalid = async || matches!(history.verdict(), Verdict::Invalid(_));

@@ -90,7 +90,8 @@ async fn names_resolve_beside_nscd() -> peer::Result {
 #[peer_test]
 async fn names_resolve_where_another_service_precedes_the_hosts_file() -> peer::Result {
     installed("mount", "mount");
-    let setup = "echo 'hosts: dns [!SUCCESS=return] files' >services; mount --bind services /etc/nsswitch.conf";
+    let setup = "echo 'hosts: dns [!SUCCESS=return] files' >services; mount --bind services \
+                 /etc/nsswitch.conf";
     Ok(origin_after(setup, "")
         .await?
         .call(reach_a_node_by_name, ())

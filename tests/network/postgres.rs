@@ -9,8 +9,11 @@ async fn starts_and_answers() -> peer::Result {
     let [initdb, postgres, is_ready, psql] =
         ["initdb", "postgres", "pg_isready", "psql"].map(|it| installed(it, "postgresql"));
     let data = priv_dir()?.join("data");
-    let init =
-        ct_peer!({ program: initdb, args: ["--no-sync", "--username=postgres", "--locale=C", "-D", &data] }).await?;
+    let init = ct_peer!({
+        program: initdb,
+        args: ["--no-sync", "--username=postgres", "--locale=C", "-D", &data],
+    })
+    .await?;
     assert_eq!(init.gone().await, Reason::Exited(0));
     std::fs::write(data.join("pg_hba.conf"), "host all all all trust\n")?;
     let server = ct_peer!({

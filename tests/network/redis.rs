@@ -16,9 +16,15 @@ fn ask(host: impl ToString, port: u16, words: &str) -> String {
     .stdout
 }
 
-#[peer_test(nodes = 2, network, own_dirs, program = |_| installed("redis-server", "redis-server"),
-    args = ["--protected-mode", "no", "--repl-diskless-sync-delay", 0, "--save", ""], ready = Ready::Tcp(REDIS),
-    timetrap = "3m")]
+#[peer_test(
+    nodes = 2,
+    network,
+    own_dirs,
+    program = |_| installed("redis-server", "redis-server"),
+    args = ["--protected-mode", "no", "--repl-diskless-sync-delay", 0, "--save", ""],
+    ready = Ready::Tcp(REDIS),
+    timetrap = "3m"
+)]
 async fn a_failover_loses_acknowledged_writes(nodes: Nodes, net: Net) -> peer::Result {
     let (old, new) = (nodes[0].ip(), nodes[1].ip());
     assert_eq!(ask(old, REDIS, "set early 1"), "OK\n");

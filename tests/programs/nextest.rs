@@ -233,8 +233,8 @@ async fn under_nextest_a_failed_test_of_a_sequence_reports_that_it_ran_alone() {
         .args(["-E", &format!("test(={in_it}) + test(={in_none})")])
         .env("RUST_BACKTRACE", "0"));
     assert_eq!(ran.code, Some(100), "{}", ran.text());
-    let reported = "  no quorum\n\n    this test ran alone: nextest runs each test of a sequence in its own process, \
-                so the 2 earlier tests did not run here\n";
+    let reported = "  no quorum\n\n    this test ran alone: nextest runs each test of a sequence \
+                    in its own process, so the 2 earlier tests did not run here\n";
     ran.says(&[reported]);
     assert_eq!(ran.text().matches("ran alone").count(), 1, "{}", ran.text());
 }
@@ -318,7 +318,8 @@ async fn processes_of_nextest_share_one_budget() {
 async fn nodes_of_groups_are_in_the_budget_of_all_processes_of_nextest() {
     // `harness` has stock libtest, which does not support groups with rounds.
     let targets = ["suite_weights", "suite_held", "suite_weights_stock"];
-    let filter = "(test(/weights::/) - test(/heavy/) - (binary(suite_weights_stock) & test(/pair/))) + binary(suite_held)";
+    let filter = "(test(/weights::/) - test(/heavy/) - (binary(suite_weights_stock) & \
+                  test(/pair/))) + binary(suite_held)";
     fill_the_budget(|| vec![chosen(&targets, filter)]);
 }
 

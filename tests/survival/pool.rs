@@ -175,7 +175,8 @@ pub(crate) fn summary(found: &[Found], which: &str) -> String {
     let (longest, cell) =
         slowest.map_or((Duration::ZERO, "none"), |(longest, cell)| (longest, cell));
     format!(
-        "survival: {} cells, {} processes started, {} survived ({which}; gone after {:.2} s at the latest, {cell})",
+        "survival: {} cells, {} processes started, {} survived ({which}; gone after {:.2} s at the \
+         latest, {cell})",
         thousands(found.len()),
         thousands(sum(|found| found.started)),
         thousands(sum(|found| found.left.len())),

@@ -67,15 +67,15 @@ pub(crate) fn upward() -> Violations {
     ) in all
     {
         let [from, to] = [&from, &to].map(|module| module.split("::").next().unwrap_or_default());
-        let remedy = match [from, to]
-            .map(|module| order.iter().position(|row| row.contains(&module)))
-        {
-            [Some(upper), Some(lower)] if lower < upper || from == to => continue,
-            [Some(_), Some(_)] => "move what it needs into an earlier module",
-            _ => {
-                "name the module that defines the item, and give each module a row in tests/tidy/imports.rs"
-            }
-        };
+        let remedy =
+            match [from, to].map(|module| order.iter().position(|row| row.contains(&module))) {
+                [Some(upper), Some(lower)] if lower < upper || from == to => continue,
+                [Some(_), Some(_)] => "move what it needs into an earlier module",
+                _ => {
+                    "name the module that defines the item, and give each module a row in \
+                     tests/tidy/imports.rs"
+                }
+            };
         violations.add(
             &file,
             line,

@@ -179,7 +179,13 @@ async fn an_error_that_stays_in_a_node_excuses_no_crash() {
 async fn unable_to_recover(fifo: &Path) -> peer::Result<Peer> {
     let script =
         r#"test -e log && { read -r line < "$0"; exit 3; }; touch log; echo up; exec sleep 1000"#;
-    Ok(ct_peer!({ program: ("sh", ["-c", script]), args: [fifo], own_dir: true, ready: Ready::Line("up") }).await?)
+    Ok(ct_peer!({
+        program: ("sh", ["-c", script]),
+        args: [fifo],
+        own_dir: true,
+        ready: Ready::Line("up"),
+    })
+    .await?)
 }
 
 #[peer_test]

@@ -3,7 +3,8 @@
 use crate::interface::Escape;
 
 /// Docker refuses `pidfd_getfd` by default, and keeps root from tracing other users.
-pub(crate) const PERMIT: &str = "if it changes its user or runs in a container, the test needs `CAP_SYS_PTRACE` (in Docker, `--cap-add SYS_PTRACE`)";
+pub(crate) const PERMIT: &str = "if it changes its user or runs in a container, the test needs \
+                                 `CAP_SYS_PTRACE` (in Docker, `--cap-add SYS_PTRACE`)";
 
 pub(crate) const IO_URING: Escape = Escape {
     what: "`io_uring`",

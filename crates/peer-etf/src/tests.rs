@@ -520,7 +520,8 @@ fn an_error_names_the_field_and_shows_the_term() {
             "10".repeat(98)
         ),
     );
-    let why = "unknown variant `square`, expected one of `Nothing`, `FewPoints`, `Line`, `Circle`, `GET`, `Elixir.Shape`";
+    let why = "unknown variant `square`, expected one of `Nothing`, `FewPoints`, `Line`, `Circle`, \
+               `GET`, `Elixir.Shape`";
     refuses::<Shape>(&atom("square"), why);
     refuses::<Shape>(
         &(atom("circle"), 1, 2),

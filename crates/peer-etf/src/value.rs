@@ -459,7 +459,10 @@ impl<'de> Deserialize<'de> for Term {
         impl<'de> Visitor<'de> for Bytes {
             type Value = Term;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an Erlang term (not supported inside types that use `flatten`, `tag` or `untagged`)")
+                f.write_str(
+                    "an Erlang term (not supported inside types that use `flatten`, `tag` or \
+                     `untagged`)",
+                )
             }
             fn visit_newtype_struct<D: Deserializer<'de>>(
                 self,

@@ -56,8 +56,13 @@ pub(crate) async fn intercept(
 }
 
 fn untraceable(error: &io::Error) -> Error {
-    Error::option("clock", true, format!("`peer` must trace the process for a moment, but {error}")).hint(
-        "run the test without `strace -f`, with the sysctl `kernel.yama.ptrace_scope` at 0 or 1, and in a container \
-         with `--cap-add SYS_PTRACE`",
+    Error::option(
+        "clock",
+        true,
+        format!("`peer` must trace the process for a moment, but {error}"),
+    )
+    .hint(
+        "run the test without `strace -f`, with the sysctl `kernel.yama.ptrace_scope` at 0 or 1, \
+         and in a container with `--cap-add SYS_PTRACE`",
     )
 }

@@ -180,8 +180,9 @@ fn warn_if_not_followed() {
         && !TESTS.is_empty()
         && std::thread::current().name() != Some("main")
     {
-        let text = "in this build, a thread does not belong to the test that has started it, so its peers, ports and \
-            directory last until the executable exits; pass the test's `peer::scope()` to it, and call `enter()` there";
+        let text = "in this build, a thread does not belong to the test that has started it, so \
+                    its peers, ports and directory last until the executable exits; pass the \
+                    test's `peer::scope()` to it, and call `enter()` there";
         WARNED.call_once(|| report::print_note("", &Note::Caveat(text.to_owned())));
     }
 }

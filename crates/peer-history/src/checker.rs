@@ -132,8 +132,9 @@ impl fmt::Display for Doubt {
                 missing,
             } => write!(
                 f,
-                "the last read of client {client} lacks {missing} of the elements of key {key:?}, so its replica is \
-                 stale or has diverged; read with `history.finally(..)` to make each client's read count"
+                "the last read of client {client} lacks {missing} of the elements of key {key:?}, \
+                 so its replica is stale or has diverged; read with `history.finally(..)` to make \
+                 each client's read count"
             ),
             Self::NothingRead => f.write_str(
                 "no transaction read an appended value, so no lost append could be noticed",

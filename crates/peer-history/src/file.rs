@@ -43,8 +43,8 @@ pub fn encode<C: Checker>(operations: &[Op<C>], rules: C::Rules) -> Result<Vec<u
     if let Some((operation, _)) = operations.iter().zip(decode::<C>(&bytes)?.0).find(differs) {
         let operation = C::describe(&operation.input, operation.output());
         return Err(Error::other(format!(
-            "`{operation}` would be loaded back as another operation if the history were saved; use an enum as the \
-             type of the operation's values"
+            "`{operation}` would be loaded back as another operation if the history were saved; \
+             use an enum as the type of the operation's values"
         )));
     }
     Ok(bytes)

@@ -80,20 +80,23 @@ pub(super) fn check<I, O>(
         Searched::Found => Finding::Valid,
         Searched::OutOfSteps => Finding::OutOfSteps,
         Searched::OutOfTime => Finding::Undecided(
-            "the linearizability search ran out of time; use more keys, fewer clients and unique values, or raise \
-             `time_limit`"
+            "the linearizability search ran out of time; use more keys, fewer clients and unique \
+             values, or raise `time_limit`"
                 .to_owned(),
         ),
         Searched::OutOfMemory => Finding::Undecided(
-            "the linearizability search ran out of memory; use more keys, fewer clients and unique values, or raise \
-             `memory_limit`"
+            "the linearizability search ran out of memory; use more keys, fewer clients and unique \
+             values, or raise `memory_limit`"
                 .to_owned(),
         ),
         Searched::Impossible(wrong, states) => {
             let mut clues = vec![(wrong, "impossible".to_owned())];
             clues.extend(machine.clues(wrong, &states));
             clues.extend(neighbors(operations, &calls, wrong));
-            Finding::Invalid { what: "is not linearizable".to_owned(), clues }
+            Finding::Invalid {
+                what: "is not linearizable".to_owned(),
+                clues,
+            }
         }
     }
 }

@@ -142,7 +142,8 @@ impl Shrunk {
             .lines()
             .flat_map(|line| ["    ", line, "\n"])
             .collect();
-        let advice = "For a regression test, copy the test, and paste this call before the `.run(..)` of its nemesis.";
+        let advice = "For a regression test, copy the test, and paste this call before the \
+                      `.run(..)` of its nemesis.";
         let call = format!(
             "// {advice}\n// With the bug, {}.\n.schedule(r{fence}\"\n{lines}\"{fence})\n",
             self.rate()

@@ -344,15 +344,22 @@ impl fmt::Display for Problem {
                     .find_map(|exit| exit.dropped.as_ref())
                     .map_or(Ok(()), |it| write!(f, "\n  note: {it}"))?;
                 if exits.iter().any(|exit| !exit.was_stopping) {
-                    f.write_str("\n  help: if the test expects this exit, await the peer's `gone()`, or give it the option `crashes`")?;
+                    f.write_str(
+                        "\n  help: if the test expects this exit, await the peer's `gone()`, or \
+                         give it the option `crashes`",
+                    )?;
                 }
                 if exits.iter().any(|exit| exit.has_hung) {
                     f.write_str(
-                        "\n  help: if a healthy stop takes this long, raise the limit in the option `shutdown`",
+                        "\n  help: if a healthy stop takes this long, raise the limit in the \
+                         option `shutdown`",
                     )?;
                 }
                 if exits.iter().any(|exit| exit.was_stopping && !exit.has_hung) {
-                    f.write_str("\n  help: if the test expects this exit, call `exit_status()` after `stop()`")?;
+                    f.write_str(
+                        "\n  help: if the test expects this exit, call `exit_status()` after \
+                         `stop()`",
+                    )?;
                 }
                 Ok(())
             }

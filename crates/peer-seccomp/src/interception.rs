@@ -126,7 +126,8 @@ impl Drop for Interception {
 
 /// Serves each listener that arrives. There can be several, because a failed spawn may be retried.
 fn accept(socket: Arc<UnixListener>, services: &[Arc<dyn Service>]) -> io::Result<()> {
-    let lost = "the peer's seccomp listener (a file descriptor) did not reach this process; raise `ulimit -n`";
+    let lost = "the peer's seccomp listener (a file descriptor) did not reach this process; raise \
+                `ulimit -n`";
     let mut outcome = Err(io::Error::other(lost));
     for listener in socket.incoming().map_while(Result::ok).filter_map(receive) {
         let services = services.to_vec();

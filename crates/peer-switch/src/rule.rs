@@ -128,7 +128,9 @@ impl Effect {
         }
         let is_empty = *self == Self::default();
         is_empty.then(|| {
-            "the fault has no effect: add `delay`, `jitter`, `loss`, `duplicate`, `reorder` or `rate`".to_owned()
+            "the fault has no effect: add `delay`, `jitter`, `loss`, `duplicate`, `reorder` or \
+             `rate`"
+                .to_owned()
         })
     }
 }

@@ -100,8 +100,16 @@ const READ: &str = "get → ";
 #[rustfmt::skip]
 macro_rules! planted {
     ($bug:ident, $fault:literal, $explanation:expr) => {
-        #[peer_test(nodes = 3, network, disks, program = STORE, args = |node| arguments(node), ready = Ready::Line(READY),
-            env = [("RAFT_BUG", stringify!($bug))], timetrap = "5m")]
+        #[peer_test(
+            nodes = 3,
+            network,
+            disks,
+            program = STORE,
+            args = |node| arguments(node),
+            ready = Ready::Line(READY),
+            env = [("RAFT_BUG", stringify!($bug))],
+            timetrap = "5m"
+        )]
         async fn $bug(nodes: Nodes) -> peer::Result {
             let why = find_bug(&nodes, $fault).await?;
             assert!(why.contains($explanation), "{why}");

@@ -91,13 +91,15 @@ pub enum DeliveryProblem {
     #[error("dropped a message for mailbox `{0}`: unknown address")]
     UnknownAddress(String),
     #[error(
-        "dropped a message for mailbox `{0}`: its scope has ended (the test or group that owned the mailbox is over)"
+        "dropped a message for mailbox `{0}`: its scope has ended (the test or group that owned \
+         the mailbox is over)"
     )]
     ScopeEnded(String),
     #[error("dropped a message for mailbox `{name}`: {why}")]
     Closed { name: String, why: String },
     #[error(
-        "mailbox `{name}` is full: {waits} messages wait in it; from now on, each new message replaces the oldest"
+        "mailbox `{name}` is full: {waits} messages wait in it; from now on, each new message \
+         replaces the oldest"
     )]
     Full { name: String, waits: usize },
     #[error("a message waits in mailbox `{0}`, which is not open yet")]

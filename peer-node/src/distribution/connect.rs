@@ -79,13 +79,19 @@ pub(super) async fn dial(
         found => found,
     };
     let port = found.map_err(|error| {
-        failed(node, ErrorKind::NoConnection(None), format!("EPMD at {epmd} did not answer: {error}")).hint(
-            "both nodes need the same EPMD: start the other node with ERL_EPMD_PORT set to the value of \
-                `Node::epmd_port`",
+        failed(
+            node,
+            ErrorKind::NoConnection(None),
+            format!("EPMD at {epmd} did not answer: {error}"),
+        )
+        .hint(
+            "both nodes need the same EPMD: start the other node with ERL_EPMD_PORT set to the \
+             value of `Node::epmd_port`",
         )
     })?;
     let Some(port) = port else {
-        let hint = "check that the other node is running, and that its ERL_EPMD_PORT is the port of this EPMD";
+        let hint = "check that the other node is running, and that its ERL_EPMD_PORT is the port \
+                    of this EPMD";
         return Err(failed(
             node,
             ErrorKind::NoConnection(None),

@@ -108,8 +108,8 @@ fn try_prepare(args: Vec<OsString>) -> io::Result<Prepared> {
         Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL => spec,
         _ => {
             return Err(io::Error::other(
-                "the boot specification is from another version of `peer`; rebuild the node and the process that \
-                 starts it with the same version",
+                "the boot specification is from another version of `peer`; rebuild the node and \
+                 the process that starts it with the same version",
             ));
         }
     };

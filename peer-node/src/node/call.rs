@@ -88,7 +88,9 @@ fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusa
     match function {
         Function::Typed(_) if node.spec.build != os::build_id() => Err((
             Refusal::Undef,
-            "the node and its origin run different executables: call the function by name with `apply`".to_owned(),
+            "the node and its origin run different executables: call the function by name with \
+             `apply`"
+                .to_owned(),
         )),
         _ => Ok(()),
     }
@@ -202,7 +204,8 @@ fn reply(
             Err(length) => (
                 Refusal::TooLarge,
                 format!(
-                    "the function's result has {length} bytes, and the limit is {limit}: raise the option `frame_limit`"
+                    "the function's result has {length} bytes, and the limit is {limit}: raise the \
+                     option `frame_limit`"
                 ),
             ),
         },
@@ -210,9 +213,19 @@ fn reply(
             return node.out.hold(|queue| {
                 // A panic message that exceeds the frame limit cannot be sent. Send `Refused`
                 // instead, so that the origin still gets an answer.
-                if message::append(queue, limit, &ToOrigin::Panic { seq, panic: panic.clone() }, &[]).is_err() {
-                    let text = "the function panicked with a message that exceeds the limit on the size of messages \
-                        (the option `frame_limit`)";
+                if message::append(
+                    queue,
+                    limit,
+                    &ToOrigin::Panic {
+                        seq,
+                        panic: panic.clone(),
+                    },
+                    &[],
+                )
+                .is_err()
+                {
+                    let text = "the function panicked with a message that exceeds the limit on the \
+                                size of messages (the option `frame_limit`)";
                     queue.extend_from_slice(&message::small(&ToOrigin::Refused {
                         seq,
                         refusal: Refusal::TooLarge,

@@ -74,7 +74,8 @@ impl NodeRuntime {
         }
         if let Err(length) = fits {
             self.report_lost(&format!(
-                "dropped a message of {length} bytes for mailbox `{}`: the limit is {}; raise the option `frame_limit`",
+                "dropped a message of {length} bytes for mailbox `{}`: the limit is {}; raise the \
+                 option `frame_limit`",
                 to.name(),
                 self.limit()
             ));

@@ -204,8 +204,8 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         ToPeer::Input => {
             if let Err(error) = node.input.feed(payload) {
                 node.note(&format!(
-                    "the node closed its standard input because it cannot start the thread that feeds \
-                    that input: {error}; see `ulimit -u`"
+                    "the node closed its standard input because it cannot start the thread that \
+                     feeds that input: {error}; see `ulimit -u`"
                 ));
             }
         }

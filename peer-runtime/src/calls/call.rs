@@ -35,8 +35,9 @@ use crate::verdicts::observation::Observation;
 
 const STILL_RUNNING: &str =
     "the function is still running in the node; set a longer limit with `.timeout(..)`";
-const UNDEF: &str = "check the names of the module and the function; the function needs `#[remote]`, and the node's \
-                     executable must link its crate, for example with `use mydb as _;`";
+const UNDEF: &str = "check the names of the module and the function; the function needs \
+                     `#[remote]`, and the node's executable must link its crate, for example with \
+                     `use mydb as _;`";
 const PAUSED: &str = "the node is paused; call `resume()`";
 const STALLED: &str =
     "a fault of the node's disk is holding or delaying a sync; `disk().heal()` completes it";

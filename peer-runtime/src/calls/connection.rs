@@ -442,7 +442,9 @@ pub(crate) async fn relay_console(
     }
     peer.console.print(source, joiner.rest());
     if drained >= DRAINED {
-        peer.console
-            .note("a process that left the node's process group is still printing; its output is no longer shown");
+        peer.console.note(
+            "a process that left the node's process group is still printing; its output is no \
+             longer shown",
+        );
     }
 }

@@ -206,8 +206,8 @@ fn check_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Result<
     }
     let what = "a peer that was started with `program` has no functions and no mailboxes";
     Err(peer.error(ErrorKind::Undef, operation(), what).hint(
-        "talk to the program through its own client library; if the program uses `peer-node`, start it with \
-            `exec` to make it a node",
+        "talk to the program through its own client library; if the program uses `peer-node`, \
+         start it with `exec` to make it a node",
     ))
 }
 

@@ -167,9 +167,15 @@ impl Clock {
     #[doc(hidden)]
     pub fn device(&self, operation: &str) -> Result<&Arc<dyn ClockDevice>, Error> {
         self.0.handle.launch_spec().clock.as_ref().ok_or_else(|| {
-            Error::new(ErrorKind::BadOption, operation, "the node has no clock of its own").on(self.0.node()).hint(
-                "for the test's `nodes` and `peer::servers`, add `clocks` to `#[peer_test]`; for another peer, add \
-                     `clock: true` to `ct_peer!`",
+            Error::new(
+                ErrorKind::BadOption,
+                operation,
+                "the node has no clock of its own",
+            )
+            .on(self.0.node())
+            .hint(
+                "for the test's `nodes` and `peer::servers`, add `clocks` to `#[peer_test]`; for \
+                 another peer, add `clock: true` to `ct_peer!`",
             )
         })
     }

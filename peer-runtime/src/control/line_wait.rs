@@ -310,7 +310,10 @@ async fn wait(
         .any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
     let error = peer.error(kind, operation(&pattern), what);
     Err(if is_unfinished {
-        error.hint("the node has printed the text, but no line break yet: poll `output()` with `eventually`")
+        error.hint(
+            "the node has printed the text, but no line break yet: poll `output()` with \
+             `eventually`",
+        )
     } else {
         error
     })

@@ -443,8 +443,8 @@ impl Control {
             Action::ReportSurvivor if peer.process.is_here() => leaks::report(
                 &peer,
                 format!(
-                    "os pid {} was still there {} after it was killed; another user may own the process, or its parent \
-                 (peer's supervisor process) may be stopped",
+                    "os pid {} was still there {} after it was killed; another user may own the \
+                     process, or its parent (peer's supervisor process) may be stopped",
                     peer.process.pid,
                     display(KILLED)
                 ),

@@ -93,17 +93,18 @@ fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), SetupError> {
     let faults = [
         (
             has("-name") || has("-sname"),
-            "the flags `-name` and `-sname` cannot set the node's name: use the option `name` with `.distributed()` \
-             or `.cluster(&node)`",
+            "the flags `-name` and `-sname` cannot set the node's name: use the option `name` with \
+             `.distributed()` or `.cluster(&node)`",
         ),
         (
             is_here && has("-setcookie"),
-            "other users could read `-setcookie` and its value in the process list: use `.distributed()` or \
-             `.cookie(..)`",
+            "other users could read `-setcookie` and its value in the process list: use \
+             `.distributed()` or `.cookie(..)`",
         ),
         (
             erlang.cookie.is_some() && erlang.cluster.is_some(),
-            "the cluster has its own cookie: set the cluster's cookie with `erlang::node().cookie(..)`",
+            "the cluster has its own cookie: set the cluster's cookie with \
+             `erlang::node().cookie(..)`",
         ),
         (
             options.exec.is_some() && erlang.install.is_some(),
@@ -111,17 +112,18 @@ fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), SetupError> {
         ),
         (
             !is_here && options.connection != Connection::StandardIo,
-            "an Erlang node on another machine can be controlled only over standard I/O: remove `connection`",
+            "an Erlang node on another machine can be controlled only over standard I/O: remove \
+             `connection`",
         ),
         (
             !is_here && (erlang.cookie.is_some() || erlang.cluster.is_some()),
-            "`.cookie(..)` and `.cluster(..)` work only on this machine: for a node on another machine, use \
-             `.distributed()`",
+            "`.cookie(..)` and `.cluster(..)` work only on this machine: for a node on another \
+             machine, use `.distributed()`",
         ),
         (
             !is_here && erlang.release.is_some(),
-            "`.release(..)` works only on this machine: for another machine, add the flag `-boot` to the \
-             arguments of `exec`",
+            "`.release(..)` works only on this machine: for another machine, add the flag `-boot` \
+             to the arguments of `exec`",
         ),
     ];
     faults
@@ -204,8 +206,8 @@ pub(crate) fn release(erlang: &Erlang, options: &Resolved) -> Result<Option<Rele
     };
     let release = Release::read(absolute(directory)?)?;
     if options.connection != Connection::StandardIo && release.reboots() {
-        let problem = "the release has `reboot_system_after_config` set, and `peer` can control the node across that \
-            reboot only over standard I/O: remove `connection`";
+        let problem = "the release has `reboot_system_after_config` set, and `peer` can control \
+                       the node across that reboot only over standard I/O: remove `connection`";
         return Err(SetupError::Conflict(problem));
     }
     Ok(Some(release))

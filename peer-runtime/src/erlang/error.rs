@@ -30,10 +30,14 @@ pub(crate) enum SetupError {
     #[error("`{0}` is not a valid boot script: {1}")]
     BootScript(PathBuf, InvalidTerm),
     #[error(
-        "nodes with long and short names cannot connect: set `host` and `longnames` to match `{member}`"
+        "nodes with long and short names cannot connect: set `host` and `longnames` to match \
+         `{member}`"
     )]
     MixedNames { member: String },
-    #[error("`-setcookie` would replace the cookie of the cluster: remove it from {} or `exec`", flags::VARIABLES.join(", "))]
+    #[error(
+        "`-setcookie` would replace the cookie of the cluster: remove it from {} or `exec`",
+        flags::VARIABLES.join(", ")
+    )]
     OtherCookie,
     #[error(
         "`host: {host:?}` is not an address of this machine (`{}`): {error}",

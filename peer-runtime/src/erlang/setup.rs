@@ -175,8 +175,8 @@ impl Setup<'_> {
                 .is_some_and(|port| port != *member.epmd_port().to_string())
         {
             return Err(SetupError::Conflict(
-                "the option `env` sets ERL_EPMD_PORT to a port that the cluster does not use: to choose the port, \
-                 use `.cluster(&node)` with `erlang::node().epmd_port(..)`",
+                "the option `env` sets ERL_EPMD_PORT to a port that the cluster does not use: to \
+                 choose the port, use `.cluster(&node)` with `erlang::node().epmd_port(..)`",
             ));
         }
         let cookies = launch::given_flags(&self.base.args, env)

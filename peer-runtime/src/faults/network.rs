@@ -135,7 +135,8 @@ fn verify(options: &StartOptions) -> Result<(), Error> {
         }
     }
     if options.connection != Connection::StandardIo {
-        let problem = "a peer in a `network` must be controlled over standard I/O, which network faults do not affect";
+        let problem = "a peer in a `network` must be controlled over standard I/O, which network \
+                       faults do not affect";
         return Err(
             Error::option("connection", format!("{:?}", options.connection), problem)
                 .hint("remove this option"),

@@ -51,12 +51,16 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
 
 #[cfg(test)]
 const SEEDS: [&[u8]; 8] = [
-    b"Error: no log\n\nCaused by:\n    0: denied\n\nStack backtrace:\n   0: kv::open\n  at ./src/kv.rs:8:5",
-    b"\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m kv: no quorum\n[2026-12-26T13:20:20Z ERROR kv] no leader",
+    b"Error: no log\n\nCaused by:\n    0: denied\n\nStack backtrace:\n   0: kv::open\n  \
+      at ./src/kv.rs:8:5",
+    b"\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m kv: no quorum\n\
+      [2026-12-26T13:20:20Z ERROR kv] no leader",
     br#"{"level":"warn","msg":"cannot \"accept\"","error":"too many open files"}"#,
     br#"time=2026-12-26T13:20:20Z level=error msg="no quorum" err=EOF"#,
-    b"E1226 13:20:20.123456 4711 raft.cc:7] no quorum\n7:M 26 Dec 2026 13:20:20.123 # accept: Too many open files",
-    b"Traceback (most recent call last):\n  File \"kv.py\", line 1\nKeyError: 7\nCaused by: java.io.EOFException",
+    b"E1226 13:20:20.123456 4711 raft.cc:7] no quorum\n\
+      7:M 26 Dec 2026 13:20:20.123 # accept: Too many open files",
+    b"Traceback (most recent call last):\n  File \"kv.py\", line 1\nKeyError: 7\n\
+      Caused by: java.io.EOFException",
     b"13:20:20 accept failed: Too many open files (os error 24)\nerror: no such option\nTry --help",
     b"thread 'main' panicked at src/kv.rs:3:5:\npanic in a destructor during cleanup\n",
 ];

@@ -20,15 +20,22 @@ macro_rules! check {
             }
             Ok((message, payload)) => {
                 let header = bytes.len() - payload.len();
-                assert_eq!(payload, &bytes[header..], "the payload is not what follows the header");
+                assert_eq!(
+                    payload,
+                    &bytes[header..],
+                    "the payload is not what follows the header"
+                );
                 // The header decodes without the payload, and fails to decode without its last
                 // byte.
-                let alone = message::decode::<$message>(&bytes[..header]).expect("the header alone");
+                let alone =
+                    message::decode::<$message>(&bytes[..header]).expect("the header alone");
                 assert_eq!(alone, (message.clone(), &[][..]));
                 assert!(header == 0 || message::decode::<$message>(&bytes[..header - 1]).is_err());
                 let mut again = Vec::new();
-                message::append(&mut again, u32::MAX as usize, &message, payload).expect("no limit");
-                let same = message::decode::<$message>(&again[4..]).expect("what was encoded can be decoded");
+                message::append(&mut again, u32::MAX as usize, &message, payload)
+                    .expect("no limit");
+                let same = message::decode::<$message>(&again[4..])
+                    .expect("what was encoded can be decoded");
                 assert_eq!(same, (message.clone(), payload));
                 Some((message, payload))
             }

@@ -75,7 +75,8 @@ const SAID: &[Known] = &[
     ),
     (
         &["/node: Permission denied", "mkdir: ", "another user owns"],
-        "set XDG_CACHE_HOME on the host to a directory in which this user may write and execute files",
+        "set XDG_CACHE_HOME on the host to a directory in which this user may write and execute \
+         files",
         false,
     ),
     (
@@ -96,8 +97,8 @@ const SAID: &[Known] = &[
     // ssh
     (
         &["Permission denied ("],
-        "ssh must log in without a prompt: check the user, and load your key into `ssh-agent`, or name it with \
-        `Host::ssh(..).args([\"-i\", PATH])`",
+        "ssh must log in without a prompt: check the user, and load your key into `ssh-agent`, or \
+         name it with `Host::ssh(..).args([\"-i\", PATH])`",
         false,
     ),
     (
@@ -122,12 +123,14 @@ const SAID: &[Known] = &[
     ),
     (
         REFUSED,
-        "nothing listens there: check that the host's server is running, and that the port is right",
+        "nothing listens there: check that the host's server is running, and that the port is \
+         right",
         true,
     ),
     (
         &["Connection timed out", "No route to host"],
-        "the host does not answer: check that the host is running, and that no firewall blocks this machine",
+        "the host does not answer: check that the host is running, and that no firewall blocks \
+         this machine",
         true,
     ),
     (
@@ -313,8 +316,8 @@ impl HostFailure {
                     && let Some(name) = cargo::workspace_binary(program)
                 {
                     return Some(format!(
-                        "`{name}` is a binary of this workspace: pass `peer::cargo_bin(\"{name}\")?`, and `peer` \
-                         copies it to the host"
+                        "`{name}` is a binary of this workspace: pass \
+                         `peer::cargo_bin(\"{name}\")?`, and `peer` copies it to the host"
                     ));
                 }
                 Some(match cargo::build_command(Path::new(program)) {
@@ -322,13 +325,15 @@ impl HostFailure {
                         format!("build the program on this machine first: `{command}`")
                     }
                     None => format!(
-                        "install `{program}` there, on the host; if it is a binary of this package, write `exec: \
-                         env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies the binary to the host"
+                        "install `{program}` there, on the host; if it is a binary of this \
+                         package, write `exec: env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies \
+                         the binary to the host"
                     ),
                 })
             }
             (HostProblem::TimedOut(_), known) => {
-                let longer = "to wait longer, set `Host::timeout` or PEER_HOST_TIMEOUT, and the `timetrap` of the test";
+                let longer = "to wait longer, set `Host::timeout` or PEER_HOST_TIMEOUT, and the \
+                              `timetrap` of the test";
                 Some(known.map_or_else(
                     || longer.to_owned(),
                     |(_, hint, _)| format!("{hint}; {longer}"),
@@ -368,7 +373,8 @@ impl fmt::Display for HostFailure {
                 let limit = display(*limit);
                 write!(
                     f,
-                    "cannot reach host {host}: `{launcher}` has not started a node there within {limit}"
+                    "cannot reach host {host}: `{launcher}` has not started a node there within \
+                     {limit}"
                 )?;
             }
             HostProblem::Other(what) => write!(f, "cannot reach host {host}: {what}")?,
@@ -494,8 +500,10 @@ mod tests {
         }
         for dropped in [
             "bash: line 1: nvm: command not found\nConnection closed by 127.0.0.1 port 22",
-            "/home/a/.bashrc: line 3: nvm: command not found\nConnection closed by UNKNOWN port 65535",
-            "no such identity: /home/a/key: No such file or directory\nConnection closed by UNKNOWN port 65535",
+            "/home/a/.bashrc: line 3: nvm: command not found\n\
+             Connection closed by UNKNOWN port 65535",
+            "no such identity: /home/a/key: No such file or directory\n\
+             Connection closed by UNKNOWN port 65535",
         ] {
             assert!(of_ssh(dropped.to_owned()).is_infrastructure(), "{dropped}");
         }

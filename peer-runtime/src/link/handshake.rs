@@ -106,8 +106,8 @@ impl Handshake {
 pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String> {
     match message::decode::<ToOrigin<'_>>(frame) {
         Ok((ToOrigin::Hello { protocol, .. }, _)) if protocol != PROTOCOL => Err(format!(
-            "the node uses protocol version {protocol}, not {PROTOCOL}: rebuild the node with the same \
-             version of `peer`"
+            "the node uses protocol version {protocol}, not {PROTOCOL}: rebuild the node with the \
+             same version of `peer`"
         )),
         Ok((
             ToOrigin::Hello {

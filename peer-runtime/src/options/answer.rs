@@ -18,8 +18,10 @@ use super::look::Look;
 const RESULT: &str = "core::result::Result<";
 const OPTION: &str = "core::option::Option<";
 
-const NEGATIVE_ANSWERS: &str = "the answers of `call_all`, although a node said `false`, `None` or `Err`; to wait for all \
-    nodes, write `nodes.agree(limit, function, arguments)`; if the list is only data, return it in a tuple";
+const NEGATIVE_ANSWERS: &str = "the answers of `call_all`, although a node said `false`, `None` or \
+                                `Err`; to wait for all nodes, write \
+                                `nodes.agree(limit, function, arguments)`; if the list is only \
+                                data, return it in a tuple";
 
 /// A result that ends the wait.
 pub(crate) struct Success<T> {
@@ -113,11 +115,14 @@ fn answer<L: Look>(look: L) -> Result<Success<L::Found>, String> {
         None if name.starts_with(RESULT) && variant(&found) == variant(&Err::<(), ()>(())) => {
             return Err(format!("it returned `{outer}(Err(..))`"));
         }
-        None if name.starts_with(OPTION) && variant(&found) == variant(&None::<()>) => {
-            Some(format!("`{outer}(None)`; to wait for `Some`, turn the `None` into an error"))
-        }
+        None if name.starts_with(OPTION) && variant(&found) == variant(&None::<()>) => Some(
+            format!("`{outer}(None)`; to wait for `Some`, turn the `None` into an error"),
+        ),
         None => hides_answer(name).then(|| {
-            format!("a nested value that `peer` cannot look into, `{outer}({name})`; flatten it, for example with `?`")
+            format!(
+                "a nested value that `peer` cannot look into, `{outer}({name})`; flatten it, for \
+                 example with `?`"
+            )
         }),
     };
     Ok(Success { found, unclear })

@@ -51,7 +51,8 @@ impl Hidden {
                 .ok()
         };
         let (uid, gid) = (id("uid"), id("gid"));
-        let output = "remove that setting from the `Command`, and read the output with `Peer::output` or `Peer::wait_for_line`";
+        let output = "remove that setting from the `Command`, and read the output with \
+                      `Peer::output` or `Peer::wait_for_line`";
         let settings = [
             (has_nul, "a NUL byte", "remove it"),
             (
@@ -64,7 +65,8 @@ impl Hidden {
                     .zip(program)
                     .is_some_and(|(first, program)| first != program),
                 "`arg0`",
-                "instead of setting `arg0`, start the program through a symbolic link with that name",
+                "instead of setting `arg0`, start the program through a symbolic link with that \
+                 name",
             ),
             (
                 is_file("stdin"),

@@ -297,8 +297,8 @@ impl Erlang {
             Some(root) if has_release(root) => return Ok(()),
             Some(_) => {
                 return refuse(
-                    "`Erlang::install` selects another release: remove either `Erlang::install` or the \
-                     option `release`",
+                    "`Erlang::install` selects another release: remove either `Erlang::install` or \
+                     the option `release`",
                 );
             }
             None => {}

@@ -439,7 +439,8 @@ fn is_kind(word: &str) -> bool {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a valid host: write `ssh:NAME`, `docker:IMAGE`, `podman:IMAGE`, `srun`, `kubectl:POD`, or `here` for this machine"
+    "`{0}` is not a valid host: write `ssh:NAME`, `docker:IMAGE`, `podman:IMAGE`, `srun`, \
+     `kubectl:POD`, or `here` for this machine"
 )]
 pub struct InvalidHost(String);
 

@@ -284,7 +284,8 @@ impl ReadyCondition {
     pub(super) fn problem(&self) -> Option<&'static str> {
         match self {
             Self::Line(text) if text.is_empty() => Some(
-                "the text is empty; if the start should not wait for any line, use `Ready::Spawned`",
+                "the text is empty; if the start should not wait for any line, use \
+                 `Ready::Spawned`",
             ),
             Self::Line(text) if text.contains('\n') => Some("a line cannot contain a line break"),
             Self::Tcp(at) if at.port() == 0 => {

@@ -460,7 +460,8 @@ impl NamedPorts {
         let Some((_, port)) = self.0.iter().find(|(known, _)| known == name) else {
             let known: Vec<_> = self.0.iter().map(|(known, _)| known).collect();
             panic!(
-                "this node has no port {name:?}: add the name to the option `ports`, which has {known:?}"
+                "this node has no port {name:?}: add the name to the option `ports`, which has \
+                 {known:?}"
             )
         };
         *port

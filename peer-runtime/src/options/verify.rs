@@ -54,8 +54,8 @@ impl StartOptions {
             return refuse(
                 "release",
                 format!("{release:?}"),
-                "also set the option `exec` to the name of the program; for an OTP release, set the option \
-                 `erlang` instead",
+                "also set the option `exec` to the name of the program; for an OTP release, set \
+                 the option `erlang` instead",
             );
         }
         self.verify_erlang()?;
@@ -77,7 +77,8 @@ impl StartOptions {
         }
         for (key, value) in &self.env {
             if key.is_empty() || has_nul(key) || key.as_bytes().contains(&b'=') {
-                let problem = "the name of a variable must not be empty, and cannot contain `=` or a NUL byte";
+                let problem = "the name of a variable must not be empty, and cannot contain `=` or \
+                               a NUL byte";
                 return refuse("env", format!("{key:?}"), problem);
             }
             if matches!(value, EnvValue::Set(value) if has_nul(value)) {
@@ -110,13 +111,14 @@ impl StartOptions {
             }
         }
         if self.detached == Some(false) && self.connection == Connection::StandardIo {
-            let problem = "the control connection uses standard I/O, so the node cannot also use the terminal; set \
-                `connection: Connection::Tcp(0)` to keep the terminal";
+            let problem = "the control connection uses standard I/O, so the node cannot also use \
+                           the terminal; set `connection: Connection::Tcp(0)` to keep the \
+                           terminal";
             return refuse("detached", false, problem);
         }
         if self.detached == Some(false) && self.input == Input::Fed {
-            let problem = "with `detached: false`, the node reads its input from the terminal; remove `detached: \
-                false` to send input to the node";
+            let problem = "with `detached: false`, the node reads its input from the terminal; \
+                           remove `detached: false` to send input to the node";
             return refuse("input", "Fed", problem);
         }
         match self.frame_limit {
@@ -229,7 +231,8 @@ impl StartOptions {
             return refuse(
                 "connection",
                 "Distribution",
-                "with `Connection::Distribution`, the host of the node is always `localhost`: remove the option `host`",
+                "with `Connection::Distribution`, the host of the node is always `localhost`: \
+                 remove the option `host`",
             );
         }
         Ok(())
@@ -314,7 +317,8 @@ impl StartOptions {
             return refuse(
                 "current_dir",
                 value,
-                "the option `own_dir` also sets the working directory: remove either `own_dir` or `current_dir`",
+                "the option `own_dir` also sets the working directory: remove either `own_dir` or \
+                 `current_dir`",
             );
         }
         if has_nul(dir.as_os_str()) {
@@ -350,7 +354,8 @@ impl StartOptions {
             (
                 "exec",
                 self.exec.as_ref().map(Exec::to_string),
-                "`exec` starts a node, and `program` starts anything else, so set only one of these two options",
+                "`exec` starts a node, and `program` starts anything else, so set only one of \
+                 these two options",
             ),
             (
                 "connection",
@@ -363,7 +368,8 @@ impl StartOptions {
                 self.detached
                     .filter(|detached| !detached)
                     .map(|detached| detached.to_string()),
-                "`peer` always captures the output of a peer that is started with the option `program`",
+                "`peer` always captures the output of a peer that is started with the option \
+                 `program`",
             ),
             (
                 "frame_limit",
@@ -385,11 +391,12 @@ impl StartOptions {
         };
         let problem = match ready.0 {
             _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => Some(
-                "this option applies only with `program` or `exec`; this node reports by itself when it has started",
+                "this option applies only with `program` or `exec`; this node reports by itself \
+                 when it has started",
             ),
             ReadyCondition::Line(_) if !self.relays_console() => Some(
-                "with `detached: false`, the node prints directly to the terminal, so `peer` cannot wait for a line \
-                 of its output",
+                "with `detached: false`, the node prints directly to the terminal, so `peer` \
+                 cannot wait for a line of its output",
             ),
             _ => ready.0.problem(),
         };
@@ -404,7 +411,8 @@ impl StartOptions {
                 && !name::full_host().contains('.')
             {
                 let problem = format!(
-                    "this machine's name `{}` has no domain; set the option `host` to a name with a domain",
+                    "this machine's name `{}` has no domain; set the option `host` to a name with \
+                     a domain",
                     name::full_host()
                 );
                 return refuse("longnames", true, problem);

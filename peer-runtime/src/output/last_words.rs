@@ -203,7 +203,8 @@ mod tests {
     fn the_last_output_explains_an_exit() {
         let explanation =
             |text: &str, reason| LastWords::find(text, &reason).map(|words| words.to_string());
-        let option = "up\nerror: unexpected argument '--prot' found\n\nUsage: kv\n\nFor more information, try '--help'.\n";
+        let option = "up\nerror: unexpected argument '--prot' found\n\nUsage: kv\n\n\
+                      For more information, try '--help'.\n";
         assert_eq!(
             explanation(option, Reason::Exited(2)).unwrap(),
             "error: unexpected argument '--prot' found"
@@ -223,16 +224,25 @@ mod tests {
             explanation(full, Reason::Exited(3)).unwrap(),
             "[peer] no space left on device"
         );
-        let frames = "   0: anyhow::new\n  at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2\n   1: kv::open\n  at ./src/store.rs:80:5\n 131: _start\n";
+        let frames = "   0: anyhow::new\n  at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2\n   \
+                      1: kv::open\n  at ./src/store.rs:80:5\n 131: _start\n";
         for (text, expected) in [
-            (format!("up\nError: no log\n\nStack backtrace:\n{frames}"), "Error: no log, at src/store.rs:80:5"),
-            ("Error: no log\n\nCaused by:\n    0: open\n    1: denied\n".to_owned(), "Error: no log: open: denied"),
             (
-                "ERROR kv: no log\n\nCaused by:\n    denied\n\nStack backtrace:\n   0: _start".to_owned(),
+                format!("up\nError: no log\n\nStack backtrace:\n{frames}"),
+                "Error: no log, at src/store.rs:80:5",
+            ),
+            (
+                "Error: no log\n\nCaused by:\n    0: open\n    1: denied\n".to_owned(),
+                "Error: no log: open: denied",
+            ),
+            (
+                "ERROR kv: no log\n\nCaused by:\n    denied\n\nStack backtrace:\n   0: _start"
+                    .to_owned(),
                 "ERROR kv: no log: denied",
             ),
             (
-                "Error: \n   0: no log\n\nLocation:\n   src/kv.rs:3\n\nBacktrace omitted. Run with RUST_BACKTRACE=1"
+                "Error: \n   0: no log\n\nLocation:\n   src/kv.rs:3\n\n\
+                 Backtrace omitted. Run with RUST_BACKTRACE=1"
                     .to_owned(),
                 "Error: no log, at src/kv.rs:3",
             ),
@@ -240,7 +250,10 @@ mod tests {
                 "java.io.EOFException: no log\n\tat Kv.main(Kv.java:3)\n\t... 2 more".to_owned(),
                 "java.io.EOFException: no log",
             ),
-            ("cannot read the options\n  line 3 is empty".to_owned(), "line 3 is empty"),
+            (
+                "cannot read the options\n  line 3 is empty".to_owned(),
+                "line 3 is empty",
+            ),
         ] {
             assert_eq!(explanation(&text, Reason::Exited(1)).unwrap(), expected);
         }

@@ -73,7 +73,8 @@ impl SpawnProblem {
                 "`{program}` is not a program for this machine; if it is a script, add a `#!` line"
             ),
             (Some(Errno::TXTBSY), _) => {
-                "a process has the file open for writing: close the file before you start it as a peer"
+                "a process has the file open for writing: close the file before you start it as a \
+                 peer"
             }
             (Some(Errno::TOOBIG), _) => {
                 "shorten the option `args` or `env`: the operating system limits their total size"
@@ -81,17 +82,17 @@ impl SpawnProblem {
             (_, io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe) => return no_keeper(),
             (Some(errno), _) => return shortage(errno),
             (None, io::ErrorKind::ResourceBusy) => {
-                "simulated disks need Linux 5.14 or later on x86_64 or aarch64; with a disk or a clock, the test \
-                 must not run under another seccomp listener; WSL2 installs such a listener with \
-                 `networkingMode=mirrored`"
+                "simulated disks need Linux 5.14 or later on x86_64 or aarch64; with a disk or a \
+                 clock, the test must not run under another seccomp listener; WSL2 installs such a \
+                 listener with `networkingMode=mirrored`"
             }
             (None, io::ErrorKind::TimedOut) => {
-                "send SIGCONT to the keeper (peer's supervisor process), or kill it; a new keeper starts with \
-                 the next peer"
+                "send SIGCONT to the keeper (peer's supervisor process), or kill it; a new keeper \
+                 starts with the next peer"
             }
             (None, io::ErrorKind::NotADirectory) => {
-                "the peer's working directory (`current_dir` or `own_dir`) must exist, and this user must be \
-                 able to enter it"
+                "the peer's working directory (`current_dir` or `own_dir`) must exist, and this \
+                 user must be able to enter it"
             }
             (None, _) => return None,
         };
@@ -115,7 +116,8 @@ pub(crate) fn shortage(errno: Errno) -> Option<String> {
 
 fn no_keeper() -> Option<String> {
     let hint = if valgrind::is_running() {
-        "`peer` needs a helper process, the keeper, which cannot run under valgrind: remove `--trace-children=yes`"
+        "`peer` needs a helper process, the keeper, which cannot run under valgrind: remove \
+         `--trace-children=yes`"
     } else if cfg!(target_os = "linux") && !processes::own_executable().exists() {
         "`peer` needs a helper process, the keeper: mount `/proc`"
     } else {
@@ -159,7 +161,8 @@ fn not_found(option: &str, program: &str) -> String {
                 format!("`{shown}` exists, but its dynamic linker does not")
             }
             None => format!(
-                "the peer may have a different `PATH` than this process; write the whole path: `{shown}`"
+                "the peer may have a different `PATH` than this process; write the whole path: \
+                 `{shown}`"
             ),
         };
     }
@@ -171,14 +174,16 @@ fn not_found(option: &str, program: &str) -> String {
             &format!("a name is not searched in this directory: write `./{program}`")
         }
         "program" if has_arguments => {
-            "put the arguments into `args`: `program: \"redis-server\", args: [\"--port\", \"7000\"]`"
+            "put the arguments into `args`: `program: \"redis-server\", args: [\"--port\", \
+             \"7000\"]`"
         }
         "program" => "install the program, or set the option `program` to its path",
         _ if has_arguments => {
             "write the arguments of `exec` as a list: `exec: (\"ssh\", [\"host\", \"mydb\"])`"
         }
         "erlang" if Path::new(program).ends_with("erl") => {
-            "install Erlang (`apt-get install erlang-base`), or set its directory with `Erlang::install`"
+            "install Erlang (`apt-get install erlang-base`), or set its directory with \
+             `Erlang::install`"
         }
         "erlang" => &format!("install `{program}`, or correct its path"),
         _ => {
@@ -227,7 +232,8 @@ fn not_permitted(program: &str) -> Option<String> {
         format!("make the program executable: `chmod +x {file}`")
     } else {
         format!(
-            "check that this user may execute `{file}` and its interpreter, and that its mount has no `noexec`"
+            "check that this user may execute `{file}` and its interpreter, and that its mount has \
+             no `noexec`"
         )
     })
 }

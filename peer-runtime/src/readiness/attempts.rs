@@ -147,11 +147,12 @@ impl Attempts {
         };
         match look {
             ReadyStatus::Ready | ReadyStatus::Unclear(_) => refuse(
-                "the readiness check succeeds before the program has started, so it may be reaching an earlier server"
+                "the readiness check succeeds before the program has started, so it may be \
+                 reaching an earlier server"
                     .to_owned(),
                 holder.unwrap_or(
-                    "stop that server, or give the program a free port; the `ready` check must not succeed while your \
-                     program is not running",
+                    "stop that server, or give the program a free port; the `ready` check must not \
+                     succeed while your program is not running",
                 ),
             ),
             ReadyStatus::Never { problem, hint } => refuse(problem, hint),
@@ -249,7 +250,9 @@ impl Attempts {
             }
         };
         ReadyStatus::NotYet(match http::get(stream, request).await {
-            Ok(Ok(HttpStatus { code, .. })) if awaited.map_or(code / 100 == 2, |awaited| awaited == code) => {
+            Ok(Ok(HttpStatus { code, .. }))
+                if awaited.map_or(code / 100 == 2, |awaited| awaited == code) =>
+            {
                 return ReadyStatus::Ready;
             }
             Ok(Ok(status @ HttpStatus { code, .. })) => Miss {
@@ -258,8 +261,8 @@ impl Attempts {
                 // starting.
                 advice: (200..500).contains(&code).then(|| {
                     format!(
-                        "correct the URL; if this HTTP status means that the server is ready, write \
-                         `Ready::HttpStatus(url, {code})`"
+                        "correct the URL; if this HTTP status means that the server is ready, \
+                         write `Ready::HttpStatus(url, {code})`"
                     )
                 }),
                 suspect: (code == BAD_REQUEST).then_some(at),
@@ -268,7 +271,10 @@ impl Attempts {
                 advice: Some(protocol::advice(&reply, at, &self.options)),
                 ..Miss::new(format!("the last request: {reply}"))
             },
-            Err(error) => Miss { suspect: Some(at), ..Miss::new(format!("the last request: {error}")) },
+            Err(error) => Miss {
+                suspect: Some(at),
+                ..Miss::new(format!("the last request: {error}"))
+            },
         })
     }
 
@@ -300,7 +306,8 @@ impl Attempts {
             Some(_) => (
                 (Ipv4Addr::LOCALHOST, port).into(),
                 format!(
-                    "the program listens on its own 127.0.0.1:{port} only: make it listen on 0.0.0.0:{port}"
+                    "the program listens on its own 127.0.0.1:{port} only: make it listen on \
+                     0.0.0.0:{port}"
                 ),
             ),
             None if at.ip() == Ipv4Addr::LOCALHOST => (

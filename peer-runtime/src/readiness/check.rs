@@ -54,11 +54,13 @@ pub(super) async fn call(check: &Check) -> ReadyStatus {
             }
         };
         let look =
-            catch_unwind(AssertUnwindSafe(|| runtime().block_on(call))).unwrap_or_else(|payload| ReadyStatus::Never {
-                problem: format!("{check} panicked: {}", panic::caught(payload).message()),
-                hint: "the check must not panic: return `false`, `None` or an `Err` while the program is not ready. If \
-                the check uses a client that has its own runtime, call that client inside \
-                `tokio::task::spawn_blocking`",
+            catch_unwind(AssertUnwindSafe(|| runtime().block_on(call))).unwrap_or_else(|payload| {
+                ReadyStatus::Never {
+                    problem: format!("{check} panicked: {}", panic::caught(payload).message()),
+                    hint: "the check must not panic: return `false`, `None` or an `Err` while the \
+                           program is not ready. If the check uses a client that has its own \
+                           runtime, call that client inside `tokio::task::spawn_blocking`",
+                }
             });
         // The send fails if the call was cancelled.
         let _ = done.send(look);

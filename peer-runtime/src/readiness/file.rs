@@ -79,7 +79,8 @@ impl Earlier {
         let writer = *writers_among(self.writers.iter().copied(), path).first()?;
         let name = processes::name(writer);
         Some(format!(
-            "`{name}` (os pid {writer}) has had the file open for writing since before the peer was started"
+            "`{name}` (os pid {writer}) has had the file open for writing since before the peer \
+             was started"
         ))
     }
 }

@@ -16,8 +16,9 @@ use crate::options::ReadyCondition;
 use crate::output::tail::Tail;
 use crate::state::boot_failure::BootPhase;
 
-const SILENT: &str = "the program has printed nothing, and may buffer its output: make it flush (`stdbuf -oL`, \
-    `python -u`). Otherwise, use `Ready::Tcp`, or raise `wait_boot` if the program is just slow";
+const SILENT: &str = "the program has printed nothing, and may buffer its output: make it flush \
+                      (`stdbuf -oL`, `python -u`). Otherwise, use `Ready::Tcp`, or raise \
+                      `wait_boot` if the program is just slow";
 
 const UNANSWERED: &str =
     "find out why the server does not answer this request; if it is only slow, raise `wait_boot`";

@@ -48,22 +48,28 @@ pub(crate) fn add(launch_spec: &LaunchSpec, peer: &Arc<Incarnation>) {
 /// Returns the hint for the case that this server finds its port in use.
 pub(super) fn hint(launch_spec: &LaunchSpec) -> Option<String> {
     let (wanted, own) = (ports(launch_spec)?, launch_spec.owner.test_name());
-    HOLDERS.lock().iter().filter(|holder| Some(&*holder.test) != own).find_map(|Holder { peer, test, ports }| {
-        let peer = peer.upgrade().filter(|peer| !peer.life.is_down())?;
-        let shared = match wanted.iter().find(|port| ports.contains(port)) {
-            Some(port) => format!("port {port}"),
-            None if wanted.is_empty() && peer.identity.command_line == launch_spec.command_line => {
-                "the same command line".to_owned()
-            }
-            None => return None,
-        };
-        Some(format!(
-            "`{}`, a peer of `{test}`, was still running with {shared}. Peers stop only after their test's function \
-             has returned: if tests take turns under a lock, call `stop()` on the server before the lock is released, \
-             or use `free_port()`",
-            peer.identity.name
-        ))
-    })
+    HOLDERS
+        .lock()
+        .iter()
+        .filter(|holder| Some(&*holder.test) != own)
+        .find_map(|Holder { peer, test, ports }| {
+            let peer = peer.upgrade().filter(|peer| !peer.life.is_down())?;
+            let shared = match wanted.iter().find(|port| ports.contains(port)) {
+                Some(port) => format!("port {port}"),
+                None if wanted.is_empty()
+                    && peer.identity.command_line == launch_spec.command_line =>
+                {
+                    "the same command line".to_owned()
+                }
+                None => return None,
+            };
+            Some(format!(
+                "`{}`, a peer of `{test}`, was still running with {shared}. Peers stop only after \
+                 their test's function has returned: if tests take turns under a lock, call \
+                 `stop()` on the server before the lock is released, or use `free_port()`",
+                peer.identity.name
+            ))
+        })
 }
 
 /// Returns the port in the option `ready`, or else those in the arguments. Returns `None` unless

@@ -51,7 +51,8 @@ pub(super) fn advice(reply: &NoStatus, at: SocketAddr, options: &Resolved) -> St
         NoStatus::Other(_) | NoStatus::TooLong => "a client of this server",
     };
     format!(
-        "`Ready::Http` needs a port with plain HTTP/1.1; for this port, use {tcp}, or `Ready::Check` with {client}"
+        "`Ready::Http` needs a port with plain HTTP/1.1; for this port, use {tcp}, or \
+         `Ready::Check` with {client}"
     )
 }
 

@@ -128,7 +128,8 @@ mod tests {
             ("HTTP/1.0 204\n", "204"),
             ("\r\nHTTP/1.2 200 OK\r\n", "200 OK"),
             (
-                "HTTP/1.9 103\r\nLink: </a>,\r\n\t</b>\r\n \r\n\r\nHTTP/1.2 100\n\nHTTP/1.2 200 OK\r\n",
+                "HTTP/1.9 103\r\nLink: </a>,\r\n\t</b>\r\n \r\n\r\nHTTP/1.2 100\n\n\
+                 HTTP/1.2 200 OK\r\n",
                 "200 OK",
             ),
             (

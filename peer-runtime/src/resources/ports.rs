@@ -47,7 +47,8 @@ impl Ports {
             return Err(Error::new(
                 ErrorKind::NoScope,
                 FREE_PORT,
-                "the scope has ended and released its ports: the test or group that owned them is over",
+                "the scope has ended and released its ports: the test or group that owned them is \
+                 over",
             ));
         };
         let (port, lease) = lease()?;

@@ -72,8 +72,8 @@ impl fmt::Display for SlotWait {
         let time = timeouts::display(*time);
         write!(
             f,
-            "has been waiting for {time} for {slots} of the {of} node slots that all runs of this user share \
-             (`--jobs`, `PEER_JOBS`)"
+            "has been waiting for {time} for {slots} of the {of} node slots that all runs of this \
+             user share (`--jobs`, `PEER_JOBS`)"
         )
     }
 }
@@ -156,7 +156,8 @@ static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
 
 fn report(error: &io::Error) {
     let text = format!(
-        "this process runs its tests without a node limit, because it cannot use the slots that all runs of this user share: {error}"
+        "this process runs its tests without a node limit, because it cannot use the slots that \
+         all runs of this user share: {error}"
     );
     PROBLEM.lock().get_or_insert(text);
 }

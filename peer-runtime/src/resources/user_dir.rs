@@ -52,7 +52,8 @@ pub fn open(directory: &Path) -> io::Result<()> {
     secure_dir::create_or_open(directory).map_err(|error| {
         let path = directory.display();
         io::Error::other(format!(
-            "`{path}` must be a directory of this user with mode 700: set XDG_RUNTIME_DIR to another directory ({error})"
+            "`{path}` must be a directory of this user with mode 700: set XDG_RUNTIME_DIR to \
+             another directory ({error})"
         ))
     })
 }

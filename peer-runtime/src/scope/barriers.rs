@@ -192,7 +192,8 @@ impl Barriers {
         Broken::new(Break::Refused, what).hint(if self.is_test {
             "to wait for nodes that the tests of a group share, use `Peer::barrier`"
         } else {
-            "this process is not a node, so there is also no parent process (origin) that could arrive at the barrier"
+            "this process is not a node, so there is also no parent process (origin) that could \
+             arrive at the barrier"
         })
     }
 

@@ -94,18 +94,23 @@ fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> 
         Ok(cargo) => {
             let folder = plan.folder();
             let built = once_for_run(&folder, key, || build(&cargo, plan.invocation()?, &folder));
-            built.unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display()))).map_err(failed)
+            built
+                .unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display())))
+                .map_err(failed)
         }
-        Err(why) if !args.is_empty() => {
-            Err(failed(format!("the arguments `{}` need a build, but {why}", args.join(" ".as_ref()).display()))
-                .hint("build the program with these arguments first, and pass only its name"))
-        }
+        Err(why) if !args.is_empty() => Err(failed(format!(
+            "the arguments `{}` need a build, but {why}",
+            args.join(" ".as_ref()).display()
+        ))
+        .hint("build the program with these arguments first, and pass only its name")),
         Err(why) => match plan.use_prebuilt() {
             program if program.is_file() => Ok(program),
-            program => Err(failed(format!("{why}, and `{}` does not exist", program.display())).hint(
-                "build it with `cargo build --workspace --bins` first; for a nextest archive, also list it under \
-                 `archive.include` in `.config/nextest.toml`",
-            )),
+            program => Err(
+                failed(format!("{why}, and `{}` does not exist", program.display())).hint(
+                    "build it with `cargo build --workspace --bins` first; for a nextest archive, \
+                     also list it under `archive.include` in `.config/nextest.toml`",
+                ),
+            ),
         },
     }
 }

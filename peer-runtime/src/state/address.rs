@@ -71,12 +71,12 @@ pub(crate) fn loopback_hint(peer: &Incarnation) -> Option<String> {
         ""
     };
     Some(match ip(peer) {
-        ip if ip.is_loopback() => {
-            "the peer's host has no address except its own 127.0.0.1, which other hosts cannot reach".to_owned()
-        }
+        ip if ip.is_loopback() => "the peer's host has no address except its own 127.0.0.1, which \
+                                   other hosts cannot reach"
+            .to_owned(),
         ip => format!(
-            "the peer's host has its own 127.0.0.1; other hosts reach the peer at {ip}: get the address from \
-             `Peer::addr`, or in the node from `peer::node::addr`{back}"
+            "the peer's host has its own 127.0.0.1; other hosts reach the peer at {ip}: get the \
+             address from `Peer::addr`, or in the node from `peer::node::addr`{back}"
         ),
     })
 }
@@ -117,11 +117,12 @@ pub(crate) fn for_readiness(
                 }
                 Ok(Server::Name(_)) if is_in_network => {
                     return Err(Error::option(
-                    "ready",
-                    &ready,
-                    "the test cannot resolve the host names that are used inside a simulated `network`",
-                )
-                .hint("write `localhost`, which stands for the address of the peer"));
+                        "ready",
+                        &ready,
+                        "the test cannot resolve the host names that are used inside a simulated \
+                         `network`",
+                    )
+                    .hint("write `localhost`, which stands for the address of the peer"));
                 }
                 _ => {}
             }

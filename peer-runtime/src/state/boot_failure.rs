@@ -141,22 +141,25 @@ impl BootFailure {
                 "raise `wait_boot`, or correct `ready`"
             }
             (BootPhase::Refused, _) | (_, Reason::NoNode) => {
-                "for your own server, make `let _node = peer_node::enter();` the first line of its main, and set \
-                 `ready`. If the executable is not yours, start it with `program`, not `exec`"
+                "for your own server, make `let _node = peer_node::enter();` the first line of its \
+                 main, and set `ready`. If the executable is not yours, start it with `program`, \
+                 not `exec`"
             }
             (BootPhase::Entered { has_exec: true }, Reason::BootTimeout) => {
-                "the program's main must call `started()` on the value that `enter_booting()` returned"
+                "the program's main must call `started()` on the value that `enter_booting()` \
+                 returned"
             }
             (BootPhase::Joining, Reason::Exited(1)) => {
-                "Erlang exits without a message if it needs more than 5s to connect to the process that started it; \
-                 if the machine is busy, set `weight` on tests that start several nodes, so that fewer \
-                 tests run at once"
+                "Erlang exits without a message if it needs more than 5s to connect to the process \
+                 that started it; if the machine is busy, set `weight` on tests that start several \
+                 nodes, so that fewer tests run at once"
             }
             // Give this hint only after exit status 0 or a timeout. Any other exit status or a
             // signal means that the executable itself has failed.
             (BootPhase::Hello { has_exec: true }, Reason::Exited(0) | Reason::BootTimeout) => {
-                "the executable did not call `peer_node::enter()`: make `let _node = peer_node::enter();` the first \
-                 line of its main. If you cannot change the executable, start it with `program`, not `exec`"
+                "the executable did not call `peer_node::enter()`: make \
+                 `let _node = peer_node::enter();` the first line of its main. If you cannot \
+                 change the executable, start it with `program`, not `exec`"
             }
             (BootPhase::Hello { has_exec: false } | BootPhase::Entered { has_exec: false }, _) => {
                 "set PEER_BOOT_DEBUG=1 to see every step of the boot"

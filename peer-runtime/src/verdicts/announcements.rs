@@ -319,7 +319,8 @@ mod tests {
 
     #[test]
     fn the_notice_of_an_abort_leaves_the_panic_as_the_cause() {
-        let notice = "thread 'kv' panicked at library/core/src/panicking.rs:1:1:\npanic in a function that cannot unwind\n";
+        let notice = "thread 'kv' panicked at library/core/src/panicking.rs:1:1:\n\
+                      panic in a function that cannot unwind\n";
         let announcements = after(&(MAIN.replace("main", "kv") + notice));
         assert!(announcements.may_end());
         assert_eq!(

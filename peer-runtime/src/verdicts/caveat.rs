@@ -160,57 +160,99 @@ impl fmt::Display for Escalation {
 impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::UncheckedHistory { was_checked_before: false } => {
-                f.write_str("a history was never checked; call `history.check().await?`")
-            }
-            Self::UncheckedHistory { was_checked_before: true } => f.write_str(
-                "a history has operations that were never checked; call `history.check().await?` after \
-                    the last operation",
+            Self::UncheckedHistory {
+                was_checked_before: false,
+            } => f.write_str("a history was never checked; call `history.check().await?`"),
+            Self::UncheckedHistory {
+                was_checked_before: true,
+            } => f.write_str(
+                "a history has operations that were never checked; call `history.check().await?` \
+                 after the last operation",
             ),
             Self::InHistory(doubt) | Self::Outdated(doubt) => f.write_str(doubt),
             Self::SilentClient { client, what, last } => {
                 write!(f, "client {client} {what}")?;
-                last.iter().try_for_each(|last| write!(f, "; its last error: {last}"))
+                last.iter()
+                    .try_for_each(|last| write!(f, "; its last error: {last}"))
             }
             Self::NotRestarted(node) => {
-                write!(f, "`finally` did not restart `{node}` after its kill, because its name is in use")
+                write!(
+                    f,
+                    "`finally` did not restart `{node}` after its kill, because its name is in \
+                     use"
+                )
             }
             Self::FaultNotRun(fault) => {
-                write!(f, "the fault `{fault}` of the nemesis never ran, so the test did not cover that fault")
+                write!(
+                    f,
+                    "the fault `{fault}` of the nemesis never ran, so the test did not cover that \
+                     fault"
+                )
             }
             Self::FaultIdle(fault) => {
-                write!(f, "the fault `{fault}` of the nemesis never ran with any effect: it began, but found nothing to act on")
+                write!(
+                    f,
+                    "the fault `{fault}` of the nemesis never ran with any effect: it began, but \
+                     found nothing to act on"
+                )
             }
             Self::TriggerNotFired(fault) => {
-                write!(f, "the trigger `{fault}` of the nemesis never fired; check that a node produces its event")
+                write!(
+                    f,
+                    "the trigger `{fault}` of the nemesis never fired; check that a node produces \
+                     its event"
+                )
             }
-            Self::Trickle { successes, operations, within } => write!(
+            Self::Trickle {
+                successes,
+                operations,
+                within,
+            } => write!(
                 f,
-                "the cluster hardly recovered: only {successes} of {operations} operations succeeded within {}, although \
-                 no fault was in effect",
+                "the cluster hardly recovered: only {successes} of {operations} operations \
+                 succeeded within {}, although no fault was in effect",
                 display(*within)
             ),
             Self::RoleNotFound(role) => {
-                write!(f, "the nemesis never found a node with the role `{role}`, so it aimed no fault at that role")
+                write!(
+                    f,
+                    "the nemesis never found a node with the role `{role}`, so it aimed no fault \
+                     at that role"
+                )
             }
             Self::PowerLossLeftOut(node) => write!(
                 f,
-                "the default faults of the nemesis have no power loss, because `{node}` has no disk; give it one, leave \
-                 it out of `Nemesis::new`, or list the faults"
+                "the default faults of the nemesis have no power loss, because `{node}` has no \
+                 disk; give it one, leave it out of `Nemesis::new`, or list the faults"
             ),
             Self::LaneAlone(faults) => {
-                write!(f, "the lane of the nemesis with {faults} never overlapped a fault of another lane")
+                write!(
+                    f,
+                    "the lane of the nemesis with {faults} never overlapped a fault of another \
+                     lane"
+                )
             }
             Self::OverlapMissed { fault, during } => {
-                write!(f, "the fault `{fault}` of the nemesis did not overlap {during}, although its schedule says so")
+                write!(
+                    f,
+                    "the fault `{fault}` of the nemesis did not overlap {during}, although its \
+                     schedule says so"
+                )
             }
-            Self::LeftLate { node, fault, reason } => write!(
+            Self::LeftLate {
+                node,
+                fault,
+                reason,
+            } => write!(
                 f,
-                "`{node}` went down after `{fault}` had ended ({reason}); that is no crash only because another fault \
-                 may have delayed its exit"
+                "`{node}` went down after `{fault}` had ended ({reason}); that is no crash only \
+                 because another fault may have delayed its exit"
             ),
             Self::NoTraffic(fault) => write!(f, "the fault `{fault}` met no traffic"),
-            Self::Overload { frames, are_buffers_full } => {
+            Self::Overload {
+                frames,
+                are_buffers_full,
+            } => {
                 let limit = if *are_buffers_full {
                     "; the sysctl `net.core.rmem_max` limits the network's buffers"
                 } else {
@@ -218,82 +260,123 @@ impl fmt::Display for Doubt {
                 };
                 write!(
                     f,
-                    "the simulated network was overloaded and lost frames that no fault had dropped; lost \
-                    frames: {frames}{limit}"
+                    "the simulated network was overloaded and lost frames that no fault had \
+                     dropped; lost frames: {frames}{limit}"
                 )
             }
             Self::NoSync { node, fault } => write!(f, "the fault `{node}: {fault}` met no sync"),
             Self::NoWrite(fault) => write!(f, "the fault `{fault}` met no write"),
             Self::ClockNotRead(fault) => {
-                write!(f, "the fault `{fault}` had no effect, because no process read a wrong time from the wall clock")
+                write!(
+                    f,
+                    "the fault `{fault}` had no effect, because no process read a wrong time from \
+                     the wall clock"
+                )
             }
             Self::SkipNotRead(skip) => {
-                write!(f, "`{skip}` had no effect, because no process had a timer or read a clock afterwards")
+                write!(
+                    f,
+                    "`{skip}` had no effect, because no process had a timer or read a clock \
+                     afterwards"
+                )
             }
             Self::ClockMissed { node, what } => write!(f, "in `{node}`, {what}"),
-            Self::ClockNotFollowed { node, program, call, remedy } => {
-                write!(f, "in `{node}`, `{program}` uses {call}, which does not follow the node's clock; {remedy}")
+            Self::ClockNotFollowed {
+                node,
+                program,
+                call,
+                remedy,
+            } => {
+                write!(
+                    f,
+                    "in `{node}`, `{program}` uses {call}, which does not follow the node's clock; \
+                     {remedy}"
+                )
             }
             Self::NoFile(node) => {
-                write!(f, "the power loss of `{node}` tested nothing, because the node had no file in its directory")
+                write!(
+                    f,
+                    "the power loss of `{node}` tested nothing, because the node had no file in \
+                     its directory"
+                )
             }
             Self::NoTear(node) => {
-                write!(f, "nothing was torn on the disk of `{node}`, because no torn power loss met an unsynced change")
+                write!(
+                    f,
+                    "nothing was torn on the disk of `{node}`, because no torn power loss met an \
+                     unsynced change"
+                )
             }
-            Self::StatesSkipped { states, whole_syncs } => {
-                write!(f, "the exploration is incomplete; skipped crash states: {states}, syncs without any check: {whole_syncs}")
+            Self::StatesSkipped {
+                states,
+                whole_syncs,
+            } => {
+                write!(
+                    f,
+                    "the exploration is incomplete; skipped crash states: {states}, syncs without \
+                     any check: {whole_syncs}"
+                )
             }
             Self::StrayFile(path) => write!(
                 f,
-                "the exploration did not test {path:?}, because that file changed outside the node's directory; if the \
-                 store writes it, give the store a relative path"
+                "the exploration did not test {path:?}, because that file changed outside the \
+                 node's directory; if the store writes it, give the store a relative path"
             ),
             Self::NothingAcknowledged => f.write_str(
-                "the workload of the exploration recorded no acknowledgement, so its check could not notice a lost write",
+                "the workload of the exploration recorded no acknowledgement, so its check could \
+                 not notice a lost write",
             ),
             Self::NothingSynced => f.write_str(
-                "the power losses affected no data file: no node had synced a file in its directory; make each node \
-                 keep its data in its own directory",
+                "the power losses affected no data file: no node had synced a file in its \
+                 directory; make each node keep its data in its own directory",
             ),
             Self::FileOutside { node, path } => {
                 write!(
                     f,
-                    "the power loss of `{node}` did not test {path:?}, because the node syncs that file \
-                    outside its directory"
+                    "the power loss of `{node}` did not test {path:?}, because the node syncs that \
+                     file outside its directory"
                 )
             }
             Self::ExemptFile { node, path } => {
                 write!(
                     f,
-                    "the power loss of `{node}` did not test {path:?}, because the node opened that file for \
-                    synchronous writes"
+                    "the power loss of `{node}` did not test {path:?}, because the node opened \
+                     that file for synchronous writes"
                 )
             }
             Self::SparedPages { node, path } => write!(
                 f,
-                "no page of {path:?} stayed dropped after a failed sync, because `{node}` called `fallocate` to shift \
-                 the data of that file"
+                "no page of {path:?} stayed dropped after a failed sync, because `{node}` called \
+                 `fallocate` to shift the data of that file"
             ),
             Self::LinkNotCopied { node, path } => write!(
                 f,
-                "`{node}` started without the symbolic link {path:?}; the option `files` copies such a link only if \
-                 it also copies the target, and nothing else to the link's place"
+                "`{node}` started without the symbolic link {path:?}; the option `files` copies \
+                 such a link only if it also copies the target, and nothing else to the link's \
+                 place"
             ),
             Self::FileNotCopied { node, path } => {
                 write!(
                     f,
-                    "`{node}` restarted without the new {path:?}, since the option `files` never overwrites a file; \
-                     write the file into the node's `priv_dir()`"
+                    "`{node}` restarted without the new {path:?}, since the option `files` never \
+                     overwrites a file; write the file into the node's `priv_dir()`"
                 )
             }
             Self::Killed { node, why, place } => {
                 write!(f, "`{node}` {why}, and was killed with SIGKILL")?;
                 if matches!(why, Escalation::Overdue(_)) {
-                    f.write_str(" (PEER_TIMETRAP_FACTOR multiplies this limit, unless it is `Graceful`)")?;
+                    f.write_str(
+                        " (PEER_TIMETRAP_FACTOR multiplies this limit, unless it is `Graceful`)",
+                    )?;
                 }
-                place.iter().try_for_each(|place| write!(f, "; it hung: {place}"))
+                place
+                    .iter()
+                    .try_for_each(|place| write!(f, "; it hung: {place}"))
             }
-            Self::NotInspected { node, why } => write!(f, "`peer` could not check whether `{node}` was crashing: {why}"),
+            Self::NotInspected { node, why } => write!(
+                f,
+                "`peer` could not check whether `{node}` was crashing: {why}"
+            ),
             Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
         }
     }

@@ -222,11 +222,12 @@ impl fmt::Display for Dropped {
         match self {
             Self::Server(node) => write!(
                 f,
-                "the test had just dropped `{node}`, which may be the reason; drop a server after those that need it"
+                "the test had just dropped `{node}`, which may be the reason; drop a server after \
+                 those that need it"
             ),
             Self::Variables => f.write_str(
-                "it exited as the test returned, so the reason may be that the test dropped something that it needs, \
-                 such as a directory or a connection",
+                "it exited as the test returned, so the reason may be that the test dropped \
+                 something that it needs, such as a directory or a connection",
             ),
         }
     }

@@ -176,7 +176,8 @@ impl Warning {
             .collect();
         let (names, calls) = (names.join(", "), calls.join(" and "));
         format!(
-            "strict mode forbids warnings; to expect this, call {calls}, or write `#[peer_test(allow = [{names}])]`"
+            "strict mode forbids warnings; to expect this, call {calls}, or write \
+             `#[peer_test(allow = [{names}])]`"
         )
     }
 

@@ -95,7 +95,8 @@ impl Database {
 
     /// Makes the database end with its scope even after a failure, as a template does.
     pub(super) fn never_keep(&self) -> Result<(), Error> {
-        let refusal = "other tests may use this database; call `into_template` in the shared function that creates it";
+        let refusal = "other tests may use this database; call `into_template` in the shared \
+                       function that creates it";
         self.is_evidence
             .as_ref()
             .ok_or_else(|| Error::new(refusal))?

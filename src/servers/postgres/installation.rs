@@ -164,9 +164,10 @@ fn how_to_install(versions: Versions) -> String {
             .unwrap_or_default()
     });
     format!(
-        "run `apt-get install postgresql{apt}`, `dnf install postgresql{dnf}-server postgresql{dnf}-contrib`, \
-         `brew install postgresql{brew}` or `conda install -c conda-forge postgresql{conda}`; \
-         https://www.postgresql.org/download/ has packages of all versions"
+        "run `apt-get install postgresql{apt}`, `dnf install postgresql{dnf}-server \
+         postgresql{dnf}-contrib`, `brew install postgresql{brew}` or `conda install -c \
+         conda-forge postgresql{conda}`; https://www.postgresql.org/download/ has packages of all \
+         versions"
     )
 }
 

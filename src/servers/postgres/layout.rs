@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use crate::servers::error::{Error, Result};
 
-const HELP: &str = "help: run your own tool and call `Database::into_template`, or pass each SQL file to `migrations` by itself";
+const HELP: &str = "help: run your own tool and call `Database::into_template`, or pass each SQL \
+                    file to `migrations` by itself";
 
 pub(super) fn refusal(path: &Path, why: &str) -> Error {
     Error::new(format!(

@@ -101,7 +101,8 @@ impl Lease {
         }
         Err(Error::new(format!(
             "the server of `{URL}` has no empty database, apart from 0 and that of the URL\n\
-             help: flush the databases that killed tests have left, or raise the server's setting `databases`"
+             help: flush the databases that killed tests have left, or raise the server's setting \
+             `databases`"
         )))
     }
 

@@ -20,7 +20,8 @@ async fn data_beyond_the_limit_fails_alone() -> peer::Result {
             .unwrap_err();
         assert!(error.is_too_large(), "{error}");
         assert!(node.output().is_empty());
-        let large = "X = binary:copy(<<0>>, 100000), group_leader() ! {message, inbox, X}, io:put_chars(X), size(X)";
+        let large = "X = binary:copy(<<0>>, 100000), group_leader() ! {message, inbox, X}, \
+                     io:put_chars(X), size(X)";
         assert_eq!(node.eval::<u32>(large).timeout(DEADLINE).await?, 100_000);
         printed(&node, "dropped: the message has").await;
         printed(&node, "dropped: the io_request has").await;

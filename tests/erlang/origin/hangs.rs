@@ -26,7 +26,8 @@ async fn two_servers_call_each_other() -> peer::Result {
         .timeout(DEADLINE)
         .await?;
     let subscribe = format!(
-        ":sys.replace_state(Shop, fn state -> for _ <- 1..{}//1, do: spawn_monitor(:timer, :sleep, [:infinity]); state end)",
+        ":sys.replace_state(Shop, fn state -> for _ <- 1..{}//1, do: spawn_monitor(:timer, :sleep, \
+         [:infinity]); state end)",
         variable("SUBSCRIBERS")
     );
     let _: Term = node.eval(subscribe).timeout(DEADLINE).await?;

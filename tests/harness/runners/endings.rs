@@ -74,7 +74,8 @@ fn an_exit_is_reported_with_its_test_and_earlier_failures() {
         ),
     ] {
         let reported = format!(
-            "{who} called std::process::exit and ended the run without a result for {missing} of 2 tests\n"
+            "{who} called std::process::exit and ended the run without a result for {missing} of 2 \
+             tests\n"
         );
         crashing(&[test]).failed().says(&[&reported]);
     }

@@ -55,7 +55,9 @@ async fn a_disagreement_lists_what_each_participant_said(nodes: Nodes) -> peer::
     assert_eq!(
         reported.text,
         format!(
-            "barrier `loaded` failed: the participants disagree on who takes part:\n  `{left}` says `.parties(2)`\n  the test says all nodes and the origin\n  help: use the same barrier options in all participants"
+            "barrier `loaded` failed: the participants disagree on who takes part:\n  \
+             `{left}` says `.parties(2)`\n  the test says all nodes and the origin\n  \
+             help: use the same barrier options in all participants"
         )
     );
     // The name is free again.

@@ -13,7 +13,8 @@ async fn a_participant_counts_once(nodes: Nodes) -> peer::Result {
     says(
         &reported.text,
         &[
-            "barrier `loaded` failed: this participant is already waiting at this barrier, and counts only once",
+            "barrier `loaded` failed: this participant is already waiting at this barrier, and \
+             counts only once",
             "`.parties(n)`",
         ],
     );

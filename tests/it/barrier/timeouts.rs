@@ -130,7 +130,8 @@ async fn a_call_without_a_caller_is_reported_until_it_ends(nodes: Nodes) -> peer
             .trim()
             .to_owned())
     };
-    let working = "`busy`: running, in call `it::barrier::timeouts::work`, for Ns, its caller has stopped waiting";
+    let working = "`busy`: running, in call `it::barrier::timeouts::work`, for Ns, its caller has \
+                   stopped waiting";
     assert!(
         busy.call(work, ())
             .timeout(SHORT)

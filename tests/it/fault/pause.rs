@@ -172,9 +172,12 @@ async fn a_booting_peer_can_be_paused() -> peer::Result {
 #[peer_test]
 async fn an_end_right_after_a_resume_is_no_error_of_that_resume() -> peer::Result {
     for _ in 0..100 {
-        let program =
-            ct_peer!({ program: ("sh", ["-c", "echo up; read _"]), input: peer::Input::Fed, ready: Ready::Line("up") })
-                .await?;
+        let program = ct_peer!({
+            program: ("sh", ["-c", "echo up; read _"]),
+            input: peer::Input::Fed,
+            ready: Ready::Line("up"),
+        })
+        .await?;
         program.pause().await?;
         program.input("\n")?;
         program.resume().await?;

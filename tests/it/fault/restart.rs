@@ -109,7 +109,12 @@ async fn a_restart_that_fails_says_why_and_can_be_tried_again() -> peer::Result 
     let file: PathBuf = folder.path("allowed");
     std::fs::write(&file, "")?;
     for connection in CONNECTIONS {
-        let peer = ct_peer!({ exec: allowed_by(&file), connection: connection, peer_down: PeerDown::Crash }).await?;
+        let peer = ct_peer!({
+            exec: allowed_by(&file),
+            connection: connection,
+            peer_down: PeerDown::Crash,
+        })
+        .await?;
         let exe = module_path!().replace("::restart", "");
         assert_eq!(peer.apply::<u32, _>(&exe, "ping", ()).await?, 1);
         std::fs::remove_file(&file)?;
@@ -211,8 +216,12 @@ async fn a_restart_is_refused_while_another_node_has_the_name() -> peer::Result 
 #[peer_test]
 async fn a_program_suffers_the_same() -> peer::Result {
     let script = "trap 'exit 0' TERM; echo ready; while :; do sleep 0.01; done";
-    let peer =
-        ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("ready"), peer_down: PeerDown::Crash }).await?;
+    let peer = ct_peer!({
+        program: ("sh", ["-c", script]),
+        ready: Ready::Line("ready"),
+        peer_down: PeerDown::Crash,
+    })
+    .await?;
     let mut before = peer.os_pid().unwrap();
     for how in ["running", "killed", "stopped", "paused"] {
         match how {

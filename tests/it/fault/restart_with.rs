@@ -20,7 +20,12 @@ fn server(script: &str) -> StartOptions {
 
 #[peer_test]
 async fn the_new_options_last_over_later_restarts() -> peer::Result {
-    let peer = ct_peer!({ args: ["--bootstrap", "-v"], env: [("MODE", "new")], ports: [("client", 7000)] }).await?;
+    let peer = ct_peer!({
+        args: ["--bootstrap", "-v"],
+        env: [("MODE", "new")],
+        ports: [("client", 7000)],
+    })
+    .await?;
     let (clone, node, first) = (peer.clone(), peer.node(), peer.options());
     let options = first
         .clone()

@@ -227,7 +227,8 @@ async fn a_full_mailbox_reports_dropped_messages() -> peer::Result {
     assert_eq!(peer.call(first_of, ("full".to_owned(),)).await?, 10);
     peer.stop().await?;
     let words = last_words(&peer).await;
-    let reported = "mailbox `full` is full: 65536 messages wait in it; from now on, each new message replaces the oldest";
+    let reported = "mailbox `full` is full: 65536 messages wait in it; from now on, each new \
+                    message replaces the oldest";
     assert_eq!(words.matches(reported).count(), 1, "{words}");
     Ok(())
 }

@@ -32,7 +32,8 @@ async fn a_peer_gets_what_the_command_gets() -> peer::Result {
     );
     let directory = folder.path("").join(odd);
     std::fs::create_dir(&directory)?;
-    let script = "#!/bin/sh\nprintf '%s|' \"$@\" \"$(pwd -P)\" \"$ODD\" \"${HOME-none}\" \"${CARGO-none}\" > \"$OUT\"";
+    let script = "#!/bin/sh\nprintf '%s|' \"$@\" \"$(pwd -P)\" \"$ODD\" \"${HOME-none}\" \
+                  \"${CARGO-none}\" > \"$OUT\"";
     write_program(&directory.join("script"), script);
     let mut command = Command::new("./script");
     command

@@ -24,7 +24,12 @@ async fn every_kind_of_peer_starts_in_its_directory() -> peer::Result {
         assert_eq!(node.call(folder, ()).await?, path);
         says(node.options(), &[&format!("current_dir: {path:?}")]);
         let exe = std::env::current_exe()?.into_os_string();
-        let node = ct_peer!({ exec: ("env", [exe]), current_dir: path.to_owned(), connection: connection }).await?;
+        let node = ct_peer!({
+            exec: ("env", [exe]),
+            current_dir: path.to_owned(),
+            connection: connection,
+        })
+        .await?;
         assert_eq!(node.call(folder, ()).await?, path);
     }
     let program = ct_peer!({ program: "pwd", current_dir: path, ready: Ready::Line("/") }).await;

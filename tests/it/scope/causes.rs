@@ -539,7 +539,8 @@ fn give_up() {
 fn a_panic_in_the_background_is_reported_even_if_the_test_passes() {
     let ran = run(&mut driven!("driven_background_passes")).passed();
     let warning = format!(
-        "[peer] `scope::causes::driven_background_passes`{ANY}tests/it/scope/causes.rs:{ANY}compaction"
+        "[peer] \
+         `scope::causes::driven_background_passes`{ANY}tests/it/scope/causes.rs:{ANY}compaction"
     );
     assert_eq!(lines_like(&ran.text(), warning), 1, "{}", ran.text());
     assert_eq!(

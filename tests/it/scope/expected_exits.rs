@@ -192,7 +192,8 @@ fn a_node_that_panics_because_the_test_has_ended() {
 
 #[peer_test]
 async fn a_program_that_was_interrupted_before_it_was_stopped() -> peer::Result {
-    let script = "trap 'status=130' INT; trap 'exit ${status:-1}' TERM; echo up; while :; do sleep 0.01; done";
+    let script = "trap 'status=130' INT; trap 'exit ${status:-1}' TERM; echo up; while :; do sleep \
+                  0.01; done";
     let options = StartOptions::new()
         .program(("sh", ["-c", script]))
         .ready(Ready::Line("up"));

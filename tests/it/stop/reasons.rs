@@ -13,7 +13,8 @@ fn shell(script: &str) -> StartOptions {
 #[peer_test]
 async fn a_boot_failure_is_reported_at_once() {
     // Much output, without a line break at its end.
-    let many = "i=0; while [ $i -lt 3000 ]; do echo line $i of many; i=$((i+1)); done; printf 'the very last'";
+    let many = "i=0; while [ $i -lt 3000 ]; do echo line $i of many; i=$((i+1)); done; printf 'the \
+                very last'";
     let cases = [
         ("exit 9".to_owned(), Reason::Exited(9), "exit 9"),
         (

@@ -68,7 +68,8 @@ impl Row {
         } = self;
         let ratio = theirs.div_duration_f64(*ours);
         println!(
-            "{name}: {histories} right in {ours:.1?}; porcupine-rs {theirs:.1?} ({ratio:.1}x), gave up on {they_gave_up}"
+            "{name}: {histories} right in {ours:.1?}; porcupine-rs {theirs:.1?} ({ratio:.1}x), \
+             gave up on {they_gave_up}"
         );
     }
 }

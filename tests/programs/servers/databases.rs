@@ -13,7 +13,8 @@ use super::{directory, postgres, whole_run};
 pub(super) async fn connect(db: &Database) -> peer::Result {
     let sleeper = serde_json::from_value::<Database>(serde_json::to_value(db)?)?;
     std::thread::spawn(move || peer::block_on(sleeper.sql("SELECT pg_sleep(500)")));
-    let query = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'";
+    let query = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event \
+                 = 'PgSleep'";
     eventually(DEADLINE, || async {
         db.sql(query).await.map(|rows| rows == "1")
     })
@@ -284,7 +285,8 @@ async fn a_copy_has_the_rights_and_settings_of_its_template() -> peer::Result {
             .await?,
         "pg_monitor|fr"
     );
-    let rights = "SELECT has_database_privilege(:'DBNAME', unnest('{CONNECT,TEMP,CREATE WITH GRANT OPTION}'::text[]))";
+    let rights = "SELECT has_database_privilege(:'DBNAME', unnest('{CONNECT,TEMP,CREATE WITH GRANT \
+                  OPTION}'::text[]))";
     assert_eq!(db.sql(rights).await?, "f\nt\nt");
     Ok(())
 }

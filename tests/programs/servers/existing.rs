@@ -101,7 +101,8 @@ async fn as_a_developer() -> peer::Result {
         &format!("{}&dbname={}", variable("SUPERUSER"), db.name()),
     ]);
     std::thread::spawn(move || other.output());
-    let query = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND usename = 'postgres'";
+    let query = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND usename = \
+                 'postgres'";
     eventually(DEADLINE, || async {
         db.sql(query).await.map(|rows| rows == "1")
     })

@@ -101,7 +101,13 @@ async fn healthy_service() -> peer::Result {
     let db = postgres().start().await?;
     db.sql("SELECT * FROM versions").await.unwrap_err();
     let args = ["--bind", "127.0.0.1", "--port", &free_port()?.to_string()].map(str::to_owned);
-    ct_peer!({ program: "redis-server", args: args, own_dir: true, ready: Ready::Line("Ready to accept") }).await?;
+    ct_peer!({
+        program: "redis-server",
+        args: args,
+        own_dir: true,
+        ready: Ready::Line("Ready to accept"),
+    })
+    .await?;
     let script = r#"echo '{"ts":1,"level":"warn","msg":"no <TLS>","port":7}'; exec cat"#;
     ct_peer!({ program: ("sh", ["-c", script]), input: Input::Fed, ready: Ready::Line("TLS") })
         .await?;

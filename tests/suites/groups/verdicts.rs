@@ -7,7 +7,8 @@ use peer::prelude::*;
 #[remote]
 fn leave_a_daemon_behind() {
     // The report names the daemon's command, so this waits until it has executed `sleep`.
-    let daemon = "setsid sleep 1000 </dev/null >/dev/null 2>&1 & until grep -qa ^sleep /proc/$!/cmdline; do :; done";
+    let daemon = "setsid sleep 1000 </dev/null >/dev/null 2>&1 & until grep -qa ^sleep \
+                  /proc/$!/cmdline; do :; done";
     assert!(
         std::process::Command::new("sh")
             .args(["-c", daemon])

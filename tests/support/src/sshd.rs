@@ -134,8 +134,9 @@ impl Sshd {
         write(
             "sshd_config",
             format!(
-                "Port {port}\nListenAddress {listens_at}\nHostKey {at}/host\nAuthorizedKeysFile {at}/user.pub\n\
-                 StrictModes no\nUsePAM no\nPidFile none\nPasswordAuthentication no\n"
+                "Port {port}\nListenAddress {listens_at}\nHostKey {at}/host\n\
+                 AuthorizedKeysFile {at}/user.pub\nStrictModes no\nUsePAM no\nPidFile none\n\
+                 PasswordAuthentication no\n"
             ),
         )?;
         let known = fs::read_to_string(folder.join("host.pub"))?;
@@ -221,7 +222,8 @@ impl Sshd {
         let folder = self.folder.join("bin");
         let real = installed("ssh", "openssh-client");
         let script = format!(
-            "#!/bin/sh\nat={}\nfor word; do case $word in *@other) at={};; esac; done\nexec {} -F $at/ssh_config \"$@\"\n",
+            "#!/bin/sh\nat={}\nfor word; do case $word in *@other) at={};; esac; done\n\
+             exec {} -F $at/ssh_config \"$@\"\n",
             self.folder.display(),
             other.folder.display(),
             real.display()

@@ -13,7 +13,12 @@ struct Redis {
 impl Redis {
     fn start() -> Self {
         let port = free_port().unwrap();
-        let start = ct_peer!({ program: "redis-server", args: ["--save", "", "--port", port], own_dir: true, ready: Ready::Tcp(port) });
+        let start = ct_peer!({
+            program: "redis-server",
+            args: ["--save", "", "--port", port],
+            own_dir: true,
+            ready: Ready::Tcp(port),
+        });
         Self {
             peer: block_on(start).unwrap(),
             port,

@@ -110,7 +110,10 @@ mod tests {
 
     #[test]
     fn only_the_frames_of_the_called_function_are_shown() {
-        let backtrace = "   0: std::backtrace::capture\n   1: rust_begin_unwind\n   2: core::panicking::panic_fmt\n             at /rustc/x.rs:1:2\n   3: suite::divide\n             at ./suite.rs:3:4\n   4: <unknown>\n   5: peer_runtime::node::call\n   6: std::panicking::catch_unwind\n";
+        let backtrace = "   0: std::backtrace::capture\n   1: rust_begin_unwind\n   \
+                         2: core::panicking::panic_fmt\n             at /rustc/x.rs:1:2\n   \
+                         3: suite::divide\n             at ./suite.rs:3:4\n   4: <unknown>\n   \
+                         5: peer_runtime::node::call\n   6: std::panicking::catch_unwind\n";
         assert_eq!(
             text(backtrace, false),
             "   3: suite::divide\n             at ./suite.rs:3:4"
@@ -120,7 +123,11 @@ mod tests {
 
     #[test]
     fn frames_of_libraries_around_a_task_are_left_out() {
-        let backtrace = "   0: rust_begin_unwind\n   1: core::panicking::panic_fmt\n   2: core::result::unwrap_failed\n   3: <core::result::Result<T,E>>::unwrap\n   4: kv::apply\n   5: core::iter::map\n   6: tokio::runtime::task::core::poll\n   7: std::thread::spawn\n";
+        let backtrace = "   0: rust_begin_unwind\n   1: core::panicking::panic_fmt\n   \
+                         2: core::result::unwrap_failed\n   \
+                         3: <core::result::Result<T,E>>::unwrap\n   4: kv::apply\n   \
+                         5: core::iter::map\n   6: tokio::runtime::task::core::poll\n   \
+                         7: std::thread::spawn\n";
         assert_eq!(
             text(backtrace, false),
             "   4: kv::apply\n   5: core::iter::map"
@@ -129,7 +136,8 @@ mod tests {
 
     #[test]
     fn frames_without_symbols_are_one_line() {
-        let stripped = "   0: <unknown>\n   1: <unknown>\n   2: start_thread\n             at ./nptl/pthread_create.c:442:8\n   3: __clone3\n";
+        let stripped = "   0: <unknown>\n   1: <unknown>\n   2: start_thread\n             \
+                        at ./nptl/pthread_create.c:442:8\n   3: __clone3\n";
         assert_eq!(
             [text(stripped, false), text(stripped, true)],
             [NO_SYMBOLS; 2]

@@ -145,7 +145,8 @@ mod tests {
     fn colors_are_kept_on_request_and_end_with_their_line() {
         let text = "\u{1b}[1;31mERROR\u{1b}[0m no disk\n\u{1b}[38:5:7mgrey\nnor\u{1b}[m tape";
         assert_eq!(plain(text), "ERROR no disk\ngrey\nnor tape");
-        let shown = "\u{1b}[1;31mERROR\u{1b}[0m no disk\n\u{1b}[38:5:7mgrey\u{1b}[0m\nnor\u{1b}[m tape\u{1b}[0m";
+        let shown = "\u{1b}[1;31mERROR\u{1b}[0m no disk\n\u{1b}[38:5:7mgrey\u{1b}[0m\n\
+                     nor\u{1b}[m tape\u{1b}[0m";
         assert_eq!(colored(text), shown);
     }
 

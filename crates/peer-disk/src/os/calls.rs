@@ -192,11 +192,12 @@ pub(crate) fn effects(notification: &Notification) -> io::Result<Vec<Effect>> {
         .call
         .ok_or_else(|| io::Error::other("it runs a program of another architecture"))?;
     let caller = Caller::new(notification.tid);
-    let effects =
-        caller.with_access(|| decode(&caller, call, notification.args)).map_err(|error| match error.kind() {
+    let effects = caller
+        .with_access(|| decode(&caller, call, notification.args))
+        .map_err(|error| match error.kind() {
             io::ErrorKind::PermissionDenied => io::Error::other(
-                "access to the process's open files or memory is denied; it may have cleared `PR_SET_DUMPABLE`, or \
-             `kernel.yama.ptrace_scope` is above 1",
+                "access to the process's open files or memory is denied; it may have cleared \
+                 `PR_SET_DUMPABLE`, or `kernel.yama.ptrace_scope` is above 1",
             ),
             _ => error,
         })?;

@@ -201,8 +201,8 @@ impl Controller {
             self.fail(error);
         }
         if drops_pages && self.image.contents.misses_rewrites() {
-            let text = "a dropped page stays dropped even if the node overwrites it with the same bytes: the simulated disk \
-                sees such a write only on ext4 with Linux 6.5";
+            let text = "a dropped page stays dropped even if the node overwrites it with the same \
+                        bytes: the simulated disk sees such a write only on ext4 with Linux 6.5";
             self.faults.remark(Remark::Rewrites, text);
         }
         for sync in syncs {
@@ -415,7 +415,8 @@ impl Controller {
     fn exempt(&mut self, path: Option<PathBuf>) {
         if let Some(path) = path {
             let text = format!(
-                "writes {path:?} synchronously: the file cannot lose data, and `O_SYNC` bypasses sync faults"
+                "writes {path:?} synchronously: the file cannot lose data, and `O_SYNC` bypasses \
+                 sync faults"
             );
             self.faults.remark(Remark::WriteThrough, &text);
             self.image.exempt.insert(path);

@@ -136,8 +136,9 @@ pub(super) fn describe(recording: &Recording, index: usize, losses: &[Loss], log
     let account = Account::new(&point.snapshot, losses);
     if losses.is_empty() && !point.snapshot.has_dropped_pages() {
         format!(
-            "a power loss {moment}\nthe disk lost nothing, so the store probably does not survive a kill \
-             either, or the check is wrong"
+            "a power loss {moment}\n\
+             the disk lost nothing, so the store probably does not survive a kill either, or the \
+             check is wrong"
         )
     } else {
         format!("a power loss {moment}\nthe unsynced changes, in pages of 4096 bytes:{account}")

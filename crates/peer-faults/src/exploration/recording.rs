@@ -71,7 +71,8 @@ impl<'a> Session<'a> {
             .await
             .map_err(io_error("record the workload"))?;
         if recording.syncs == 0 {
-            let what = "the node made no sync in its directory during the workload, so there is no sync to crash at";
+            let what = "the node made no sync in its directory during the workload, so there is no \
+                        sync to crash at";
             return Err(error(ErrorKind::Returned, what)
                 .on(self.node.node())
                 .hint(why_no_sync(&recording)));
@@ -109,7 +110,8 @@ fn why_no_sync(
         format!("{path:?} was never synced: {RANGE_SYNC}")
     } else if let Some(path) = exempt {
         format!(
-            "the node writes {path:?} with `O_SYNC` or `O_DSYNC`, and such writes are no crash points; make it use `fsync`"
+            "the node writes {path:?} with `O_SYNC` or `O_DSYNC`, and such writes are no crash \
+             points; make it use `fsync`"
         )
     } else {
         "make the workload wait for its writes, and turn on the store's durable commits".to_owned()

@@ -76,7 +76,8 @@ impl Search<'_> {
             None if coverage.reached == 0 => Err(error(
                 ErrorKind::Returned,
                 format!(
-                    "no crash state of any sync was checked, at most the end of the workload: {coverage}"
+                    "no crash state of any sync was checked, at most the end of the workload: \
+                     {coverage}"
                 ),
             )),
             None => {
@@ -201,8 +202,9 @@ impl Search<'_> {
             Ok(Checked::Failed(again)) => _ = finding.update(again),
             Err(error) => remarks.push(error.to_string()),
             _ => remarks.push(
-                "the same state passed when it was checked again, so the failure depends on timing; if the checks share \
-                 a port or a file, or block their thread, set `parallel(1)`"
+                "the same state passed when it was checked again, so the failure depends on \
+                 timing; if the checks share a port or a file, or block their thread, set \
+                 `parallel(1)`"
                     .to_owned(),
             ),
         }
@@ -233,12 +235,12 @@ impl Search<'_> {
     fn first_check_hint(&self, finding: &Finding) -> Option<&'static str> {
         if !self.checker.has_used_a_state.get() {
             return Some(
-                "the check must use `state.start()` or `state.directory()`; the workload's node and its directory are \
-                 not available to it",
+                "the check must use `state.start()` or `state.directory()`; the workload's node \
+                 and its directory are not available to it",
             );
         }
-        let hint = "if the store or the check uses the absolute path of the node's directory, set `parallel(1)`, and \
-            `state.start()` makes that path lead to the state";
+        let hint = "if the store or the check uses the absolute path of the node's directory, set \
+                    `parallel(1)`, and `state.start()` makes that path lead to the state";
         (self.settings.parallel > 1 && !self.checker.original.is_serial() && !finding.is_timeout())
             .then_some(hint)
     }

@@ -28,7 +28,8 @@ pub(crate) enum BadFault {
     #[error("add `{device}s` to `#[peer_test]`")]
     NoDevices { device: &'static str },
     #[error(
-        "`{node}` (rank {rank}) has no {device}; start it with `{device}: true`, or aim the fault at other nodes"
+        "`{node}` (rank {rank}) has no {device}; start it with `{device}: true`, or aim the fault \
+         at other nodes"
     )]
     NoDevice {
         node: String,
@@ -38,7 +39,8 @@ pub(crate) enum BadFault {
     #[error("`{node}` runs on another host, where the nemesis cannot damage files")]
     OtherHost { node: String },
     #[error(
-        "`{node}` has no directory of its own; add `own_dirs` to `#[peer_test]`, or `own_dir: true` to `ct_peer!`"
+        "`{node}` has no directory of its own; add `own_dirs` to `#[peer_test]`, or \
+         `own_dir: true` to `ct_peer!`"
     )]
     NoDirectory { node: String },
     #[error("`{node}` shares its directory with `{other}`")]
@@ -52,7 +54,8 @@ pub(crate) enum BadFault {
     #[error("{0:?} cannot be the name of a custom fault: use one line of text")]
     CustomName(String),
     #[error(
-        "two different custom faults have the name `{0}`; rename one, or clone the fault to list it twice"
+        "two different custom faults have the name `{0}`; rename one, or clone the fault to list \
+         it twice"
     )]
     AmbiguousCustom(String),
     #[error(

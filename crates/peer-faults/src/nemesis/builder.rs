@@ -391,7 +391,8 @@ impl<'a> Nemesis<'a> {
         settings::shrink_limit()?;
         let scope = scope::scope();
         let trial = Trial::for_nemesis(&scope).ok_or(
-            "a test runs one nemesis only, so that its faults can be replayed; for more runs, set `repeat` on the test",
+            "a test runs one nemesis only, so that its faults can be replayed; for more runs, set \
+             `repeat` on the test",
         )?;
         variables::mark_used("PEER_CAMPAIGN");
         variables::mark_used("PEER_NEMESIS");
@@ -437,7 +438,8 @@ impl<'a> Nemesis<'a> {
                 Some(seed) => Ok(seed),
             });
         } else if !player.trial.is_attempt && setting::is_on("PEER_CAMPAIGN") {
-            let why = "PEER_CAMPAIGN runs this nemesis only once, because it is not in the body of a `#[peer_test]`";
+            let why = "PEER_CAMPAIGN runs this nemesis only once, because it is not in the body of \
+                       a `#[peer_test]`";
             player.cluster.scope.progress().announce(why.to_owned());
         }
         let incidents = player.cluster.scope.incidents();

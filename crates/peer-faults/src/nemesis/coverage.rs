@@ -157,7 +157,8 @@ mod tests {
 
     #[test]
     fn a_trigger_without_an_effect_differs_from_one_that_never_fired() {
-        let text = "peer schedule 4\nkill it for 1s when a\nkill it for 1s when b\nkill it for 1s when b\nend";
+        let text = "peer schedule 4\nkill it for 1s when a\nkill it for 1s when b\n\
+                    kill it for 1s when b\nend";
         let (incidents, schedule) = (
             Incidents::new(Default::default()),
             parse(text, |_| Ok(())).unwrap(),

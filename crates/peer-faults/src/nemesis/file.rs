@@ -260,11 +260,12 @@ fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
             Action::Custom(line[1].text.clone())
         }
         _ => {
-            let rule = "a line must begin with wait, kill, pause, slow SHARE, power_off, torn_power_off SEED, \
-                delay_syncs TIME, isolate, partition, mute, ring, delay TIME, loss SHARE, flip_bit SEED PATTERN, \
-                truncate SEED PATTERN, advance_clock TIME, set_back_clock TIME, drift_clock RATE, \
-                strobe_clock TIME every TIME, skip_clock TIME, custom NAME, repeat, client_patience, client_pace, \
-                start or end";
+            let rule = "a line must begin with wait, kill, pause, slow SHARE, power_off, \
+                        torn_power_off SEED, delay_syncs TIME, isolate, partition, mute, ring, \
+                        delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
+                        advance_clock TIME, set_back_clock TIME, drift_clock RATE, strobe_clock \
+                        TIME every TIME, skip_clock TIME, custom NAME, repeat, client_patience, \
+                        client_pace, start or end";
             return Err(Mistake::Rule(rule));
         }
     };
@@ -276,7 +277,8 @@ fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
         .windows(2)
         .any(|it| !it[0].ends_with(',') && !it[1].starts_with(','));
     if action == Action::Partition && has_gap && rest.concat().contains(',') {
-        let rule = "the target must be one list of ranks, such as `0,2`; the other nodes are the other side";
+        let rule = "the target must be one list of ranks, such as `0,2`; the other nodes are the \
+                    other side";
         return Err(broken(rule, &rest.join(" ")));
     }
     if rest.len() > 1 && rest.iter().any(|word| ["when", "where"].contains(word)) {
@@ -358,7 +360,8 @@ fn trigger(line: &[Word]) -> Result<Trigger, Mistake> {
             ));
         }
         _ => {
-            let rule = "put a text of several words in quotes; only a delay such as `after 30ms` may follow it";
+            let rule = "put a text of several words in quotes; only a delay such as `after 30ms` \
+                        may follow it";
             return Err(broken(rule, &rest.join(" ")));
         }
     };
@@ -521,10 +524,12 @@ fn share(text: &str) -> Result<f64, Mistake> {
 /// A schedule with every kind of line in format version 1. Later releases must still be able to
 /// parse it.
 #[cfg(test)]
-pub(crate) const PINNED: &str = "peer schedule 1\nwait 1.5s\nkill 0,2 for 2s\nwait 0ns\npause leader for 250ms\n\
-    wait 1s\npower_off all for 1s\nwait 1s\ndelay_syncs 500µs 1 for 1s\nwait 1s\nisolate 1 for 1s\nwait 1s\n\
-    partition 0,1 for 90s\nwait 1s\nmute 2 for 1s\nwait 1s\ndelay 50ms all for 1s\nwait 1s\nloss 0.1 0 for 1s\n\
-    wait 3s\nend\n";
+pub(crate) const PINNED: &str = "peer schedule 1\nwait 1.5s\nkill 0,2 for 2s\nwait 0ns\n\
+                                 pause leader for 250ms\nwait 1s\npower_off all for 1s\nwait 1s\n\
+                                 delay_syncs 500µs 1 for 1s\nwait 1s\nisolate 1 for 1s\nwait 1s\n\
+                                 partition 0,1 for 90s\nwait 1s\nmute 2 for 1s\nwait 1s\n\
+                                 delay 50ms all for 1s\nwait 1s\nloss 0.1 0 for 1s\nwait 3s\n\
+                                 end\n";
 
 /// A schedule with every kind of line that format version 3 adds. Later releases must still be able
 /// to parse it.

@@ -113,7 +113,8 @@ mod tests {
         let read =
             |lines: &str| parse(&format!("peer schedule 4\n{lines}\nend"), |_| Ok(())).unwrap();
         let planned = read(
-            "kill it for 1s when a\nkill it for 1s when b\nwait 1s\npause 0 for 1s\nwait 5s\nkill 1 for 1s",
+            "kill it for 1s when a\nkill it for 1s when b\nwait 1s\npause 0 for 1s\nwait 5s\n\
+             kill 1 for 1s",
         );
         let injected = [(2, 1), (1, 2), (2, 3)]
             .map(|(index, began)| Injection::example(&planned, index, Duration::from_secs(began)));

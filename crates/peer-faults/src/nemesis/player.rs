@@ -188,7 +188,8 @@ impl<'a> Player<'a> {
                 had_files: false, ..
             }) => {
                 let what = "the power losses tested nothing: no node had a file in its directory";
-                let hint = "keep the data in the working directory of each node, or choose `Fault::kill()`";
+                let hint = "keep the data in the working directory of each node, or choose \
+                            `Fault::kill()`";
                 return Err(error(ErrorKind::Returned, what).hint(hint));
             }
             _ => {}

@@ -171,7 +171,8 @@ mod tests {
     #[test]
     fn a_fault_on_the_same_node_keeps_its_node() {
         let schedule = read(
-            "kill 0 for 1s\nmute 2 for 1s where leader is 2\npause same node for 1s\nkill same node for 1s",
+            "kill 0 for 1s\nmute 2 for 1s where leader is 2\npause same node for 1s\n\
+             kill same node for 1s",
         );
         let left = read("kill 0 for 1s\npause 2 for 1s where leader is 2\nkill same node for 1s");
         assert_eq!(only(&schedule, |index| index != 1), left.steps);

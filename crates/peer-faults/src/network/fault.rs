@@ -99,7 +99,8 @@ impl Operation {
         }
         if all.len() > 1 && union(&all).len() == 1 {
             return Err(self.invalid(
-                "both sides are the same endpoint, and traffic from an endpoint to itself never enters the network",
+                "both sides are the same endpoint, and traffic from an endpoint to itself never \
+                 enters the network",
             ));
         }
         Ok(all)

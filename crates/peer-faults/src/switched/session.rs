@@ -188,7 +188,10 @@ impl Session for NetworkSession {
                 "reserving an address",
                 format!("a network has at most {} addresses", NODES.len()),
             )
-            .hint("let several peers share one address: pass the same endpoint to their option `network`")
+            .hint(
+                "let several peers share one address: pass the same endpoint to their option \
+                 `network`",
+            )
         })?;
         self.state.lock().hosts.insert(host);
         Ok(self.endpoint(host))

@@ -377,7 +377,9 @@ impl Rounds<'_> {
             && self.begun.load(Ordering::Relaxed) == 1;
         if has_starved && !expected.policy.allows(Warning::Fault) {
             lines.push(
-                "the campaign had only one round, because other tests held the node slots; raise PEER_JOBS".into(),
+                "the campaign had only one round, because other tests held the node slots; raise \
+                 PEER_JOBS"
+                    .into(),
             );
         }
         lines

@@ -87,7 +87,8 @@ fn elsewhere(pattern: &str, pid: u32, is_enabled: bool) -> Result<String, String
         _ if !is_enabled => Err("none; run the tests after `ulimit -c unlimited`".to_owned()),
         Some(handler) if handler.contains("systemd") => Ok(format!("coredumpctl gdb {pid}")),
         Some(handler) => Err(format!(
-            "passed to `{handler}`; to get a core file instead, run `sudo sysctl kernel.core_pattern=core.%p`"
+            "passed to `{handler}`; to get a core file instead, run \
+             `sudo sysctl kernel.core_pattern=core.%p`"
         )),
         None => Err(format!(
             "none found for process {pid}; kernel.core_pattern is `{pattern}`"

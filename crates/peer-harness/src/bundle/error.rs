@@ -8,8 +8,8 @@ use super::run::DIRECTORY;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriteError {
     #[error(
-        "no bundle (the directory with the failure report) was written: this executable is outside cargo's \
-        target directory; set {DIRECTORY} to a directory"
+        "no bundle (the directory with the failure report) was written: this executable is outside \
+         cargo's target directory; set {DIRECTORY} to a directory"
     )]
     NoDirectory,
     #[error(

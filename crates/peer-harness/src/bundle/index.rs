@@ -135,7 +135,9 @@ fn row(entry: &IndexEntry<'_>, run: &Path) -> String {
     let (link, took) = (link(page).unwrap_or_default(), took.as_secs_f64());
     let ended = humantime::format_rfc3339_millis(SystemTime::now());
     format!(
-        "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" data-cause=\"{cause}\"><td>{verdict}\
-        <td><a{link}>{name}</a> <small>{attempt}{campaign}</small><pre>{headline}</pre><pre>{fact}</pre><td>{executable}<td>{took:.3} s\n"
+        "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" \
+         data-cause=\"{cause}\"><td>{verdict}<td><a{link}>{name}</a> \
+         <small>{attempt}{campaign}</small><pre>{headline}</pre><pre>{fact}</pre><td>{executable}<td>{took:.3} \
+         s\n"
     )
 }

@@ -213,7 +213,8 @@ mod tests {
         );
         assert_eq!(
             by_nextest(&build("ci"), Some("slow"), "a", Ignored::Yes),
-            "cargo nextest run -p kv --lib --cargo-profile ci --profile slow --run-ignored all -E 'test(=a)'"
+            "cargo nextest run -p kv --lib --cargo-profile ci --profile slow --run-ignored all -E \
+             'test(=a)'"
         );
     }
 }

@@ -18,16 +18,23 @@ const LIBTEST_OPTIONS: &str =
 
 /// The arguments of nextest that leave out no test of an executable that runs: with a value, and
 /// without one.
-const NEXTEST_OPTIONS: &str = "-p --package --exclude --bin --example --test --bench -F --features --build-jobs \
-    --cargo-profile --target --target-dir --manifest-path --cargo-message-format --config -Z -j --jobs --test-threads \
-    --retries --flaky-result --max-fail --no-tests --stress-count --stress-duration --failure-output --success-output \
-    --status-level --final-status-level --show-progress --max-progress-running --message-format --color -P --profile \
-    --message-format-version --archive-file --archive-format --extract-to --cargo-metadata --binaries-metadata \
-    --workspace-remap --target-dir-remap --build-dir-remap --user-config-file";
-const NEXTEST_FLAGS: &str = "--workspace --all --lib --bins --examples --tests --benches --all-targets --all-features \
-    --no-default-features -r --release --frozen --locked --offline --cargo-quiet --cargo-verbose --timings -v --verbose \
-    --fail-fast --ff --no-fail-fast --nff --no-capture --nocapture --no-output-indent --hide-progress-bar --no-pager \
-    --no-input-handler --extract-overwrite --persist-extract-tempdir --ignore-rust-version";
+const NEXTEST_OPTIONS: &str = "-p --package --exclude --bin --example --test --bench -F --features \
+                               --build-jobs --cargo-profile --target --target-dir --manifest-path \
+                               --cargo-message-format --config -Z -j --jobs --test-threads \
+                               --retries --flaky-result --max-fail --no-tests --stress-count \
+                               --stress-duration --failure-output --success-output --status-level \
+                               --final-status-level --show-progress --max-progress-running \
+                               --message-format --color -P --profile --message-format-version \
+                               --archive-file --archive-format --extract-to --cargo-metadata \
+                               --binaries-metadata --workspace-remap --target-dir-remap \
+                               --build-dir-remap --user-config-file";
+const NEXTEST_FLAGS: &str = "--workspace --all --lib --bins --examples --tests --benches \
+                             --all-targets --all-features --no-default-features -r --release \
+                             --frozen --locked --offline --cargo-quiet --cargo-verbose --timings \
+                             -v --verbose --fail-fast --ff --no-fail-fast --nff --no-capture \
+                             --nocapture --no-output-indent --hide-progress-bar --no-pager \
+                             --no-input-handler --extract-overwrite --persist-extract-tempdir \
+                             --ignore-rust-version";
 
 #[derive(Debug, Default)]
 pub(crate) struct TestFilter {

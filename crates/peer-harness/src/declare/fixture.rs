@@ -48,7 +48,8 @@ impl fmt::Debug for Kind {
 
 /// A fixture that can be sent to another process.
 #[diagnostic::on_unimplemented(
-    message = "a `shared` init hook cannot return `{Self}`, because its tests run in other processes",
+    message = "a `shared` init hook cannot return `{Self}`, because its tests run in other \
+               processes",
     label = "this type needs `#[derive(Serialize, Deserialize)]`",
     note = "return ports and paths, and no `Peer`: the servers keep running without their handles"
 )]

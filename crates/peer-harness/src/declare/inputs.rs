@@ -129,7 +129,8 @@ impl Requirement {
             }
             (Self::Nodes, Role::Hook(_)) => {
                 panic!(
-                    "a hook cannot take `Nodes`: start nodes with `ct_peer!` in an `init_per_*` hook"
+                    "a hook cannot take `Nodes`: start nodes with `ct_peer!` in an `init_per_*` \
+                     hook"
                 )
             }
             (Self::Rank, Role::Hook(_)) => {
@@ -137,7 +138,8 @@ impl Requirement {
             }
             (Self::Rank, _) => {
                 panic!(
-                    "only an `everywhere` test has a rank: write `#[peer_test(nodes = 3, everywhere)]`"
+                    "only an `everywhere` test has a rank: write \
+                     `#[peer_test(nodes = 3, everywhere)]`"
                 )
             }
             (Self::Status, _) => {
@@ -145,7 +147,8 @@ impl Requirement {
             }
             (_, Role::Everywhere) => {
                 panic!(
-                    "an `everywhere` test runs in the nodes and takes only its `Rank`: remove this parameter"
+                    "an `everywhere` test runs in the nodes and takes only its `Rank`: remove this \
+                     parameter"
                 )
             }
         }

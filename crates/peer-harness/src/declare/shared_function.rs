@@ -104,9 +104,11 @@ fn normalized(file: &Path) -> PathBuf {
 
 /// An argument or a result of a shared function.
 #[diagnostic::on_unimplemented(
-    message = "a shared function cannot take or return `{Self}`, because it runs in another process",
+    message = "a shared function cannot take or return `{Self}`, because it runs in another \
+               process",
     label = "this type needs `#[derive(Serialize, Deserialize)]`",
-    note = "return URLs, ports and paths, and no connection or `Peer`: the servers keep running without their handles"
+    note = "return URLs, ports and paths, and no connection or `Peer`: the servers keep running \
+            without their handles"
 )]
 pub trait Transferable: Serialize + DeserializeOwned {}
 
@@ -115,7 +117,8 @@ impl<T: Serialize + DeserializeOwned> Transferable for T {}
 
 /// The error of a shared function.
 #[diagnostic::on_unimplemented(
-    message = "a shared function cannot fail with `{Self}`, because its callers get the error as a `peer::Error`",
+    message = "a shared function cannot fail with `{Self}`, because its callers get the error as a \
+               `peer::Error`",
     label = "return a `peer::Result` or an `anyhow::Result`"
 )]
 pub trait SharedError: Debug + From<Error> {}

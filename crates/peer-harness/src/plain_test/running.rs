@@ -277,8 +277,9 @@ fn end(
     }
     for name in scope.spare_held() {
         note(Note::Problem(format!(
-            "`{name}` runs until this executable exits, since a handle to it outlives the test; if several tests \
-             share this server, start it with `peer::start`, or better in a `#[peer::shared]` function"
+            "`{name}` runs until this executable exits, since a handle to it outlives the test; if \
+             several tests share this server, start it with `peer::start`, or better in a \
+             `#[peer::shared]` function"
         )));
     }
     if runner::is_nextest() {

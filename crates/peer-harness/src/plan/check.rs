@@ -34,7 +34,8 @@ fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &m
     if let Some(init) = branch.init.filter(|_| branch.is_shared()) {
         if has_network {
             problems.push(format!(
-                "`{}` ({}) is `shared`, so its nodes cannot join a test network: remove `shared` or `network`",
+                "`{}` ({}) is `shared`, so its nodes cannot join a test network: remove `shared` \
+                 or `network`",
                 init.path(),
                 init.place
             ));
@@ -47,14 +48,18 @@ fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &m
                 .requires
                 .iter()
                 .filter_map(|required| required.fixture());
-            problems.extend(required.filter(|kind| local.iter().any(|it| it.id() == kind.id())).map(|kind| {
-                format!(
-                    "`{}` ({}) runs in the process of a `shared` hook, so it cannot take `&{kind}`: add `shared` to the \
-                     hook that returns that fixture",
-                    hook.path(),
-                    hook.place
-                )
-            }));
+            problems.extend(
+                required
+                    .filter(|kind| local.iter().any(|it| it.id() == kind.id()))
+                    .map(|kind| {
+                        format!(
+                            "`{}` ({}) runs in the process of a `shared` hook, so it cannot take \
+                             `&{kind}`: add `shared` to the hook that returns that fixture",
+                            hook.path(),
+                            hook.place
+                        )
+                    }),
+            );
         }
     } else {
         inside.extend(own);
@@ -116,7 +121,8 @@ fn check_places(problems: &mut Vec<String>) {
         let (name, place, is_of_suite) = (hook.moment.name(), hook.place, hook.group().is_empty());
         if !is_of_suite && !GROUPS.iter().any(|group| group.module == hook.module) {
             problems.push(format!(
-                "`#[{name}]` ({place}) is outside of any group: move it directly into a module with `#[peer_group]`"
+                "`#[{name}]` ({place}) is outside of any group: move it directly into a module \
+                 with `#[peer_group]`"
             ));
         }
         let is_same = |other: &&&Hook| other.moment == hook.moment && other.group() == hook.group();
@@ -141,8 +147,8 @@ fn check_branch(branch: &Branch, provided: &[Kind], per_test: &[Kind], problems:
             _ => format!("`weight` of the group at {}", group.place),
         };
         problems.push(format!(
-            "{whose} reserves capacity for the nodes that the hook `#[{}]` starts, but that hook does not exist: add \
-             the hook, or remove `weight`",
+            "{whose} reserves capacity for the nodes that the hook `#[{}]` starts, but that hook \
+             does not exist: add the hook, or remove `weight`",
             init.name()
         ));
     }

@@ -201,7 +201,8 @@ impl Reporter {
                 let missing = self.progress.tests.saturating_sub(self.progress.done);
                 let of = self.progress.tests;
                 self.send(&Message::Exit(&format!(
-                    "{} called std::process::exit and ended the run without a result for {missing} of {of} tests",
+                    "{} called std::process::exit and ended the run without a result for {missing} \
+                     of {of} tests",
                     notes::caller(&running)
                 )));
                 // Sending fails only if the exiting thread has stopped waiting for the reports.

@@ -201,8 +201,9 @@ pub(super) fn run(
         if let (Some(Problem::TimedOut(_)), Some(progress)) =
             (&outcome.attempt.problem, scope.progress().finish())
         {
-            let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking; a check that \
-                blocks its thread cannot time out, and needs `spawn_blocking`";
+            let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking; \
+                        a check that blocks its thread cannot time out, and needs \
+                        `spawn_blocking`";
             outcome.attempt.comments.push(format!(
                 "an exploration was still running ({progress}); {hint}"
             ));

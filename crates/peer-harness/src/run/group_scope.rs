@@ -121,7 +121,8 @@ impl GroupScope {
             (Problem::Skipped(_), _) => return Err(problem),
             (Problem::TimedOut(_), _) => {
                 format!(
-                    "{problem}\nif it needs more time, write `#[peer::shared(timetrap = \"10m\")]` at {}",
+                    "{problem}\nif it needs more time, write `#[peer::shared(timetrap = \"10m\")]` \
+                     at {}",
                     function.place
                 )
             }

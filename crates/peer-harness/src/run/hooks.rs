@@ -112,7 +112,8 @@ impl Hooks<'_> {
             Some((init, codec)) => {
                 let _registered = running::register(&init.path());
                 if runner::is_process_per_test() && !Run::own().outlives_this_process() {
-                    let text = "nextest is not an ancestor of this process, so each test runs this shared hook itself";
+                    let text = "nextest is not an ancestor of this process, so each test runs this \
+                                shared hook itself";
                     self.sink.note(&init.path(), Note::Caveat(text.to_owned()));
                 }
                 if let Some(refusal) = self.earlier_attempt(init, test.as_deref()) {
@@ -387,7 +388,8 @@ impl Hooks<'_> {
             .filter(|(_, failed)| !failed.is_skip())
             .count();
         if count > 0 && !has_failed && runner::is_process_per_test() {
-            let text = "this test has passed; it fails because of the shared hook, for which nextest has no result";
+            let text = "this test has passed; it fails because of the shared hook, for which \
+                        nextest has no result";
             self.sink.note("", Note::Problem(text.to_owned()));
         }
         self.report_all(failures);

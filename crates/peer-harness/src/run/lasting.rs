@@ -67,7 +67,8 @@ impl Lasting {
             }
             (Some((refusal, _)), ..) => return Err(refusal.clone()),
             (None, Some(open), Some(init)) if open.has_crashed().load(Ordering::Relaxed) => {
-                let why = "a node with `PeerDown::Crash` went down earlier in this run; its report follows at the exit";
+                let why = "a node with `PeerDown::Crash` went down earlier in this run; its report \
+                           follows at the exit";
                 return Err(hooks.refuse(init, Problem::error(why)));
             }
             (None, Some(_), _) => {}

@@ -23,9 +23,10 @@ pub(crate) enum NotRun {
     #[error("{}", .0.join("\npeer: "))]
     Invalid(Vec<String>),
     #[error(
-        "this test is in a group that {what}, which stock libtest does not support.\nEnd the target's root \
-        file with `peer::main!();`, and add these lines to Cargo.toml:\n\n[[test]]\nname = \"{target}\"\n\
-        harness = false\n\nMove plain `#[test]` functions to another file: this target will not run them.\n"
+        "this test is in a group that {what}, which stock libtest does not support.\n\
+         End the target's root file with `peer::main!();`, and add these lines to Cargo.toml:\n\n\
+         [[test]]\nname = \"{target}\"\nharness = false\n\n\
+         Move plain `#[test]` functions to another file: this target will not run them.\n"
     )]
     NeedsMain { what: &'static str, target: String },
     #[error("cannot start a thread for the test: {0}")]

@@ -183,7 +183,8 @@ fn dependency(versions: &Versions<'_>, from: String, to: String, reason: Reason)
             later,
         } => {
             format!(
-                "a read of {} has the {earlier} of {from}, but not yet the {later} that {to} appended",
+                "a read of {} has the {earlier} of {from}, but not yet the {later} that {to} \
+                 appended",
                 key(list)
             )
         }
@@ -193,7 +194,8 @@ fn dependency(versions: &Versions<'_>, from: String, to: String, reason: Reason)
             later,
         } => {
             format!(
-                "{from} appended {earlier} to {}, which it saw without the {later} that {to} appended",
+                "{from} appended {earlier} to {}, which it saw without the {later} that {to} \
+                 appended",
                 key(list)
             )
         }

@@ -88,7 +88,8 @@ impl KeyReads<'_, '_> {
                 let earlier = earlier.value;
                 let sentence = || {
                     format!(
-                        "{writer} appended {earlier} and then {value} to {name}, but T1 read {value} without {earlier} before it"
+                        "{writer} appended {earlier} and then {value} to {name}, but T1 read \
+                         {value} without {earlier} before it"
                     )
                 };
                 self.anomalies.add(Kind::TornAppends, both, sentence);
@@ -183,7 +184,8 @@ impl KeyReads<'_, '_> {
             let (name, seen_value, next) = (&self.name, seen.value, next.value);
             let sentence = || {
                 format!(
-                    "T1 read {name} up to the {seen_value} of T2, without the {next} that T2 appended next"
+                    "T1 read {name} up to the {seen_value} of T2, without the {next} that T2 \
+                     appended next"
                 )
             };
             self.anomalies.add(
@@ -221,7 +223,8 @@ impl KeyReads<'_, '_> {
             };
             let sentence = || {
                 format!(
-                    "T1 is a final read of {name} without the {value} of T2, although {proof} before"
+                    "T1 is a final read of {name} without the {value} of T2, although {proof} \
+                     before"
                 )
             };
             return self.anomalies.add(Kind::LostAppend, shown, sentence);
@@ -246,11 +249,13 @@ impl KeyReads<'_, '_> {
                 Some((first, snapshot)) if first == snapshot => continue,
                 Some((first, snapshot)) => {
                     format!(
-                        "T1 saw {name} as {first:?} and then as {snapshot:?}, apart from its own appends"
+                        "T1 saw {name} as {first:?} and then as {snapshot:?}, apart from its own \
+                         appends"
                     )
                 }
                 None => format!(
-                    "T1 read {values:?} from {name}, which does not end with its own appends {own:?}"
+                    "T1 read {values:?} from {name}, which does not end with its own appends \
+                     {own:?}"
                 ),
             };
             return self.anomalies.add(Kind::Internal, &[reader], || sentence);
@@ -285,7 +290,8 @@ impl KeyReads<'_, '_> {
                     .map_or_else(|| "as empty".to_owned(), |last| format!("up to {last}"));
                 let sentence = || {
                     format!(
-                        "T1 and T2 both saw {name} {version}, and both committed an append to it: T1 without the {value} of T2, and T2 without the {other} of T1"
+                        "T1 and T2 both saw {name} {version}, and both committed an append to it: \
+                         T1 without the {value} of T2, and T2 without the {other} of T1"
                     )
                 };
                 return self

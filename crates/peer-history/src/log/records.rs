@@ -165,7 +165,8 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
         }
         if let Some(value) = self.repeated() {
             let why = format!(
-                "{value:?} was appended twice, which could hide a loss; take values from `client.unique()`"
+                "{value:?} was appended twice, which could hide a loss; take values from \
+                 `client.unique()`"
             );
             return Ok(Finding::Undecided(why));
         }
@@ -321,7 +322,8 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
             (None, None) => format!("acknowledged two records at offset {offset}"),
             (None, Some(reply)) if reply.records.iter().any(|(_, value)| value == first.value) => {
                 format!(
-                    "has reordered records: the record that was acknowledged at offset {offset} has moved"
+                    "has reordered records: the record that was acknowledged at offset {offset} \
+                     has moved"
                 )
             }
             _ => format!("has replicas that disagree about offset {offset}"),

@@ -142,20 +142,19 @@ impl CrashWatch {
         let what = match self.tracer.as_ref()?.facts().difference? {
             Difference::IgnoredSignal(signal) => {
                 format!(
-                    "it received signal {signal}, which it ignores; under tracing, even an ignored signal can \
-                     interrupt or delay a traced system call"
+                    "it received signal {signal}, which it ignores; under tracing, even an ignored \
+                     signal can interrupt or delay a traced system call"
                 )
             }
-            Difference::ManyFaults => {
-                "tracing paused after many handled faults, so a crash in that pause has no location".to_owned()
-            }
-            Difference::InterruptedCall => {
-                "an ignored signal interrupted one of the process's system calls, so tracing was stopped".to_owned()
-            }
-            Difference::ForeignWait => {
-                "a `wait` or `waitpid(-1)` in the test process returned a traced thread, so tracing was stopped"
-                    .to_owned()
-            }
+            Difference::ManyFaults => "tracing paused after many handled faults, so a crash in \
+                                       that pause has no location"
+                .to_owned(),
+            Difference::InterruptedCall => "an ignored signal interrupted one of the process's \
+                                            system calls, so tracing was stopped"
+                .to_owned(),
+            Difference::ForeignWait => "a `wait` or `waitpid(-1)` in the test process returned a \
+                                        traced thread, so tracing was stopped"
+                .to_owned(),
         };
         Some(format!(
             "the process was traced: {what}; set PEER_TRACE=0 to run it without tracing"

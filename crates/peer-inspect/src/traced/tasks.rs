@@ -48,8 +48,8 @@ use walk::{Interned, Walk};
 /// The maximum number of tasks that are read from one node.
 const TASKS: usize = 50_000;
 
-const NO_TYPES: &str = "async tasks are missing: build the program with `debug = true`, `strip = false` and \
-    `split-debuginfo = \"off\"` in its cargo profile";
+const NO_TYPES: &str = "async tasks are missing: build the program with `debug = true`, \
+                        `strip = false` and `split-debuginfo = \"off\"` in its cargo profile";
 
 /// Cached type information about the tasks of one executable.
 pub(super) struct TaskTypes {

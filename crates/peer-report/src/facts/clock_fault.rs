@@ -27,9 +27,12 @@ impl ClockFault {
     pub fn check(self) -> Result<(), String> {
         Err(match self {
             Self::Drift(rate) if !(0.001..=1000.0).contains(&rate) => {
-                "the rate must be between 0.001 and 1000; a clock that is 5 % fast has the rate 1.05"
+                "the rate must be between 0.001 and 1000; a clock that is 5 % fast has the rate \
+                 1.05"
             }
-            Self::Advance(by) | Self::SetBack(by) | Self::Skip(by) | Self::Strobe { by, .. } if by >= LONGEST => {
+            Self::Advance(by) | Self::SetBack(by) | Self::Skip(by) | Self::Strobe { by, .. }
+                if by >= LONGEST =>
+            {
                 "a clock cannot jump by 200 years or more"
             }
             Self::Strobe { period, .. } if period.is_zero() || period >= LONGEST => {

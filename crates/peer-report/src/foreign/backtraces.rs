@@ -85,9 +85,11 @@ mod tests {
 
     #[test]
     fn only_the_frames_of_the_user_remain() {
-        let text = "Caused by:\n  0: no file\nStack backtrace:\n  0: anyhow::new\n    at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2\n  \
-            1: kv::Store::open\n    at ./src/store.rs:80:5\nINFO tick\n  2: _start\n  1: no disk";
-        let kept = "Caused by:\n  0: no file\nStack backtrace:\n  at src/store.rs:80:5 (`Store::open`)\nINFO tick\n  1: no disk";
+        let text = "Caused by:\n  0: no file\nStack backtrace:\n  0: anyhow::new\n    \
+                    at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2\n  1: kv::Store::open\n    \
+                    at ./src/store.rs:80:5\nINFO tick\n  2: _start\n  1: no disk";
+        let kept = "Caused by:\n  0: no file\nStack backtrace:\n  \
+                    at src/store.rs:80:5 (`Store::open`)\nINFO tick\n  1: no disk";
         assert_eq!(cut(text), kept);
     }
 

@@ -124,7 +124,8 @@ fn meeting(
     let [fault, role, event] = [fault, role, event].map(|text| escaped(text));
     let class = if *failed > 0 { "failed" } else { "dim" };
     format!(
-        "<tr><td>{fault}<td>{role}<td><code>{event}</code><td>{count}<td>{rounds}<td class=\"{class}\">{failed}\n"
+        "<tr><td>{fault}<td>{role}<td><code>{event}</code><td>{count}<td>{rounds}<td \
+         class=\"{class}\">{failed}\n"
     )
 }
 

@@ -459,9 +459,10 @@ mod tests {
             "`nodes[3]` warned 2 times, first at 1.000s: slow",
             "`nodes[1]` and `nodes[2]` are down: killed",
             "nothing listens on the port \"rpc\" (28909) of `nodes[3]`",
-            "`nodes[0]` logged at 2.000s, after the test's fault at 2.000s: link to peer lost port=28907 \
-                [28907 is \"rpc\" of `nodes[1]`]",
-            "the test's last faults: `nodes[1]` killed by `kill` at 2.000s; `nodes[2]` stopped at 4.000s",
+            "`nodes[0]` logged at 2.000s, after the test's fault at 2.000s: link to peer lost \
+             port=28907 [28907 is \"rpc\" of `nodes[1]`]",
+            "the test's last faults: `nodes[1]` killed by `kill` at 2.000s; `nodes[2]` stopped at \
+             4.000s",
             "in the failure, 127.0.0.1:28909 is \"rpc\" of `nodes[3]`",
         ];
         assert_eq!(

@@ -395,7 +395,8 @@ fn missing(
         _ => format!("has only {own} of the {usual} {kind}s{function} that every other node has"),
     };
     format!(
-        "{node} {has}: either that work has ended, or the node has another role; on {} it is {place}",
+        "{node} {has}: either that work has ended, or the node has another role; on {} it is \
+         {place}",
         example.node
     )
 }

@@ -326,7 +326,10 @@ fn details<'a>(report: &'a Report, last: &'a Attempt, diagnosis: &Diagnosis) -> 
         .iter()
         .map(|(hook, problem)| Cause::of_hook(report, hook, problem).to_string());
     let lost_skip = last.lost_skip.iter().map(|why| {
-        format!("`peer::skip(\"{why}\")` had no effect in a spawned task or thread: call it in the test itself")
+        format!(
+            "`peer::skip(\"{why}\")` had no effect in a spawned task or thread: call it in the \
+             test itself"
+        )
     });
     let fails = report.verdict.fails();
     let skipped = last
@@ -364,7 +367,8 @@ fn alone(report: &Report) -> String {
         before => format!("the {before} earlier tests"),
     };
     format!(
-        "\n\nthis test ran alone: nextest runs each test of a sequence in its own process, so {which} did not run here"
+        "\n\nthis test ran alone: nextest runs each test of a sequence in its own process, so \
+         {which} did not run here"
     )
 }
 
@@ -376,7 +380,8 @@ pub fn blocked(Blocked { hook, after }: &Blocked) -> String {
     );
     let after = timeouts::display(*after);
     format!(
-        "{thread} was still blocked after {after} and was abandoned: it can no longer start or call nodes"
+        "{thread} was still blocked after {after} and was abandoned: it can no longer start or \
+         call nodes"
     )
 }
 

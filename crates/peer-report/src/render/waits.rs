@@ -73,7 +73,10 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
             write!(text, "\n  no thread or task was found that holds a permit")
         }
         End::AnyOf(parties) => {
-            text.push_str("\n  the lock's holder is unknown; these threads and tasks refer to the lock (unordered):");
+            text.push_str(
+                "\n  the lock's holder is unknown; these threads and tasks refer to the lock \
+                 (unordered):",
+            );
             for party in parties {
                 add(
                     &mut text,
@@ -221,7 +224,8 @@ fn title(cycle: &Cycle) -> String {
         ),
         (_, 1, Activity::Waits(Some(WaitKind::Permit))) => {
             format!(
-                "{first} {what} a deadlock: the {kinds} that hold the permits of a semaphore wait for one more permit"
+                "{first} {what} a deadlock: the {kinds} that hold the permits of a semaphore wait \
+                 for one more permit"
             )
         }
         (_, 1, _) => format!("{first} {what} a deadlock: a {kind} waits for itself"),

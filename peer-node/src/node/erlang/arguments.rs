@@ -151,7 +151,8 @@ mod tests {
 
     #[test]
     fn the_arguments_of_erl_are_separated_from_those_of_the_program() {
-        let tcp = "db -sname a@localhost -detached -noinput -user peer -origin 127.0.0.1,fe80:: 4000 -env A b --port 5 x";
+        let tcp = "db -sname a@localhost -detached -noinput -user peer -origin 127.0.0.1,fe80:: \
+                   4000 -env A b --port 5 x";
         let tcp = found(tcp).unwrap();
         assert_eq!(tcp.flags[0].values, ["a@localhost"]);
         let addresses = vec![

@@ -94,7 +94,8 @@ impl Console {
             }
         };
         if let Err(error) = threads::spawn("peer-console", relay) {
-            let effect = "the node's output now appears only after calls, and printing blocks when the output pipe is full";
+            let effect = "the node's output now appears only after calls, and printing blocks when \
+                          the output pipe is full";
             self.note(
                 out,
                 &format!("cannot start the console thread: {error}; {effect}"),

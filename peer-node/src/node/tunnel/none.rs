@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 
 pub(super) fn connect(_: &str, _: &str, _: u16, _: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
     Err(io::Error::other(
-        "`Connection::Distribution` needs the feature `erlang` on both sides: enable that feature in the Cargo.toml \
-         of this node's executable",
+        "`Connection::Distribution` needs the feature `erlang` on both sides: enable that feature \
+         in the Cargo.toml of this node's executable",
     ))
 }

@@ -93,8 +93,10 @@ pub struct Async;
 #[diagnostic::on_unimplemented(
     message = "a call cannot send `{Self}` to another process",
     label = "this type cannot be sent",
-    note = "the type must own its data, be `Send`, and implement serde's `Serialize` and `Deserialize`",
-    note = "if only the error of a `Result` cannot be sent, return `peer::Result<T>`: `?` converts every error"
+    note = "the type must own its data, be `Send`, and implement serde's `Serialize` and \
+            `Deserialize`",
+    note = "if only the error of a `Result` cannot be sent, return `peer::Result<T>`: `?` converts \
+            every error"
 )]
 pub trait RemoteResult<M> {
     /// What a call returns.
@@ -133,7 +135,11 @@ macro_rules! functions {
             F: Fn($($argument),*) -> R,
         {
             type Output = R;
-            #[allow(non_snake_case, clippy::unused_unit, reason = "one name for the type and the value")]
+            #[allow(
+                non_snake_case,
+                clippy::unused_unit,
+                reason = "one name for the type and the value"
+            )]
             fn run(self, ($($argument,)*): ($($argument,)*)) -> R {
                 self($($argument),*)
             }
@@ -226,7 +232,8 @@ fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R
 #[diagnostic::on_unimplemented(
     message = "a call cannot send `{Self}` to another process",
     label = "this type cannot be sent",
-    note = "the type must own its data, be `Send`, and implement serde's `Serialize` and `Deserialize`"
+    note = "the type must own its data, be `Send`, and implement serde's `Serialize` and \
+            `Deserialize`"
 )]
 pub trait Sendable {}
 

@@ -36,8 +36,8 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool 
         if !peer.process.is_here() && interrupt::has_happened() {
             return false;
         }
-        let text = "processes that this peer started are still running; check whether peer's supervisor process (the \
-            keeper) is stopped";
+        let text = "processes that this peer started are still running; check whether peer's \
+                    supervisor process (the keeper) is stopped";
         report(peer, text.to_owned());
         return false;
     };

@@ -15,10 +15,11 @@ use crate::verdicts::ending::{Cause, Ending, KILLED};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
-const CLOSED: &str = "the process kept running; if the server makes the `exec` system call or closes descriptors \
-    that it did not open, start it with the option `program`";
-const UNHANDLED: &str = "no crash handler ran, which can happen after a stack overflow in a C library's thread; run \
-    with PEER_TRACE=1 to see the source line of the crash";
+const CLOSED: &str = "the process kept running; if the server makes the `exec` system call or \
+                      closes descriptors that it did not open, start it with the option `program`";
+const UNHANDLED: &str = "no crash handler ran, which can happen after a stack overflow in a C \
+                         library's thread; run with PEER_TRACE=1 to see the source line of the \
+                         crash";
 
 /// Determines why a peer has exited, and stores the result in `peer.crash_site`. Call this once the
 /// peer is gone. `is_watched` is true if the peer has a crash handler that reports crashes to the
@@ -77,7 +78,8 @@ fn mention_probe(peer: &Incarnation) {
         && peer.console.announcements.lock().has_survived_first_error()
     {
         peer.console.note(&format!(
-            "at the start, `{probe}` connected and sent nothing; if that caused the first error, write `Ready::Line`"
+            "at the start, `{probe}` connected and sent nothing; if that caused the first error, \
+             write `Ready::Line`"
         ));
     }
 }

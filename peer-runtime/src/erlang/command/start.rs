@@ -278,8 +278,9 @@ mod tests {
 
     #[test]
     fn the_flags_of_the_user_come_last() {
-        let expected = "+S 1:1 -user peer -env HOME /home -sname n@localhost -start_epmd false -config /n/ip.config \
-            -boot_var SYSTEM_LIB_DIR /otp/lib -config /n/sys.config -args_file /n/vm.args -origin PID -config own -extra a";
+        let expected = "+S 1:1 -user peer -env HOME /home -sname n@localhost -start_epmd false \
+                        -config /n/ip.config -boot_var SYSTEM_LIB_DIR /otp/lib -config \
+                        /n/sys.config -args_file /n/vm.args -origin PID -config own -extra a";
         assert_eq!(
             line(
                 &of_release(),

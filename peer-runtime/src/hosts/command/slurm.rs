@@ -25,7 +25,8 @@ pub(super) fn check(host: &Host) -> Result<(), Error> {
             flags::refuse(
                 host,
                 &names,
-                "each peer is one task on one machine; use `--cpus-per-task` to give a peer more processors",
+                "each peer is one task on one machine; use `--cpus-per-task` to give a peer more \
+                 processors",
             )?;
         }
     }

@@ -113,7 +113,8 @@ impl LauncherProcess {
     pub(super) fn failed_removal(&self) -> Option<String> {
         if !self.process.has_ended() {
             return Some(
-                "the removal of the host's container, pod or job has timed out, and continues in the background"
+                "the removal of the host's container, pod or job has timed out, and continues in \
+                 the background"
                     .to_owned(),
             );
         }

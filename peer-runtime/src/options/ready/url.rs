@@ -65,7 +65,8 @@ impl Url {
         let request = match &*scheme.to_ascii_lowercase() {
             "http" => request(user, authority, path),
             "https" => Err(
-                "`peer` does not speak TLS; use `Ready::Tcp`, or `Ready::Check` with an HTTPS client",
+                "`peer` does not speak TLS; use `Ready::Tcp`, or `Ready::Check` with an HTTPS \
+                 client",
             ),
             _ => Err("the scheme must be `http`"),
         };
@@ -96,8 +97,8 @@ fn request(user: Option<&str>, authority: &str, path: &str) -> Result<HttpReques
     let path = utf8_percent_encode(path, ESCAPED);
     let authorization = user.map(authorization).unwrap_or_default();
     let text = format!(
-        "GET {root}{path} HTTP/1.1\r\nHost: {host}{port}\r\nUser-Agent: peer\r\nAccept: */*\r\n{authorization}\
-        Connection: close\r\n\r\n"
+        "GET {root}{path} HTTP/1.1\r\nHost: {host}{port}\r\nUser-Agent: peer\r\nAccept: */*\r\n\
+         {authorization}Connection: close\r\n\r\n"
     );
     Ok(HttpRequest {
         server,

@@ -296,7 +296,11 @@ mod tests {
         let process = MeasuredProcess {
             files: Proc::Own,
             status: Fields("Name:\tkv\nVmSize:\t    2048 kB\nVmData:\t    1024 kB\n".to_owned()),
-            limits: Fields("Max data size  unlimited  unlimited  bytes\nMax open files  3  4096  files\nMax address space  4194304  unlimited  bytes\n".to_owned()),
+            limits: Fields(
+                "Max data size  unlimited  unlimited  bytes\nMax open files  3  4096  files\n\
+                 Max address space  4194304  unlimited  bytes\n"
+                    .to_owned(),
+            ),
             descriptors: vec![0, 1, 2, 1000],
         };
         assert_eq!(process.descriptors(), Some(Usage { used: 3, limit: 3 }));

@@ -28,7 +28,8 @@ fn read(text: &str) -> Vec<Report> {
     whole
 }
 
-const ASAN: &str = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x60\n    #0 0x55 in main a.c:5\n";
+const ASAN: &str = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x60\n    \
+                    #0 0x55 in main a.c:5\n";
 const ASAN_SUMMARY: &str =
     "SUMMARY: AddressSanitizer: heap-use-after-free a.c:5 in main\nShadow bytes:\n";
 const GROUP: &str = "  + Exception Group Traceback (most recent call last):
@@ -49,49 +50,171 @@ fn each_format_gives_one_report() {
     let chain =
         "KeyError: 1\n\nDuring handling of the above exception, another exception occurred:\n\n";
     let rows = [
-        ("thread 'main' (7) panicked at src/kv.rs:3:4:\nno quorum\nof 5".to_owned(), Panic, MayEnd, "no quorum"),
-        ("\nthread 'kv' panicked at src/kv.rs:3:4:\r\nTypeError: x\r\n".into(), Panic, Survives, "TypeError: x"),
+        (
+            "thread 'main' (7) panicked at src/kv.rs:3:4:\nno quorum\nof 5".to_owned(),
+            Panic,
+            MayEnd,
+            "no quorum",
+        ),
+        (
+            "\nthread 'kv' panicked at src/kv.rs:3:4:\r\nTypeError: x\r\n".into(),
+            Panic,
+            Survives,
+            "TypeError: x",
+        ),
         (
             "thread 'kv' (7) has overflowed its stack\nfatal runtime error: stack overflow".into(),
             Abort,
             MayEnd,
             "its stack",
         ),
-        (ASAN.into(), Sanitizer, Ends(7), "AddressSanitizer: heap-use-after-free on address 0x60"),
-        (format!("{ASAN}{ASAN_SUMMARY}"), Sanitizer, MayEnd, "a.c:5 in main"),
-        (format!("{ASAN}{ASAN_SUMMARY}==7==ABORTING"), Sanitizer, Ends(7), "a.c:5 in main"),
-        ("==7==ERROR: LeakSanitizer: detected memory leaks".into(), Sanitizer, Survives, "leaks"),
         (
-            "WARNING: ThreadSanitizer: data race (pid=7)\n\nSUMMARY: ThreadSanitizer: data race a.c:5".into(),
+            ASAN.into(),
+            Sanitizer,
+            Ends(7),
+            "AddressSanitizer: heap-use-after-free on address 0x60",
+        ),
+        (
+            format!("{ASAN}{ASAN_SUMMARY}"),
+            Sanitizer,
+            MayEnd,
+            "a.c:5 in main",
+        ),
+        (
+            format!("{ASAN}{ASAN_SUMMARY}==7==ABORTING"),
+            Sanitizer,
+            Ends(7),
+            "a.c:5 in main",
+        ),
+        (
+            "==7==ERROR: LeakSanitizer: detected memory leaks".into(),
+            Sanitizer,
+            Survives,
+            "leaks",
+        ),
+        (
+            "WARNING: ThreadSanitizer: data race (pid=7)\n\n\
+             SUMMARY: ThreadSanitizer: data race a.c:5"
+                .into(),
             Sanitizer,
             Survives,
             "a.c:5",
         ),
-        ("a.c:5:171: runtime error: signed integer overflow".into(), Sanitizer, Survives, "overflow"),
-        ("kv: a.c:5: main: Assertion `c==7' failed.".into(), Abort, MayEnd, "failed."),
-        ("free(): double free detected in tcache 2".into(), Abort, MayEnd, "tcache 2"),
-        ("Fatal glibc error: rseq registration failed".into(), Abort, MayEnd, "failed"),
-        ("*** stack smashing detected ***: terminated".into(), Abort, MayEnd, "terminated"),
-        ("panic: runtime error: index out of range\n\ngoroutine 1 [running]:".into(), Exception, MayEnd, "range"),
-        ("2026/12/29 14:00:00 http: panic serving 127.0.0.1:4: no quorum".into(), Exception, Survives, "quorum"),
-        ("Exception in thread \"main\" java.lang.Error: x\n\tat Kv.main(Kv.java:3)".into(), Exception, MayEnd, "x"),
-        ("Exception in thread \"kv\" java.lang.Error: x".into(), Exception, Survives, "x"),
-        ("#\n# A fatal error has been detected by the Java Runtime Environment:".into(), Abort, MayEnd, "Environment"),
-        (python("<module>") + "KeyError: 1\n", Exception, MayEnd, "KeyError: 1"),
-        (python("_bootstrap_inner") + "KeyError: 1\n", Exception, Survives, "KeyError: 1"),
-        (python("serve") + chain + &python("<module>") + "OSError: 2", Exception, MayEnd, "OSError: 2"),
+        (
+            "a.c:5:171: runtime error: signed integer overflow".into(),
+            Sanitizer,
+            Survives,
+            "overflow",
+        ),
+        (
+            "kv: a.c:5: main: Assertion `c==7' failed.".into(),
+            Abort,
+            MayEnd,
+            "failed.",
+        ),
+        (
+            "free(): double free detected in tcache 2".into(),
+            Abort,
+            MayEnd,
+            "tcache 2",
+        ),
+        (
+            "Fatal glibc error: rseq registration failed".into(),
+            Abort,
+            MayEnd,
+            "failed",
+        ),
+        (
+            "*** stack smashing detected ***: terminated".into(),
+            Abort,
+            MayEnd,
+            "terminated",
+        ),
+        (
+            "panic: runtime error: index out of range\n\ngoroutine 1 [running]:".into(),
+            Exception,
+            MayEnd,
+            "range",
+        ),
+        (
+            "2026/12/29 14:00:00 http: panic serving 127.0.0.1:4: no quorum".into(),
+            Exception,
+            Survives,
+            "quorum",
+        ),
+        (
+            "Exception in thread \"main\" java.lang.Error: x\n\tat Kv.main(Kv.java:3)".into(),
+            Exception,
+            MayEnd,
+            "x",
+        ),
+        (
+            "Exception in thread \"kv\" java.lang.Error: x".into(),
+            Exception,
+            Survives,
+            "x",
+        ),
+        (
+            "#\n# A fatal error has been detected by the Java Runtime Environment:".into(),
+            Abort,
+            MayEnd,
+            "Environment",
+        ),
+        (
+            python("<module>") + "KeyError: 1\n",
+            Exception,
+            MayEnd,
+            "KeyError: 1",
+        ),
+        (
+            python("_bootstrap_inner") + "KeyError: 1\n",
+            Exception,
+            Survives,
+            "KeyError: 1",
+        ),
+        (
+            python("serve") + chain + &python("<module>") + "OSError: 2",
+            Exception,
+            MayEnd,
+            "OSError: 2",
+        ),
         (GROUP.into(), Exception, MayEnd, "(1 sub-exception)"),
-        ("x\n(Use `node --trace-uncaught ...` to show where)\n\nNode.js v20.20.2".into(), Exception, MayEnd, "`Error`"),
-        ("^\n\nTypeError: x is null\n    at kv.js:1:3\n\nNode.js v20.20.2".into(), Exception, MayEnd, "x is null"),
-        ("Segmentation fault (core dumped)".into(), Child, Survives, "dumped)"),
-        ("run.sh: line 3:  927 Aborted                 ./kv".into(), Child, Survives, "./kv"),
+        (
+            "x\n(Use `node --trace-uncaught ...` to show where)\n\nNode.js v20.20.2".into(),
+            Exception,
+            MayEnd,
+            "`Error`",
+        ),
+        (
+            "^\n\nTypeError: x is null\n    at kv.js:1:3\n\nNode.js v20.20.2".into(),
+            Exception,
+            MayEnd,
+            "x is null",
+        ),
+        (
+            "Segmentation fault (core dumped)".into(),
+            Child,
+            Survives,
+            "dumped)",
+        ),
+        (
+            "run.sh: line 3:  927 Aborted                 ./kv".into(),
+            Child,
+            Survives,
+            "./kv",
+        ),
         (
             "LOG:  server process (PID 7) was terminated by signal 11: Segmentation fault".into(),
             Child,
             Survives,
             "fault",
         ),
-        ("worker 3 ended: signal: 11 (SIGSEGV)".into(), Child, Survives, "(SIGSEGV)"),
+        (
+            "worker 3 ended: signal: 11 (SIGSEGV)".into(),
+            Child,
+            Survives,
+            "(SIGSEGV)",
+        ),
     ];
     for (text, kind, fate, end) in rows {
         let reports = read(&format!("up\n{text}"));
@@ -111,8 +234,10 @@ fn common_panic_hooks_are_understood() {
         "ERROR panic: thread 'main' panicked at 'no quorum': src/kv.rs:3",
         r#"ERROR A panic occurred panic.payload="no quorum" panic.location="src/kv.rs:3:5""#,
         r#"{"message":"no quorum","panic.file":"src/kv.rs","panic.line":3}"#,
-        "\x1b[31mThe application panicked (crashed).\x1b[0m\nMessage:  no quorum\nLocation: src/kv.rs:3",
-        "ERROR kv: panicked at src/kv.rs:3:5:\nno quorum\nthread 'kv' panicked at src/kv.rs:3:5:\nno quorum",
+        "\x1b[31mThe application panicked (crashed).\x1b[0m\nMessage:  no quorum\n\
+         Location: src/kv.rs:3",
+        "ERROR kv: panicked at src/kv.rs:3:5:\nno quorum\nthread 'kv' panicked at src/kv.rs:3:5:\n\
+         no quorum",
     ] {
         let found: Vec<_> = read(text)
             .iter()
@@ -129,7 +254,8 @@ fn the_output_of_a_healthy_server_has_no_report() {
         "2 panicked at noon, see src/kv.rs:3",
         "Error: connection refused\n    at retry (kv.js:1:3)\nretrying",
         "Node.js v20.20.2\nlistening",
-        "Aborted transaction 7\nstatus: 3 Aborted, 4 committed\n[Warning] Aborted connection 4 to db",
+        "Aborted transaction 7\nstatus: 3 Aborted, 4 committed\n\
+         [Warning] Aborted connection 4 to db",
         "LOG:  server process (PID 7) was terminated by signal 15: Terminated",
         "received signal: 6 peers left\nworker 3 ended: signal: 9 (SIGKILL)",
         "ERROR: query 7: runtime error: division by zero",
@@ -142,8 +268,10 @@ fn the_output_of_a_healthy_server_has_no_report() {
         "corrupted entries: 0\nfree_slots(): 3",
         "WARNING: InputSanitizer: removed a tag",
         "kv.c:1:10: fatal error: raft.h: No such file or directory",
-        "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\nKeyboardInterrupt",
-        "Traceback (most recent call last):\n  File \"threading.py\", line 9, in _shutdown\nKeyboardInterrupt: ",
+        "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\n\
+         KeyboardInterrupt",
+        "Traceback (most recent call last):\n  File \"threading.py\", line 9, in _shutdown\n\
+         KeyboardInterrupt: ",
     ] {
         assert_eq!(read(text), [], "{text}");
     }
@@ -172,7 +300,8 @@ fn a_report_explains_only_its_own_exit() {
 
 #[test]
 fn an_underline_in_a_message_does_not_end_its_report() {
-    let python = "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\ndb.Syntax: selec\n  ^\n";
+    let python = "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\n\
+                  db.Syntax: selec\n  ^\n";
     let chained = format!(
         "{python}\nDuring handling of the above exception, another exception occurred:\n\n{python}"
     );

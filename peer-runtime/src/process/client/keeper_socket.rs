@@ -102,8 +102,8 @@ impl KeeperSocket {
     pub(super) fn silent(&self) -> io::Error {
         let limit = timeouts::display(keeper_answer());
         let text = format!(
-            "the keeper (os pid {}) has not answered for {limit}; it is peer's supervisor process, and a signal may \
-             have stopped it",
+            "the keeper (os pid {}) has not answered for {limit}; it is peer's supervisor process, \
+             and a signal may have stopped it",
             self.keeper
         );
         io::Error::new(io::ErrorKind::TimedOut, text)

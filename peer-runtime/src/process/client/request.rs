@@ -177,7 +177,8 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
         Step::Intercept => io::Error::new(
             io::ErrorKind::ResourceBusy,
             format!(
-                "the kernel refuses the seccomp listener that the option `disk` needs, as does `clock`: {error}"
+                "the kernel refuses the seccomp listener that the option `disk` needs, as does \
+                 `clock`: {error}"
             ),
         ),
         Step::Network => io::Error::new(

@@ -146,11 +146,12 @@ impl Table {
         }
         let counted = matches!(members, Members::Count(_));
         if *who == Who::Origin && members == Members::Nodes {
-            let hint = "to wait for a fixed number of participants instead, use `.parties(n)` here and in the nodes";
+            let hint = "to wait for a fixed number of participants instead, use `.parties(n)` here \
+                        and in the nodes";
             return Some(
                 refused(
                     "the origin takes no part in a barrier among nodes: with `.among_nodes()`, the \
-                process that started the nodes cannot wait there",
+                     process that started the nodes cannot wait there",
                 )
                 .hint(hint),
             );

@@ -75,8 +75,8 @@ impl TimeoutReport<'_> {
         let broken = Broken::new(Break::TimedOut, text);
         if meeting.members == Members::All {
             return broken.hint(format!(
-                "{origin} must arrive, too; if only the nodes should meet at this barrier, use `.among_nodes()` in \
-                 all participants"
+                "{origin} must arrive, too; if only the nodes should meet at this barrier, use \
+                 `.among_nodes()` in all participants"
             ));
         }
         broken

@@ -19,8 +19,9 @@ impl Scope {
         for peer in self.0.peers.held() {
             if peer.current().life.state() == PeerState::Down(Reason::ScopeEnded) {
                 let line = format!(
-                    "`{}` ended with test `{}`, but a handle to it still exists; if several tests share this server, \
-                     start it with `peer::start`, or better in a `#[peer::shared]` function",
+                    "`{}` ended with test `{}`, but a handle to it still exists; if several tests \
+                     share this server, start it with `peer::start`, or better in a \
+                     `#[peer::shared]` function",
                     peer.name(),
                     self.name()
                 );

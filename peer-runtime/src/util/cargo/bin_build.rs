@@ -128,8 +128,8 @@ impl<'a> BinBuild<'a> {
             } else if !run.features.is_empty() {
                 let flags = [run.packages, run.features].concat().join(" ");
                 return Err(format!(
-                    "`cargo tree {flags}` does not show the features of this run; name those of the binary: \
-                     `({:?}, [\"--features\", \"..\"])`",
+                    "`cargo tree {flags}` does not show the features of this run; name those of \
+                     the binary: `({:?}, [\"--features\", \"..\"])`",
                     self.name
                 ));
             }
@@ -247,11 +247,13 @@ mod tests {
         };
         assert_eq!(
             line("/t/debug", "/t/debug", &[]),
-            "--workspace --profile test --config build.build-dir='/t' --target-dir /t/debug/peer-bins/target --bin kv"
+            "--workspace --profile test --config build.build-dir='/t' --target-dir \
+             /t/debug/peer-bins/target --bin kv"
         );
         assert_eq!(
             line("/b/ci", "/t/ci", &["-p", "server"]),
-            "--profile ci --config build.build-dir='/b' --target-dir /t/ci/peer-bins/target --bin kv -p server"
+            "--profile ci --config build.build-dir='/b' --target-dir /t/ci/peer-bins/target --bin \
+             kv -p server"
         );
     }
 

@@ -87,13 +87,14 @@ pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
             ", or use `peer::cargo_bin`"
         };
         return Some(format!(
-            "`{program}` is older than its source `{newer}`: rebuild it with `{command}`{alternative}"
+            "`{program}` is older than its source `{newer}`: rebuild it with \
+             `{command}`{alternative}"
         ));
     }
     let flags = not_built.flatten()?;
     Some(format!(
-        "`{program}` may lack the features of this run (`{flags}`), and cannot be built here: build it with them \
-         first, and pass its path"
+        "`{program}` may lack the features of this run (`{flags}`), and cannot be built here: \
+         build it with them first, and pass its path"
     ))
 }
 

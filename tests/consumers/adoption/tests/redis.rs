@@ -13,8 +13,14 @@ async fn needs_redis() {
     }
 }
 
-#[peer_test(nodes = 3, program = "redis-server", own_dirs, ports = ["db", "bus"], ready = Ready::Line("Ready to accept"),
-    args = |node| ["--cluster-enabled", "yes", "--port", node.port("db"), "--cluster-port", node.port("bus")])]
+#[peer_test(
+    nodes = 3,
+    program = "redis-server",
+    own_dirs,
+    ports = ["db", "bus"],
+    ready = Ready::Line("Ready to accept"),
+    args = |node| ["--cluster-enabled", "yes", "--port", node.port("db"), "--cluster-port", node.port("bus")]
+)]
 async fn three_members_form_a_cluster(nodes: Nodes) -> peer::Result {
     let members = nodes
         .iter()

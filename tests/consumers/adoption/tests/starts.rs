@@ -6,8 +6,14 @@ use peer::prelude::*;
 
 const SERVER: &str = env!("CARGO_BIN_EXE_adoption");
 
-#[peer_test(nodes = 2, program = SERVER, ports = ["http"], env = [("NO_COLOR", "")], args = |node| [node.port("http")],
-    ready = |node| Ready::Line(format!("listening port={}", node.port("http"))))]
+#[peer_test(
+    nodes = 2,
+    program = SERVER,
+    ports = ["http"],
+    env = [("NO_COLOR", "")],
+    args = |node| [node.port("http")],
+    ready = |node| Ready::Line(format!("listening port={}", node.port("http")))
+)]
 async fn lines_match_without_their_colours(nodes: Nodes) -> peer::Result {
     let end = format!("listening port={}", nodes[1].port("http"));
     let line = nodes[1].wait_for_line(&end).await?;

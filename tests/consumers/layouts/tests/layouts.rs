@@ -136,7 +136,8 @@ impl Checkout {
     /// The archive has the server, whether the build is still there or not.
     fn check_archive(&self, flags: &str) {
         self.prepare(&format!(
-            "cargo nextest archive -p layout-server --test cluster --features chosen {flags} --archive-file tests.tar.zst"
+            "cargo nextest archive -p layout-server --test cluster --features chosen {flags} \
+             --archive-file tests.tar.zst"
         ));
         let run = "cargo nextest run --archive-file tests.tar.zst --workspace-remap . -- --ignored";
         assert!(self.check(run, "target").0.contains("/nextest-archive-"));

@@ -235,6 +235,10 @@ fn a_restart_keeps_the_program_and_its_condition_unless_they_are_given() -> peer
 #[test]
 fn a_check_that_returns_ok_with_false_is_not_ready() {
     let never = Ready::Check(async || std::io::Result::Ok(false));
-    let start = ct_peer!({ program: ("sleep", ["60"]), ready: never, wait_boot: WaitBoot::For(Duration::from_millis(100)) });
+    let start = ct_peer!({
+        program: ("sleep", ["60"]),
+        ready: never,
+        wait_boot: WaitBoot::For(Duration::from_millis(100)),
+    });
     assert!(block_on(start).unwrap_err().is_timeout());
 }

@@ -44,7 +44,13 @@ async fn idle() -> peer::Result {
         .new_agent();
     for _ in 0..5 {
         let (program, port) = (env!("CARGO_BIN_EXE_shop"), peer::free_port()?);
-        ct_peer!({ program: program, args: [port], env: [("HEAP", "56")], ready: Ready::Tcp(port) }).await?;
+        ct_peer!({
+            program: program,
+            args: [port],
+            env: [("HEAP", "56")],
+            ready: Ready::Tcp(port),
+        })
+        .await?;
         agent
             .get(format!("http://127.0.0.1:{port}/price"))
             .call()?

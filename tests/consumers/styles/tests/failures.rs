@@ -205,7 +205,11 @@ mod others {
     #[peer_test]
     async fn probes_the_only_connection() -> peer::Result {
         let port = free_port()?;
-        let server = ct_peer!({ program: peer::cargo_bin("notes")?, args: [port, "once"], ready: Ready::Tcp(port) });
+        let server = ct_peer!({
+            program: peer::cargo_bin("notes")?,
+            args: [port, "once"],
+            ready: Ready::Tcp(port),
+        });
         Server::wait_unaware(&server.await?);
         Ok(support::ask(&port.to_string(), "ping").map(drop)?)
     }

@@ -35,8 +35,12 @@ async fn start() -> peer::Result<Fixture> {
     if is_mode("stop") {
         let script =
             "ulimit -c 0; trap 'kill -SEGV $$' TERM; echo up; while :; do sleep 0.01; done";
-        ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("up"), shutdown: Shutdown::HaltWithin(LONG) })
-            .await?;
+        ct_peer!({
+            program: ("sh", ["-c", script]),
+            ready: Ready::Line("up"),
+            shutdown: Shutdown::HaltWithin(LONG),
+        })
+        .await?;
     }
     let address = format!("127.0.0.1:{}", Server::start(Guard::None, &[]).address).parse()?;
     Ok(Fixture {

@@ -46,7 +46,8 @@ impl fmt::Display for Unrecognised {
         let (path, library) = (self.path, self.path.split("::").next().unwrap_or_default());
         write!(
             f,
-            "{missing}: `peer` does not recognise this version of {library}, in which `{path}` has changed"
+            "{missing}: `peer` does not recognise this version of {library}, in which `{path}` has \
+             changed"
         )
     }
 }

@@ -162,7 +162,8 @@ unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: 
         let overflows =
             is_fault && low != 0 && (low.saturating_sub(GUARD)..low + GUARD).contains(&address);
         if overflows {
-            let text = b"\nthread has overflowed its stack\nfatal runtime error: stack overflow, aborting\n";
+            let text = b"\nthread has overflowed its stack\n\
+                         fatal runtime error: stack overflow, aborting\n";
             libc::write(2, text.as_ptr().cast(), text.len());
         }
         super::last_words::save(signal);

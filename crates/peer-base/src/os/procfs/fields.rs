@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn only_a_whole_name_at_the_start_of_a_line_matches() {
-        let text = "Name:\tVmRSS: 1\nVmRSS:\t  2048 kB\noom_kills 1\noom_kill 2\nMax data size  unlimited  9  bytes\n";
+        let text = "Name:\tVmRSS: 1\nVmRSS:\t  2048 kB\noom_kills 1\noom_kill 2\n\
+                    Max data size  unlimited  9  bytes\n";
         let fields = Fields(text.to_owned());
         assert_eq!(fields.bytes("VmRSS"), Some(2 << 20));
         assert_eq!(

@@ -23,8 +23,8 @@ pub(crate) enum DrawError {
     #[error("the duration of the run exceeds the maximum of 7 days")]
     TooLong,
     #[error(
-        "the schedule has more than {MOST} faults; raise `gaps` (the time between faults) or `lasting` (the duration \
-         of a fault)"
+        "the schedule has more than {MOST} faults; raise `gaps` (the time between faults) or \
+         `lasting` (the duration of a fault)"
     )]
     TooMany,
     #[error("the fault `{name}`: {why}")]

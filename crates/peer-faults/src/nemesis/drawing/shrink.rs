@@ -376,8 +376,9 @@ mod tests {
 
     #[test]
     fn an_overlap_loses_the_faults_and_the_clients_that_it_does_not_need() {
-        let lines = "client_pace 4\nwait 1s\nstart mute 0 for 2s\nwait 1s\nstart partition 1 for 9s\nwait 1s\n\
-            pause 2 for 2s\nwait 1s\nkill 0 for 1s\nwait 9s\nkill 1 for 1s\nwait 3s";
+        let lines = "client_pace 4\nwait 1s\nstart mute 0 for 2s\nwait 1s\n\
+                     start partition 1 for 9s\nwait 1s\npause 2 for 2s\nwait 1s\nkill 0 for 1s\n\
+                     wait 9s\nkill 1 for 1s\nwait 3s";
         let shrunk = shrink(&read(lines), 2, |schedule| {
             let of = |name| {
                 schedule

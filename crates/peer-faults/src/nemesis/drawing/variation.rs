@@ -315,8 +315,9 @@ mod tests {
         let round = rounds(&[Fault::kill(), Fault::pause(), Fault::partition()], None)
             .nth(7)
             .unwrap();
-        let pinned = "peer schedule 3\nwait 1.173s\nstart kill 1 for 3.044s\nwait 101ms\npause 1 for 2.122s\n\
-            wait 1.279s\nstart partition 1 for 1.904s\nwait 1.03s\npause 2 for 2.684s\nwait 3.38s\nend\n";
+        let pinned = "peer schedule 3\nwait 1.173s\nstart kill 1 for 3.044s\nwait 101ms\n\
+                      pause 1 for 2.122s\nwait 1.279s\nstart partition 1 for 1.904s\nwait 1.03s\n\
+                      pause 2 for 2.684s\nwait 3.38s\nend\n";
         assert_eq!(
             Schedule {
                 steps: round.steps[..4].to_vec(),

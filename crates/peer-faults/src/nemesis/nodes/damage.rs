@@ -39,7 +39,8 @@ pub(crate) struct Miss(Vec<(PathBuf, &'static str)>);
 pub(crate) fn pattern(text: &str) -> Result<Pattern, BadFault> {
     if text.starts_with('/') || text.split('/').any(|name| name == "..") {
         return Err(BadFault::Rule(
-            "the pattern must stay in the node's directory, so it cannot begin with `/` or contain `..`",
+            "the pattern must stay in the node's directory, so it cannot begin with `/` or contain \
+             `..`",
         ));
     }
     let names: Vec<_> = text

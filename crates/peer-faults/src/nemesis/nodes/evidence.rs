@@ -168,8 +168,8 @@ impl<'a> Evidence<'a> {
         let what = format!(
             "`{fault}` tested nothing: its pattern never matched a file\nin `{node}` it {what}"
         );
-        let hint = "the pattern is relative to the node's directory, and `*` matches no `/`; begin it with `**/` to \
-            search all subdirectories";
+        let hint = "the pattern is relative to the node's directory, and `*` matches no `/`; begin \
+                    it with `**/` to search all subdirectories";
         Err(error(ErrorKind::Returned, what).hint(hint))
     }
 }

@@ -181,8 +181,8 @@ impl Human {
         let took = summary.took.as_secs_f64();
         let _ = writeln!(
             text,
-            "\ntest result: {word}. {passed} passed; {failed} failed; {ignored} ignored; 0 measured; \
-             {filtered} filtered out; finished in {took:.2}s\n"
+            "\ntest result: {word}. {passed} passed; {failed} failed; {ignored} ignored; 0 \
+             measured; {filtered} filtered out; finished in {took:.2}s\n"
         );
         terminal.print(&text);
     }

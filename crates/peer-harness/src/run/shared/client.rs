@@ -195,7 +195,8 @@ impl Client {
                 .unwrap_or_default(),
         );
         Problem::error(format!(
-            "the process that runs the shared servers of `{name}` has ended or does not answer{status}"
+            "the process that runs the shared servers of `{name}` has ended or does not \
+             answer{status}"
         ))
     }
 }

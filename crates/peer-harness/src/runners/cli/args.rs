@@ -241,8 +241,8 @@ fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
         .find_map(|pair| seed(pair[1].to_str()?).ok());
     let Some(seed) = seed else { return Ok(()) };
     Err(format!(
-        "to set the seed, write `--shuffle={seed}`; to use {seed} as a filter of test names, write it \
-         before `--shuffle`"
+        "to set the seed, write `--shuffle={seed}`; to use {seed} as a filter of test names, write \
+         it before `--shuffle`"
     ))
 }
 
@@ -282,7 +282,8 @@ mod tests {
     #[test]
     fn flags_of_libtest_are_accepted() {
         let read = arguments(
-            "--no-capture --report-time=colored -Z unstable-options --color always --logfile=a -q -q",
+            "--no-capture --report-time=colored -Z unstable-options --color always --logfile=a -q \
+             -q",
         );
         let ReportSettings {
             format,

@@ -29,7 +29,8 @@ Environment:
 
 Flags of libtest without effect: --show-output, --force-run-in-process, --test, -Z unstable-options.";
 
-pub(super) const NO_JUNIT: &str = "--junit needs the feature `junit`: add `features = [\"junit\"]` to the dependency `peer` in Cargo.toml";
+pub(super) const NO_JUNIT: &str = "--junit needs the feature `junit`: add `features = \
+                                   [\"junit\"]` to the dependency `peer` in Cargo.toml";
 
 /// Formats a clap error in the same style as the errors for invalid environment variables.
 pub(super) fn explain(error: &clap::Error) -> String {
@@ -62,8 +63,8 @@ fn unknown(flag: &str, similar: Option<String>) -> String {
     let name = &*flag.replace('_', "-");
     let tip = match name {
         "--timeout" | "--timetrap" | "--ensure-time" | "--slow-timeout" => {
-            "set the limit of a test with #[peer_test(timetrap = \"30s\")]; PEER_TIMETRAP_FACTOR=4 multiplies all \
-            limits"
+            "set the limit of a test with #[peer_test(timetrap = \"30s\")]; PEER_TIMETRAP_FACTOR=4 \
+             multiplies all limits"
         }
         "--retries" | "--retry" | "--reruns" => {
             "set the retries of a test with #[peer_test(retries = 2)]"

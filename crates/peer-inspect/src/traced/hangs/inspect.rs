@@ -61,7 +61,10 @@ impl Inspection {
             .as_ref()
             .is_some_and(|(module, _)| module.lacks_lines(!users.is_empty()))
         {
-            node.note("source lines are missing: build the program with `debug = true` and `strip = false` in its cargo profile");
+            node.note(
+                "source lines are missing: build the program with `debug = true` and \
+                 `strip = false` in its cargo profile",
+            );
         }
         node.sockets = process.map(|(pid, _)| Sockets::of(pid)).unwrap_or_default();
         match process.map(|(pid, baseline)| (pid, baseline, Memory::of(pid))) {
@@ -174,8 +177,8 @@ impl Inspection {
             .collect();
         if futures.iter().any(Option::is_none) && self.notes.is_empty() {
             self.note(
-                "async tasks are missing: to show a future that runs in `block_on`, such as an async `main`, \
-                build the program with `opt-level = 0`",
+                "async tasks are missing: to show a future that runs in `block_on`, such as an \
+                 async `main`, build the program with `opt-level = 0`",
             );
         }
         let is_cut = search.left().is_zero();
@@ -211,7 +214,8 @@ impl Inspection {
     ) {
         let Earlier::Twice(copies) = earlier else {
             return self.note(
-                "async tasks of cancelled requests may be missing: there was no room for a copy of the server's heap",
+                "async tasks of cancelled requests may be missing: there was no room for a copy of \
+                 the server's heap",
             );
         };
         let [older, newer] = copies.each_ref().map(|memory| Tasks {

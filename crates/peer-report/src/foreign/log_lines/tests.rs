@@ -10,7 +10,8 @@ const ERRORS: &[(&str, &str)] = &[
         "kv::net: no quorum",
     ),
     (
-        "\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m \x1b[2mkv\x1b[0m\x1b[2m:\x1b[0m no quorum",
+        "\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m \x1b[2mkv\x1b[0m\x1b[2m:\x1b[0m \
+         no quorum",
         "kv: no quorum",
     ),
     (
@@ -67,7 +68,8 @@ const ERRORS: &[(&str, &str)] = &[
         "could not fork: Cannot allocate memory",
     ),
     (
-        "2026-12-26 13:31:59.579 UTC [590] LOG:  server process (PID 700) was terminated by signal 11",
+        "2026-12-26 13:31:59.579 UTC [590] LOG:  server process (PID 700) was terminated by signal \
+         11",
         "server process (PID 700) was terminated by signal 11",
     ),
     // Redis
@@ -185,7 +187,8 @@ const OTHERS: &[&str] = &[
     r#"2026-12-26 13:32:01.530 UTC [590] LOG:  background worker "launcher" (PID 597) exited with exit code 1"#,
     r#"initdb: warning: enabling "trust" authentication for local connections"#,
     "32606:S 26 Dec 2026 13:31:49.570 # Server initialized",
-    "32606:S 26 Dec 2026 13:31:49.570 # WARNING Memory overcommit must be enabled! Without it, a background save or replication may fail under low memory condition.",
+    "32606:S 26 Dec 2026 13:31:49.570 # WARNING Memory overcommit must be enabled! Without it, a \
+     background save or replication may fail under low memory condition.",
     "32606:S 26 Dec 2026 13:31:49.570 * Partial resynchronization failed: no cached master",
     r#"{"level":"warn","ts":"2026-12-26T13:31:49.633Z","caller":"auth/store.go:1380","msg":"simple token is not cryptographically signed"}"#,
     "2026-12-26 13:31:51.531690 I | etcdmain: failed to detect default host",

@@ -159,8 +159,8 @@ fn a_request_has_its_port_and_its_times() {
         age,
         ..request("a", chain("a", 1, LOCK))
     };
-    let expected = "a request to `a` (port 80, \"rpc\") had no answer for 3.5s, until 6.5s before the failure; \
-        this was the request's chain of waits 7.5s before the failure:";
+    let expected = "a request to `a` (port 80, \"rpc\") had no answer for 3.5s, until 6.5s before \
+                    the failure; this was the request's chain of waits 7.5s before the failure:";
     let steps = waits::steps(&ended.chain, 0);
     assert_eq!(
         text(&Finding::Request(ended), false),
@@ -250,7 +250,7 @@ fn a_finding_that_explains_nothing_is_marked() {
 
 #[test]
 fn a_missing_task_is_named_by_its_function() {
-    let expected = "`b` lacks a task in `renew` that all other nodes have: either that work has ended, or the node has \
-        another role; on `a` it is at kv.rs:1";
+    let expected = "`b` lacks a task in `renew` that all other nodes have: either that work has \
+                    ended, or the node has another role; on `a` it is at kv.rs:1";
     assert_eq!(missing(&lost_task()), expected);
 }

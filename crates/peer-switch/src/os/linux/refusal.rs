@@ -8,10 +8,11 @@ use rustix::io::Errno;
 use rustix::thread::{CapabilitySet, capabilities};
 
 const UBUNTU: &str = "run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`";
-const DOCKER: &str = "start the container with `--security-opt seccomp=unconfined --security-opt apparmor=unconfined` \
-                      (on GitLab, set both values as `security_opt` in the runner's config.toml)";
-const SETFCAP: &str = "root needs the capability CAP_SETFCAP for this; run the test as another user, or grant the \
-                       capability, in Docker with `--cap-add SETFCAP`";
+const DOCKER: &str = "start the container with `--security-opt seccomp=unconfined --security-opt \
+                      apparmor=unconfined` (on GitLab, set both values as `security_opt` in the \
+                      runner's config.toml)";
+const SETFCAP: &str = "root needs the capability CAP_SETFCAP for this; run the test as another \
+                       user, or grant the capability, in Docker with `--cap-add SETFCAP`";
 const NO_FILTER: &str = "set PEER_NET_FILTER=off to run without the filter";
 
 /// Returns a function that describes an error in one `step` of namespace setup. If the kernel
@@ -40,7 +41,8 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
             }
             Some(Errno::OPNOTSUPP | Errno::AFNOSUPPORT) => "run `sudo modprobe -a veth af_packet`",
             Some(Errno::INVAL) if Proc::Own.threads().count() > 1 => {
-                "disable anything that starts a thread before `main`, such as jemalloc's `background_thread`"
+                "disable anything that starts a thread before `main`, such as jemalloc's \
+                 `background_thread`"
             }
             _ => return io::Error::other(format!("cannot {step}: {error}")),
         };

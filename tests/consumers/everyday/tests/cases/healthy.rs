@@ -25,7 +25,14 @@ async fn a_wrong_expectation(nodes: Nodes) -> peer::Result {
 }
 
 /// The test delays replication by more than it allows for a write.
-#[peer_test(nodes = 3, exec = TALLY, own_dirs, ports = ["db"], args = |node| tally(node), env = [("TALLY_LINGER_MS", "1500")])]
+#[peer_test(
+    nodes = 3,
+    exec = TALLY,
+    own_dirs,
+    ports = ["db"],
+    args = |node| tally(node),
+    env = [("TALLY_LINGER_MS", "1500")]
+)]
 async fn too_short_a_time_out(nodes: Nodes) -> peer::Result {
     ask(db(&nodes[0]), "set first 1").await?;
     timeout(
@@ -59,8 +66,14 @@ async fn a_wait_for_the_wrong_line(nodes: Nodes) -> peer::Result {
 }
 
 /// After a restart of the primary, the test writes to a replica.
-#[peer_test(nodes = 3, program = "redis-server", own_dirs, ports = ["db"], ready = Ready::Line(REDIS_READY),
-    args = |node| redis(node, ""))]
+#[peer_test(
+    nodes = 3,
+    program = "redis-server",
+    own_dirs,
+    ports = ["db"],
+    ready = Ready::Line(REDIS_READY),
+    args = |node| redis(node, "")
+)]
 async fn a_write_to_the_wrong_node(nodes: Nodes) -> peer::Result {
     let is_complete = || async { has_replicas(Redis::connect(db(&nodes[0])).await?, 2).await };
     eventually(PATIENCE, is_complete).await?;
@@ -76,8 +89,13 @@ async fn a_write_to_the_wrong_node(nodes: Nodes) -> peer::Result {
 }
 
 /// NATS keeps no message for a later subscriber.
-#[peer_test(nodes = 3, program = "nats-server", ports = ["db", "route"], ready = Ready::Line(NATS_READY),
-    args = |node| nats(node, "shop"))]
+#[peer_test(
+    nodes = 3,
+    program = "nats-server",
+    ports = ["db", "route"],
+    ready = Ready::Line(NATS_READY),
+    args = |node| nats(node, "shop")
+)]
 async fn a_subscription_after_the_message(nodes: Nodes) -> peer::Result {
     sleep(Duration::from_secs(1)).await;
     nodes[2].kill().await?;

@@ -23,8 +23,14 @@ fn with_passwords(node: &Member) -> Vec<String> {
 
 /// Only the first replicas have `masterauth`, so the first primary cannot become a replica.
 /// <https://github.com/redis/redis/issues/9009>
-#[peer_test(nodes = 3, program = "redis-server", own_dirs, ports = ["db"], ready = Ready::Line(REDIS_READY),
-    args = |node| with_passwords(node))]
+#[peer_test(
+    nodes = 3,
+    program = "redis-server",
+    own_dirs,
+    ports = ["db"],
+    ready = Ready::Line(REDIS_READY),
+    args = |node| with_passwords(node)
+)]
 async fn the_old_primary_rejoins(nodes: Nodes) -> peer::Result {
     let client = |rank: usize| Redis::log_in(db(&nodes[rank]), PASSWORD);
     eventually(PATIENCE, || async {
@@ -62,8 +68,14 @@ fn with_buffer_limit(node: &Member) -> Vec<String> {
 
 /// The output buffer of a subscriber is too small, so Redis disconnects it.
 /// <https://github.com/redis/redis-py/issues/1261>
-#[peer_test(nodes = 3, program = "redis-server", own_dirs, ports = ["db"], ready = Ready::Line(REDIS_READY),
-    args = |node| with_buffer_limit(node))]
+#[peer_test(
+    nodes = 3,
+    program = "redis-server",
+    own_dirs,
+    ports = ["db"],
+    ready = Ready::Line(REDIS_READY),
+    args = |node| with_buffer_limit(node)
+)]
 async fn a_subscriber_gets_every_frame(nodes: Nodes) -> peer::Result {
     eventually(PATIENCE, || async {
         has_replicas(Redis::connect(db(&nodes[0])).await?, 2).await
@@ -98,8 +110,14 @@ fn with_memory_limit(node: &Member) -> Vec<String> {
 
 /// A queue shares its server with a cache, and the policy evicts any key. Nothing is logged.
 /// <https://github.com/fleetyards/fleetyards/issues/4335>
-#[peer_test(nodes = 1, program = "redis-server", own_dirs, ports = ["db"], ready = Ready::Line(REDIS_READY),
-    args = |node| with_memory_limit(node))]
+#[peer_test(
+    nodes = 1,
+    program = "redis-server",
+    own_dirs,
+    ports = ["db"],
+    ready = Ready::Line(REDIS_READY),
+    args = |node| with_memory_limit(node)
+)]
 async fn jobs_outlast_a_full_cache(nodes: Nodes) -> peer::Result {
     let mut client = Redis::connect(db(&nodes[0])).await?;
     client
@@ -129,8 +147,13 @@ fn with_cluster_name(node: &Member) -> Vec<String> {
 
 /// One server has another cluster name, so it gets no routes.
 /// <https://github.com/nats-io/nats-server/issues/2429>
-#[peer_test(nodes = 3, program = "nats-server", ports = ["db", "route"], ready = Ready::Line(NATS_READY),
-    args = |node| with_cluster_name(node))]
+#[peer_test(
+    nodes = 3,
+    program = "nats-server",
+    ports = ["db", "route"],
+    ready = Ready::Line(NATS_READY),
+    args = |node| with_cluster_name(node)
+)]
 async fn a_message_reaches_every_server(nodes: Nodes) -> peer::Result {
     for node in &nodes {
         eventually(PATIENCE, || async {

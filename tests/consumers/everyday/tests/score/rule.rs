@@ -133,6 +133,7 @@ fn the_last_section_counts() {
     let output = "---- a ----\nold\nrerun: x\n---- a stdout ----\nnew\n\n  rerun: y\nfailures:\n";
     assert_eq!(section(output, "a").unwrap(), ["new", "", "  rerun: y"]);
     assert_eq!(section(output, "b"), None);
-    let panicked = "---- a stdout ----\n\nthread 'a' panicked\nnote: run with `RUST_BACKTRACE=1`\nnew\nrerun: y\n";
+    let panicked = "---- a stdout ----\n\nthread 'a' panicked\nnote: run with `RUST_BACKTRACE=1`\n\
+                    new\nrerun: y\n";
     assert_eq!(section(panicked, "a").unwrap(), ["new", "rerun: y"]);
 }

@@ -32,7 +32,13 @@ pub async fn redis(settings: &[&str]) -> peer::Result<String> {
         settings,
     ]
     .concat();
-    ct_peer!({ program: "redis-server", args: args, own_dir: true, ready: Ready::Line("Ready to accept") }).await?;
+    ct_peer!({
+        program: "redis-server",
+        args: args,
+        own_dir: true,
+        ready: Ready::Line("Ready to accept"),
+    })
+    .await?;
     Ok(format!("redis://127.0.0.1:{port}"))
 }
 
@@ -61,7 +67,12 @@ impl Shop {
         .concat();
         ct_peer!({ program: env!("CARGO_BIN_EXE_api"), env: env.clone(), ready: Ready::Tcp(port) })
             .await?;
-        ct_peer!({ program: env!("CARGO_BIN_EXE_worker"), env: env, ready: Ready::Line("worker ready") }).await?;
+        ct_peer!({
+            program: env!("CARGO_BIN_EXE_worker"),
+            env: env,
+            ready: Ready::Line("worker ready"),
+        })
+        .await?;
         Ok(Self { port })
     }
 

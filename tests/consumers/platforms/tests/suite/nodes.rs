@@ -47,7 +47,12 @@ async fn a_node_is_paused_killed_and_restarted() -> peer::Result {
 
 #[peer_test]
 async fn a_server_sees_its_arguments_and_stops_in_order() -> peer::Result {
-    let server = ct_peer!({ exec: SERVER, args: ["a"], shutdown: Shutdown::Graceful(Duration::from_secs(30)) }).await?;
+    let server = ct_peer!({
+        exec: SERVER,
+        args: ["a"],
+        shutdown: Shutdown::Graceful(Duration::from_secs(30)),
+    })
+    .await?;
     server.wait_for_line(r#"arguments: ["a"]"#).await?;
     let replies = mailbox::<String>("replies");
     let result: u16 = server

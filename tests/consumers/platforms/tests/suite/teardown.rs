@@ -157,7 +157,12 @@ async fn origin(nodes: Nodes) -> peer::Result {
     }
     nodes[0].pause().await?;
     let program = child::command("teardown::descendant");
-    ct_peer!({ program: env::current_exe()?, args: program.get_args(), env: [("NAME", "program")] }).await?;
+    ct_peer!({
+        program: env::current_exe()?,
+        args: program.get_args(),
+        env: [("NAME", "program")],
+    })
+    .await?;
     nodes[1].call(start_descendants, ()).await?;
     std::future::pending().await
 }

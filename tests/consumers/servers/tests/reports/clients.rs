@@ -36,11 +36,30 @@ impl Server {
                 [port, id as u16, ports[3], ports[4], ports[5]].map(|number| number.to_string());
             match self {
                 Self::Shop => {
-                    ct_peer!({ program: env!("CARGO_BIN_EXE_shop"), args: args, env: env, ready: ready }).await?
+                    ct_peer!({
+                        program: env!("CARGO_BIN_EXE_shop"),
+                        args: args,
+                        env: env,
+                        ready: ready,
+                    })
+                    .await?
                 }
-                Self::Queue => ct_peer!({ exec: env!("CARGO_BIN_EXE_queue"), args: args, env: env }).await?,
+                Self::Queue => {
+                    ct_peer!({
+                        exec: env!("CARGO_BIN_EXE_queue"),
+                        args: args,
+                        env: env,
+                    })
+                    .await?
+                }
                 Self::Store => {
-                    ct_peer!({ program: env!("CARGO_BIN_EXE_store"), args: args, env: env, ready: ready }).await?
+                    ct_peer!({
+                        program: env!("CARGO_BIN_EXE_store"),
+                        args: args,
+                        env: env,
+                        ready: ready,
+                    })
+                    .await?
                 }
             };
         }

@@ -28,7 +28,16 @@ async fn start(bug: &str) -> peer::Result<Vec<Peer>> {
             env!("CARGO_BIN_EXE_ledger"),
             Shutdown::Graceful(if bug == "hung_stop" { GRACE } else { PATIENT }),
         );
-        nodes.push(ct_peer!({ exec: exec, args: args, env: env, ports: [("rpc", port)], shutdown: shutdown }).await?);
+        nodes.push(
+            ct_peer!({
+                exec: exec,
+                args: args,
+                env: env,
+                ports: [("rpc", port)],
+                shutdown: shutdown,
+            })
+            .await?,
+        );
         if at == 1 {
             // This makes the warning a part of the set-up.
             nodes[0].wait_for_line("is slow").await?;

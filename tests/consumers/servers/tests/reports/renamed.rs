@@ -17,7 +17,13 @@ async fn run() -> peer::Result {
         true => (Server::Shop, "lock_order", "order"),
         false => (Server::Queue, "read_then_write", "reload"),
     };
-    ct_peer!({ program: program, args: [port.to_string()], env: [("BUG", bug)], ready: Ready::Tcp(port) }).await?;
+    ct_peer!({
+        program: program,
+        args: [port.to_string()],
+        env: [("BUG", bug)],
+        ready: Ready::Tcp(port),
+    })
+    .await?;
     server.request(port, operation, IMPATIENT).await
 }
 

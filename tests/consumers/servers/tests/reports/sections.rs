@@ -8,7 +8,8 @@ use peer::prelude::*;
 
 /// Logs each line of its input, and a farewell when it is stopped.
 fn server() -> StartOptions {
-    let script = "trap 'echo FATAL farewell; exit' TERM; echo INFO unit=cents; while read line; do echo $line; done";
+    let script = "trap 'echo FATAL farewell; exit' TERM; echo INFO unit=cents; while read line; do \
+                  echo $line; done";
     StartOptions::new()
         .program(("sh", ["-c", script]))
         .input(Input::Fed)

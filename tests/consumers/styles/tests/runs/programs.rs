@@ -8,7 +8,11 @@ use peer::prelude::*;
 
 use crate::run::{Ran, Run, Runner, WORKSPACE, executable, same_build};
 
-#[peer_test(nodes = 1, program = |_| peer::cargo_bin(("notes", ["--features", "loud"]))?, args = ["0"])]
+#[peer_test(
+    nodes = 1,
+    program = |_| peer::cargo_bin(("notes", ["--features", "loud"]))?,
+    args = ["0"]
+)]
 async fn a_build_with_other_arguments_has_its_own_executable(nodes: Nodes) -> peer::Result {
     let usual = ct_peer!({ program: (peer::cargo_bin("notes")?, ["0"]) }).await?;
     assert_eq!(

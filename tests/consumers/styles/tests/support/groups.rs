@@ -107,7 +107,11 @@ macro_rules! group {
 
             #[peer_test]
             async fn c(notes: &Notes) -> peer::Result {
-                let copy = ct_peer!({ program: ("rmdir", ["data/empty"]), own_dir: true, files: [&notes.prepared] });
+                let copy = ct_peer!({
+                    program: ("rmdir", ["data/empty"]),
+                    own_dir: true,
+                    files: [&notes.prepared],
+                });
                 assert_eq!(copy.await?.gone().await, Reason::Exited(0));
                 Ok(())
             }

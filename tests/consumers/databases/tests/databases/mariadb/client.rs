@@ -6,7 +6,8 @@ use peer::history::{RequestError, Step};
 use peer::prelude::*;
 
 const READ: &str = "SELECT list FROM test.lists WHERE name = ?";
-const APPEND: &str = "INSERT INTO test.lists VALUES (?, ?) ON DUPLICATE KEY UPDATE list = CONCAT(list, ',', VALUES(list))";
+const APPEND: &str = "INSERT INTO test.lists VALUES (?, ?) ON DUPLICATE KEY UPDATE list = \
+                      CONCAT(list, ',', VALUES(list))";
 /// `ER_CHECKREAD` and `ER_LOCK_DEADLOCK`.
 const CONFLICTS: [u16; 2] = [1020, 1213];
 

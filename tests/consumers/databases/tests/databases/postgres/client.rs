@@ -7,7 +7,8 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error, NoTls};
 
 const READ: &str = "SELECT list FROM lists WHERE key = $1";
-const APPEND: &str = "INSERT INTO lists VALUES ($1, ARRAY[$2]) ON CONFLICT (key) DO UPDATE SET list = lists.list || excluded.list";
+const APPEND: &str = "INSERT INTO lists VALUES ($1, ARRAY[$2]) ON CONFLICT (key) DO UPDATE SET \
+                      list = lists.list || excluded.list";
 const CONFLICTS: [SqlState; 2] = [
     SqlState::T_R_SERIALIZATION_FAILURE,
     SqlState::T_R_DEADLOCK_DETECTED,

@@ -25,7 +25,8 @@ pub async fn follow(mut redis: Redis, url: String) -> Result<()> {
 }
 
 async fn apply(feed: &str) -> Result<u64> {
-    let insert = "INSERT INTO products SELECT * FROM json_to_recordset($1::text::json) AS feed(sku text, cents int)";
+    let insert = "INSERT INTO products SELECT * FROM json_to_recordset($1::text::json) AS feed(sku \
+                  text, cents int)";
     Ok(orders::postgres::connect()
         .await?
         .execute(insert, &[&feed])
