@@ -135,7 +135,8 @@ async fn idle_share(peer: Peer) -> peer::Result<f64> {
         .unwrap()
     };
     let used = || processor_time(peer.os_pid().unwrap()) + own();
-    tokio::time::sleep_until((Instant::now() + IDLE / 10).into()).await; // The start does not count.
+    // The start does not count.
+    tokio::time::sleep_until((Instant::now() + IDLE / 10).into()).await;
     let before = used();
     tokio::time::sleep_until((Instant::now() + IDLE).into()).await;
     let share = used().saturating_sub(before).div_duration_f64(IDLE);

@@ -51,7 +51,8 @@ async fn main() -> peer::Result {
     let application = Erlang::new()
         .elixir()
         .pa(compile().await?)
-        .flags(["-shop", "ledger", &ledger.name().to_string()]) // the configuration of the application
+        // the configuration of the application
+        .flags(["-shop", "ledger", &ledger.name().to_string()])
         .app("shop")
         .cluster(&ledger);
     let shop = ct_peer!({ name: peer::random_name("shop"), erlang: application }).await?;

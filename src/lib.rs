@@ -184,7 +184,9 @@ pub mod __private {
 ///
 /// ```
 /// use peer::prelude::*;
-/// let options = StartOptions::new().connection(Connection::Tcp(0)).peer_down(PeerDown::Crash);
+/// let options = StartOptions::new()
+///     .connection(Connection::Tcp(0))
+///     .peer_down(PeerDown::Crash);
 /// # drop(options);
 /// ```
 #[cfg(unix)]
@@ -212,7 +214,11 @@ pub mod prelude {
 /// # async fn start() -> peer::Result {
 /// let plain = ct_peer!().await?;
 /// let tuned = ct_peer!(["--shard", "3"]).await?;
-/// let shell = ct_peer!({ program: ("sh", ["-c", "echo up; exec sleep 60"]), ready: Ready::Line("up") }).await?;
+/// let shell = ct_peer!({
+///     program: ("sh", ["-c", "echo up; exec sleep 60"]),
+///     ready: Ready::Line("up"),
+/// })
+/// .await?;
 /// # Ok(())
 /// # }
 /// ```

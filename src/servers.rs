@@ -6,9 +6,16 @@
 //! ```no_run
 //! #[tokio::test] // or #[peer_test], or #[test] with `peer::block_on`
 //! async fn stores_an_order() -> peer::Result {
-//!     let db = peer::servers::postgres().migrations("migrations").database().await?;
+//!     let db = peer::servers::postgres()
+//!         .migrations("migrations")
+//!         .database()
+//!         .await?;
 //!     // Your own client connects to `db.url()`.
-//!     assert_eq!(db.sql("INSERT INTO orders (item) VALUES ('tea') RETURNING id").await?, "1");
+//!     assert_eq!(
+//!         db.sql("INSERT INTO orders (item) VALUES ('tea') RETURNING id")
+//!             .await?,
+//!         "1"
+//!     );
 //!     Ok(())
 //! }
 //! # fn main() {}

@@ -33,5 +33,6 @@ fn give_up() {
 #[peer_test(nodes = 1)]
 async fn a_node_gives_up(nodes: Nodes) {
     nodes[0].cast(give_up, ());
-    assert_eq!(nodes[0].gone().await, Reason::Exited(3)); // a crash that the test does not read fails it
+    // a crash that the test does not read fails it
+    assert_eq!(nodes[0].gone().await, Reason::Exited(3));
 }

@@ -6,14 +6,14 @@ use peer::servers::{Server, postgres};
 
 /// Stands for your service, which connects to `db.url()`.
 async fn place_order(db: &Server) -> peer::Result<String> {
-    Ok(db
-        .sql("INSERT INTO orders (item) VALUES ('tea') RETURNING id")
-        .await?)
+    let insert = "INSERT INTO orders (item) VALUES ('tea') RETURNING id";
+    Ok(db.sql(insert).await?)
 }
 
 #[peer_test(disks)]
 async fn a_confirmed_order_survives() -> peer::Result {
-    let commit = std::env::var("SYNCHRONOUS_COMMIT").unwrap_or("on".into()); // "off" loses the order
+    // "off" loses the order
+    let commit = std::env::var("SYNCHRONOUS_COMMIT").unwrap_or("on".into());
     let db = postgres()
         .migrations("examples/tests/migrations")
         .setting("synchronous_commit", commit)
@@ -24,10 +24,7 @@ async fn a_confirmed_order_survives() -> peer::Result {
     db.power_off().await?;
     db.disk().heal().await?;
     db.restart().await?;
-    assert_eq!(
-        db.sql("SELECT id FROM orders").await?,
-        order,
-        "the confirmed order is lost"
-    );
+    let stored = db.sql("SELECT id FROM orders").await?;
+    assert_eq!(stored, order, "the confirmed order is lost");
     Ok(())
 }

@@ -9,7 +9,9 @@ use peer::prelude::*;
     own_dirs,
     ports = ["db", "bus"],
     ready = Ready::Line("Ready to accept"),
-    args = |node| ["--cluster-enabled", "yes", "--port", node.port("db"), "--cluster-port", node.port("bus")]
+    args = |node| [
+        "--cluster-enabled", "yes", "--port", node.port("db"), "--cluster-port", node.port("bus")
+    ]
 )]
 async fn three_members_form_a_cluster(nodes: Nodes) -> peer::Result {
     let members = nodes

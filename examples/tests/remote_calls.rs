@@ -9,13 +9,8 @@ fn divide(a: i32, b: i32) -> i32 {
 
 #[peer_test(nodes = 3)]
 async fn nodes_answer_calls(nodes: Nodes) -> peer::Result {
-    assert_eq!(
-        nodes[0]
-            .call(divide, (6, 2))
-            .timeout(Duration::from_secs(30))
-            .await?,
-        3
-    );
+    let limit = Duration::from_secs(30);
+    assert_eq!(nodes[0].call(divide, (6, 2)).timeout(limit).await?, 3);
     assert_eq!(nodes.call_all(divide, (6, 2)).await?, [3, 3, 3]);
 
     let extra = ct_peer!({ env: [("RUST_LOG", "debug")] }).await?;

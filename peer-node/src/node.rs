@@ -95,7 +95,8 @@ pub fn enter() -> Node {
 /// #[tokio::main]
 /// async fn main() -> std::io::Result<()> {
 ///     let node = peer::node::enter_booting();
-///     let arguments = Arguments::parse(); // with clap, for example: it sees only the server's own arguments
+///     // with clap, for example: it sees only the server's own arguments
+///     let arguments = Arguments::parse();
 ///     let listener = tokio::net::TcpListener::bind(("127.0.0.1", arguments.port)).await?;
 ///     let stopping = peer::node::stopping(); // or a handler of SIGTERM, as in production
 ///     node.started();
@@ -195,7 +196,9 @@ pub fn addr(port: u16) -> SocketAddr {
 /// use peer::prelude::*;
 /// use std::ffi::OsString;
 /// #[remote]
-/// fn arguments() -> Vec<OsString> { peer::node::args() }
+/// fn arguments() -> Vec<OsString> {
+///     peer::node::args()
+/// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peer = ct_peer!({ args: ["", "a b", "\"\n"] }).await?;
 /// assert_eq!(peer.call(arguments, ()).await?, ["", "a b", "\"\n"]);
@@ -247,7 +250,9 @@ impl Origin {
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn whose() -> Option<String> { Some(peer::node::origin()?.name()) }
+    /// fn whose() -> Option<String> {
+    ///     Some(peer::node::origin()?.name())
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
     /// assert_eq!(peer.call(whose, ()).await?, Some(peer::node::name()));

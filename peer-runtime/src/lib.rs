@@ -74,7 +74,8 @@ pub mod public {
     ///
     /// ```
     /// use peer::erlang::{Atom, Term};
-    /// let reply: Result<u8, Atom> = Term::new(&(Atom::new("error"), Atom::new("enoent")))?.get()?;
+    /// let reply: Result<u8, Atom> =
+    ///     Term::new(&(Atom::new("error"), Atom::new("enoent")))?.get()?;
     /// assert_eq!(reply, Err(Atom::new("enoent")));
     /// # Ok::<(), peer::erlang::InvalidTerm>(())
     /// ```
@@ -104,8 +105,17 @@ pub mod public {
     /// #[peer_test]
     /// async fn erlang_calls_a_rust_node() -> peer::Result {
     ///     let ledger = ct_peer!({ connection: Connection::Distribution }).await?;
-    ///     let shop = ct_peer!({ erlang: Erlang::new(), connection: Connection::Distribution }).await?;
-    ///     let balance: u32 = shop.eval(format!("erpc:call('{}', ledger, balance, [])", ledger.node())).await?;
+    ///     let shop = ct_peer!({
+    ///         erlang: Erlang::new(),
+    ///         connection: Connection::Distribution,
+    ///     })
+    ///     .await?;
+    ///     let balance: u32 = shop
+    ///         .eval(format!(
+    ///             "erpc:call('{}', ledger, balance, [])",
+    ///             ledger.node()
+    ///         ))
+    ///         .await?;
     ///     assert_eq!(balance, 42);
     ///     Ok(())
     /// }

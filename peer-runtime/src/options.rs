@@ -62,7 +62,9 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 /// ```
 /// use peer::prelude::*;
 /// #[remote]
-/// fn arguments() -> Vec<std::ffi::OsString> { peer::node::args() }
+/// fn arguments() -> Vec<std::ffi::OsString> {
+///     peer::node::args()
+/// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let options = StartOptions::new().args(["--shard", "3"]);
 /// let peer = ct_peer!(options).await?;
@@ -255,7 +257,9 @@ impl StartOptions {
     /// ```standalone_crate
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn mode() -> Option<String> { std::env::var("MODE").ok() }
+    /// fn mode() -> Option<String> {
+    ///     std::env::var("MODE").ok()
+    /// }
     /// #[tokio::main]
     /// async fn main() -> peer::Result {
     ///     let _node = peer::node::enter();
@@ -299,7 +303,8 @@ impl StartOptions {
     ///     let old = ct_peer!({ exec: "mydb", release: "v1.2" }).await?;
     ///     let new = ct_peer!({ exec: "mydb", release: "HEAD" }).await?;
     ///     let address: String = old.apply("mydb::admin", "listen", ()).await?;
-    ///     new.apply::<(), _>("mydb::admin", "join", (address,)).await?;
+    ///     new.apply::<(), _>("mydb::admin", "join", (address,))
+    ///         .await?;
     ///     Ok(())
     /// }
     /// # fn main() {}
@@ -498,7 +503,13 @@ impl StartOptions {
     ///
     /// ```no_run
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// peer::ct_peer!({ program: "initdb", args: ["data"], user: "postgres", own_dir: true }).await?;
+    /// peer::ct_peer!({
+    ///     program: "initdb",
+    ///     args: ["data"],
+    ///     user: "postgres",
+    ///     own_dir: true,
+    /// })
+    /// .await?;
     /// # Ok(()) }
     /// ```
     ///
@@ -550,7 +561,8 @@ impl StartOptions {
     ///
     /// ```
     /// use std::time::{Duration, SystemTime};
-    /// let tomorrow = peer::StartOptions::new().clock_at(SystemTime::now() + Duration::from_secs(86_400));
+    /// let tomorrow =
+    ///     peer::StartOptions::new().clock_at(SystemTime::now() + Duration::from_secs(86_400));
     /// ```
     pub fn clock_at(mut self, time: std::time::SystemTime) -> Self {
         self.clock_at = Some(time);
@@ -604,7 +616,9 @@ impl StartOptions {
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn read(file: String) -> String { std::fs::read_to_string(file).unwrap() }
+    /// fn read(file: String) -> String {
+    ///     std::fs::read_to_string(file).unwrap()
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// # let seed = peer::priv_dir()?.join("seed.txt");
     /// # std::fs::write(&seed, "42")?;
@@ -673,7 +687,8 @@ impl StartOptions {
     /// let options = StartOptions::new().program(("sh", ["-c", "echo 3 rows; echo no index >&2"]));
     /// let tool = ct_peer!(options.separate_stderr(true)).await?;
     /// tool.gone().await;
-    /// let (errors, rows): (Vec<_>, Vec<_>) = tool.output().into_iter().partition(peer::Line::is_stderr);
+    /// let (errors, rows): (Vec<_>, Vec<_>) =
+    ///     tool.output().into_iter().partition(peer::Line::is_stderr);
     /// assert_eq!(rows, ["3 rows"]);
     /// assert_eq!(errors, ["no index"]);
     /// # Ok(()) }
@@ -774,8 +789,11 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let mut command = std::process::Command::new("sh");
-/// command.args(["-c", "echo listening on $PORT; exec sleep 1000"]).env("PORT", "7000");
-/// let server = ct_peer!(StartOptions::from(&command).ready(Ready::Line("listening on 7000"))).await?;
+/// command
+///     .args(["-c", "echo listening on $PORT; exec sleep 1000"])
+///     .env("PORT", "7000");
+/// let server =
+///     ct_peer!(StartOptions::from(&command).ready(Ready::Line("listening on 7000"))).await?;
 /// server.stop().await?;
 /// # Ok(()) }
 /// ```

@@ -129,9 +129,8 @@ async fn exit_in_a_destructor(nodes: Nodes) -> peer::Result {
 /// Waits for a vote before it sends its own.
 #[remote]
 async fn vote() -> peer::Result {
-    peer::mailbox::<u64>("votes")
-        .recv_within(peer::UNLIMITED)
-        .await?; // <- nodes_that_wait_for_each_other
+    let votes = peer::mailbox::<u64>("votes");
+    votes.recv_within(peer::UNLIMITED).await?; // <- nodes_that_wait_for_each_other
     peer::node::origin().unwrap().send("votes", 1_u64);
     Ok(())
 }

@@ -32,7 +32,8 @@ async fn begin(subject: &Peer, wait: &str) {
     let path = format!("/proc/{}/syscall", subject.os_pid().unwrap());
     let is_in = |call| std::fs::read_to_string(&path).unwrap().starts_with(call);
     until("the wait", async || calls.into_iter().any(is_in)).await;
-    subject.clock().skip(Duration::ZERO).await.unwrap(); // It returns when the call has reached the kernel.
+    // It returns when the call has reached the kernel.
+    subject.clock().skip(Duration::ZERO).await.unwrap();
 }
 
 #[track_caller]

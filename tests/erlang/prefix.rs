@@ -212,7 +212,10 @@ async fn two_containers_join() -> peer::Result {
     let (one, two) = (start("one").await?, start("two").await?);
     assert_eq!(two.node(), format!("{}@two", two.name()));
     let ip: Term = two
-        .eval(r#"{ok, All} = inet:getifaddrs(), proplists:get_value(addr, proplists:get_value("eth0", All))"#)
+        .eval(
+            r#"{ok, All} = inet:getifaddrs(),
+            proplists:get_value(addr, proplists:get_value("eth0", All))"#,
+        )
         .await?;
     let () = one
         .eval(format!(

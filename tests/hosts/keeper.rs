@@ -24,7 +24,8 @@ async fn reports_its_error(host: Host) -> peer::Result {
             maximum: Some(1),
         },
     )?;
-    let _ = kill_process(keeper, rustix::process::Signal::CHILD); // Wakes it, unless it has failed already.
+    // Wakes it, unless it has failed already.
+    let _ = kill_process(keeper, rustix::process::Signal::CHILD);
     assert_eq!(peer.gone().await, Reason::KeeperLost);
     says(
         peer.call(checks::pid, ()).await.unwrap_err(),

@@ -154,7 +154,8 @@ async fn run_cell(parts: &[String], end: End) -> peer::Result<Duration> {
 }
 
 pub(crate) fn kill(pid: u32, signal: Native) {
-    let _ = kill_process(Pid::from_raw(pid.try_into().unwrap()).unwrap(), signal); // Fails if it has ended.
+    // Fails if it has ended.
+    let _ = kill_process(Pid::from_raw(pid.try_into().unwrap()).unwrap(), signal);
 }
 
 /// Ends what ends first. The children of the node have this number.

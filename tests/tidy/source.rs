@@ -62,7 +62,8 @@ impl Source {
             attribute(&tokens, at).is_some_and(|attribute| is_cfg_test(&attribute)) && {
                 let end = end_of_item(&tokens, at);
                 let item: Vec<_> = tokens[at..end].iter().rev().take(3).collect();
-                matches!(item[..], [_, name, keyword] if is_ident(Some(name), module) && is_ident(Some(keyword), "mod"))
+                matches!(item[..], [_, name, keyword]
+                    if is_ident(Some(name), module) && is_ident(Some(keyword), "mod"))
             }
         })
     }

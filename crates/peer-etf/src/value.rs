@@ -91,7 +91,10 @@ impl Charlist {
 /// ```
 /// use peer::erlang::{NoneAsNil, Term};
 /// let stock = [Some(3), None];
-/// assert_eq!(Term::new(&(NoneAsNil(stock), stock))?.to_string(), "{[3,nil],[3,undefined]}");
+/// assert_eq!(
+///     Term::new(&(NoneAsNil(stock), stock))?.to_string(),
+///     "{[3,nil],[3,undefined]}"
+/// );
 /// # Ok::<(), peer::erlang::InvalidTerm>(())
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -104,7 +107,8 @@ pub struct NoneAsNil<T>(pub T);
 ///
 /// ```
 /// use peer::erlang::{Pid, Term};
-/// let bytes = b"\x83\x58\x77\x06a@host\0\0\0\x55\0\0\0\0\0\0\0\x07"; // of `term_to_binary(self())`
+/// // of `term_to_binary(self())`
+/// let bytes = b"\x83\x58\x77\x06a@host\0\0\0\x55\0\0\0\0\0\0\0\x07";
 /// let pid: Pid = Term::from_binary(bytes)?.get()?;
 /// assert_eq!(pid.node(), &"a@host");
 /// assert_eq!(pid.to_string(), "<a@host.85.0>");
@@ -139,7 +143,8 @@ impl Pid {
 ///
 /// ```
 /// use peer::erlang::{Reference, Term};
-/// let bytes = b"\x83\x5a\0\x01\x77\x06a@host\0\0\0\x07\0\0\0\x09"; // of `term_to_binary(make_ref())`
+/// // of `term_to_binary(make_ref())`
+/// let bytes = b"\x83\x5a\0\x01\x77\x06a@host\0\0\0\x07\0\0\0\x09";
 /// let reference: Reference = Term::from_binary(bytes)?.get()?;
 /// assert_eq!(reference.to_string(), "#Ref<a@host.9>");
 /// # Ok::<(), peer::erlang::InvalidTerm>(())

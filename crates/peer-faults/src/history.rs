@@ -19,8 +19,14 @@
 //! use peer::history::{History, Registers, Verdict};
 //! # #[tokio::main] async fn main() {
 //! let history = History::<Registers<u64>>::new();
-//! history.client(0).write("x", 1, async { std::io::Result::Ok(()) }).await;
-//! history.client(1).read("x", async { std::io::Result::Ok(None) }).await;
+//! history
+//!     .client(0)
+//!     .write("x", 1, async { std::io::Result::Ok(()) })
+//!     .await;
+//! history
+//!     .client(1)
+//!     .read("x", async { std::io::Result::Ok(None) })
+//!     .await;
 //! assert!(matches!(history.verdict(), Verdict::Invalid(_)));
 //! # }
 //! ```

@@ -58,12 +58,18 @@ where
 /// use peer::history::{Counterexample, Custom, History};
 ///
 /// let history = History::<Custom<String, Vec<i64>>>::new();
-/// history.client(0).invoke("bank", "balances".into()).ok(vec![70, 20]);
+/// history
+///     .client(0)
+///     .invoke("bank", "balances".into())
+///     .ok(vec![70, 20]);
 /// let checked = history.check_with(|operations| {
 ///     for operation in operations {
-///         let total = operation.output().map_or(100, |balances| balances.iter().sum());
+///         let total = operation
+///             .output()
+///             .map_or(100, |balances| balances.iter().sum());
 ///         if total != 100 {
-///             return Err(Counterexample::new("money has vanished").wrong(operation, format!("the total is {total}")));
+///             return Err(Counterexample::new("money has vanished")
+///                 .wrong(operation, format!("the total is {total}")));
 ///         }
 ///     }
 ///     Ok(())

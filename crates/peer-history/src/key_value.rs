@@ -40,8 +40,12 @@ pub struct KeyValue(());
 /// ```no_run
 /// # use peer::history::{History, KeyValue, KeyValueInput};
 /// let client = History::<KeyValue>::new().client(0);
-/// client.invoke("colour", KeyValueInput::Put("blue".into())).ok(None);
-/// client.invoke("colour", KeyValueInput::Get).ok(Some("blue".into()));
+/// client
+///     .invoke("colour", KeyValueInput::Put("blue".into()))
+///     .ok(None);
+/// client
+///     .invoke("colour", KeyValueInput::Get)
+///     .ok(Some("blue".into()));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

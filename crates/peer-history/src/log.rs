@@ -38,10 +38,20 @@ const LISTED: usize = 3;
 /// let history = History::<Log<u64>>::new();
 /// let workload = history.clients(nodes.len(), async |client| {
 ///     let value = client.unique();
-///     client.append("orders", value, publish(&nodes[client.rank()], "orders", value)).await;
+///     client
+///         .append(
+///             "orders",
+///             value,
+///             publish(&nodes[client.rank()], "orders", value),
+///         )
+///         .await;
 /// });
 /// workload.lasting(Duration::from_secs(5)).await?;
-/// history.finally(nodes.len(), async |client, key| client.read(key, drain(&nodes[client.rank()], key)).await).await?;
+/// history
+///     .finally(nodes.len(), async |client, key| {
+///         client.read(key, drain(&nodes[client.rank()], key)).await
+///     })
+///     .await?;
 /// history.check().await
 /// # }
 /// ```

@@ -25,7 +25,9 @@ use super::search::{Machine, StateId};
 /// let workload = history.clients(5, async |client| {
 ///     let (key, new) = (client.key(), client.unique());
 ///     if let Some(old) = client.read(&key, get(&key)).await {
-///         client.compare_and_set(&key, old, new, swap(&key, old, new)).await;
+///         client
+///             .compare_and_set(&key, old, new, swap(&key, old, new))
+///             .await;
 ///     }
 /// });
 /// ```

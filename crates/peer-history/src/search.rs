@@ -189,13 +189,17 @@ impl Search<'_> {
             let Some(next) = self.machine.step(state, action) else {
                 continue;
             };
-            let is_pointless = choice >= open.len() && (next == state || Some(next) == frame.before_spare)
-                // The last placed call was a spare call. Skip this call if it leads to the same
-                // state without that spare call, because the previous frame tries that order and
-                // keeps the spare call available.
-                || frame.before_spare.is_some_and(|before| self.machine.step(before, action) == Some(next))
-                // Among interchangeable calls, try only the one that must be placed soonest.
-                || (0..choice).any(|earlier| call(earlier).action == action);
+            let is_useless_spare =
+                choice >= open.len() && (next == state || Some(next) == frame.before_spare);
+            // The last placed call was a spare call. Skip this call if it leads to the same state
+            // without that spare call, because the previous frame tries that order and keeps the
+            // spare call available.
+            let leads_to_next = |before| self.machine.step(before, action) == Some(next);
+            // Among interchangeable calls, try only the one that must be placed soonest.
+            let is_interchangeable = |earlier| call(earlier).action == action;
+            let is_pointless = is_useless_spare
+                || frame.before_spare.is_some_and(leads_to_next)
+                || (0..choice).any(is_interchangeable);
             if !is_pointless {
                 return Some((choice, next));
             }

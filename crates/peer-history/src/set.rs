@@ -48,7 +48,10 @@ pub struct Set<T>(PhantomData<T>);
 ///
 /// ```no_run
 /// # use peer::history::{History, Set, SetInput};
-/// History::<Set<u64>>::new().client(0).invoke("orders", SetInput::Add(7)).fail("the queue is full");
+/// History::<Set<u64>>::new()
+///     .client(0)
+///     .invoke("orders", SetInput::Add(7))
+///     .fail("the queue is full");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -151,11 +151,15 @@ pub trait BarrierGate: Send + Sync {
 /// #[remote]
 /// async fn load(rows: u32) -> Result<(), String> {
 ///     // .. loads, and then
-///     peer::barrier("loaded").await.map_err(|error| error.to_string())
+///     peer::barrier("loaded")
+///         .await
+///         .map_err(|error| error.to_string())
 /// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peers = [ct_peer!().await?, ct_peer!().await?];
-/// let calls = peers.each_ref().map(|peer| tokio::spawn(peer.call(load, (1_000,))));
+/// let calls = peers
+///     .each_ref()
+///     .map(|peer| tokio::spawn(peer.call(load, (1_000,))));
 /// let loaded: peer::Barrier = peer::barrier("loaded");
 /// loaded.timeout(Duration::from_secs(10)).await?; // both have loaded
 /// for call in calls {
@@ -212,7 +216,10 @@ impl Barrier {
     /// use peer::prelude::*;
     /// #[remote]
     /// async fn elected() -> Result<(), String> {
-    ///     peer::barrier("elected").parties(2).await.map_err(|error| error.to_string())
+    ///     peer::barrier("elected")
+    ///         .parties(2)
+    ///         .await
+    ///         .map_err(|error| error.to_string())
     /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let [leader, _other] = [ct_peer!().await?, ct_peer!().await?];

@@ -30,7 +30,9 @@ use peer_base::util::threads;
 /// }
 ///
 /// # fn main() -> peer::Result {
-/// let server = Server(peer::block_on(ct_peer!({ program: "sleep", args: ["60"] }))?);
+/// let server = Server(peer::block_on(
+///     ct_peer!({ program: "sleep", args: ["60"] }),
+/// )?);
 /// assert_eq!(server.0.state(), PeerState::Running);
 /// # Ok(()) }
 /// ```

@@ -305,7 +305,9 @@ impl Mailboxes {
 /// ```
 /// use peer::prelude::*;
 /// #[remote]
-/// fn greet(to: peer::Address<String>) { to.send(&"hello".to_owned()); }
+/// fn greet(to: peer::Address<String>) {
+///     to.send(&"hello".to_owned());
+/// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let replies = mailbox::<String>("replies");
 /// let peer = ct_peer!().await?;

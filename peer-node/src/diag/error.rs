@@ -29,7 +29,10 @@ pub use exception::{Class, Exception};
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peer = ct_peer!().await?;
-/// let error = peer.apply::<u64, _>("nobody", "home", ()).await.unwrap_err();
+/// let error = peer
+///     .apply::<u64, _>("nobody", "home", ())
+///     .await
+///     .unwrap_err();
 /// assert!(error.is_undef());
 /// assert!(error.to_string().contains("nobody::home"));
 /// # peer.stop().await?; Ok(()) }
@@ -276,10 +279,16 @@ impl Error {
     /// use peer::prelude::*;
     /// # use std::time::Duration;
     /// #[remote]
-    /// async fn never() { std::future::pending().await }
+    /// async fn never() {
+    ///     std::future::pending().await
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
-    /// let error = peer.call(never, ()).timeout(Duration::from_millis(10)).await.unwrap_err();
+    /// let error = peer
+    ///     .call(never, ())
+    ///     .timeout(Duration::from_millis(10))
+    ///     .await
+    ///     .unwrap_err();
     /// assert!(error.is_timeout());
     /// # peer.stop().await?; Ok(()) }
     /// ```
@@ -298,7 +307,9 @@ impl Error {
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn elect() { panic!("no quorum") }
+    /// fn elect() {
+    ///     panic!("no quorum")
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
     /// let error = peer.call(elect, ()).await.unwrap_err();
@@ -327,7 +338,9 @@ impl Error {
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn port(text: String) -> peer::Result<u16> { Ok(text.parse()?) }
+    /// fn port(text: String) -> peer::Result<u16> {
+    ///     Ok(text.parse()?)
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
     /// assert_eq!(peer.call(port, ("80".to_owned(),)).await?, 80);
@@ -409,7 +422,9 @@ impl Error {
     /// ```
     /// # use peer::prelude::*;
     /// # #[tokio::main] async fn main() {
-    /// let error = ct_peer!({ exec: ("sh", ["-c", "exit 3"]) }).await.unwrap_err();
+    /// let error = ct_peer!({ exec: ("sh", ["-c", "exit 3"]) })
+    ///     .await
+    ///     .unwrap_err();
     /// assert!(error.is_boot_failed());
     /// assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
     /// # }

@@ -63,7 +63,9 @@ pub fn has_been_made() -> bool {
 /// [`Error`](crate::Error) instead.
 ///
 /// ```
-/// fn checked() -> peer::Result { Ok(()) }
+/// fn checked() -> peer::Result {
+///     Ok(())
+/// }
 /// assert!(checked().is_ok());
 /// ```
 pub type Result<T = (), E = Failure> = std::result::Result<T, E>;

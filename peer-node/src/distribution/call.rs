@@ -33,7 +33,12 @@ use crate::term::{self, Atom, Pid, Term};
 /// # use std::time::Duration;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let node = erlang::node().start().await?;
-/// let call = node.call("store@localhost", "string", "length", &(Charlist::new("five!"),));
+/// let call = node.call(
+///     "store@localhost",
+///     "string",
+///     "length",
+///     &(Charlist::new("five!"),),
+/// );
 /// let length: usize = call.timeout(Duration::from_secs(30)).await?;
 /// assert_eq!(length, 5);
 /// # Ok(()) }

@@ -62,7 +62,9 @@ pub(super) struct Cluster {
 /// node.connect(name.as_str()).await?;
 /// let mut monitor = node.monitor_node(name.as_str());
 /// drop(other);
-/// let NodeEvent::Down { node, reason } = monitor.next(Duration::from_secs(5)).await? else { panic!() };
+/// let NodeEvent::Down { node, reason } = monitor.next(Duration::from_secs(5)).await? else {
+///     panic!()
+/// };
 /// assert_eq!((node, &*reason), (name, "it closed the connection"));
 /// # Ok(()) }
 /// ```
@@ -567,7 +569,9 @@ impl fmt::Debug for Cluster {
 /// let node = erlang::node().start().await?;
 /// let mut nodes = node.monitor_nodes();
 /// node.connect("store@localhost").await?;
-/// assert!(matches!(nodes.next(Duration::from_secs(5)).await?, NodeEvent::Up(name) if name == "store@localhost"));
+/// assert!(
+///     matches!(nodes.next(Duration::from_secs(5)).await?, NodeEvent::Up(name) if name == "store@localhost")
+/// );
 /// # Ok(()) }
 /// ```
 #[derive(Debug)]

@@ -55,7 +55,9 @@ use crate::term::{self, Atom, Pid, Reference};
 /// async fn the_test_calls_the_store() -> peer::Result {
 ///     let node = erlang::node().start().await?;
 ///     let _store = ct_peer!({ name: "store", erlang: Erlang::new().cluster(&node) }).await?;
-///     let sum: u64 = node.call("store@localhost", "lists", "sum", &([1, 2, 3],)).await?;
+///     let sum: u64 = node
+///         .call("store@localhost", "lists", "sum", &([1, 2, 3],))
+///         .await?;
 ///     assert_eq!(sum, 6);
 ///     Ok(())
 /// }
@@ -455,7 +457,10 @@ impl Node {
     /// node.connect("store@localhost").await?;
     /// let mut store = node.monitor_node("store@localhost");
     /// node.cast("store@localhost", "erlang", "halt", &()).await?;
-    /// assert!(matches!(store.next(Duration::from_secs(5)).await?, NodeEvent::Down { .. }));
+    /// assert!(matches!(
+    ///     store.next(Duration::from_secs(5)).await?,
+    ///     NodeEvent::Down { .. }
+    /// ));
     /// # Ok(()) }
     /// ```
     pub fn monitor_node(&self, node: &str) -> NodeMonitor {

@@ -34,10 +34,18 @@ use crate::term::{self, Atom, Pid, Reference, Term};
 /// let node = erlang::node().start().await?;
 /// let (mut server, mut client) = (node.process(), node.process());
 /// server.register("server")?;
-/// node.send_to_name(node.name().as_str(), "server", &(Atom::new("ping"), client.pid())).await?;
+/// node.send_to_name(
+///     node.name().as_str(),
+///     "server",
+///     &(Atom::new("ping"), client.pid()),
+/// )
+/// .await?;
 /// let (_, from): (Atom, Pid) = server.receive(Duration::from_secs(5)).await?;
 /// node.send(&from, &Atom::new("pong")).await?;
-/// assert_eq!(client.receive::<Atom>(Duration::from_secs(5)).await?, "pong");
+/// assert_eq!(
+///     client.receive::<Atom>(Duration::from_secs(5)).await?,
+///     "pong"
+/// );
 /// # Ok(()) }
 /// ```
 #[derive(Debug)]
@@ -62,7 +70,13 @@ pub struct Process {
 /// let monitor = watcher.monitor(watched.pid()).await?;
 /// watched.end(&Atom::new("finished"))?;
 /// let reason = Term::Atom(Atom::new("finished"));
-/// assert_eq!(watcher.signal(Duration::from_secs(5)).await?, Signal::Down { reference: monitor, reason });
+/// assert_eq!(
+///     watcher.signal(Duration::from_secs(5)).await?,
+///     Signal::Down {
+///         reference: monitor,
+///         reason
+///     }
+/// );
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Debug, PartialEq)]

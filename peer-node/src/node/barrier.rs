@@ -30,7 +30,9 @@ static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
 /// #[remote]
 /// async fn load(shard: usize) -> Result<u64, String> {
 ///     bulk_load(shard);
-///     peer::barrier("loaded").await.map_err(|error| error.to_string())?;
+///     peer::barrier("loaded")
+///         .await
+///         .map_err(|error| error.to_string())?;
 ///     Ok(rows()) // of all shards
 /// }
 ///

@@ -87,7 +87,9 @@ pub(super) fn has_main() {
 /// ```
 /// use peer::prelude::*;
 /// #[remote]
-/// fn give_up() { peer::node::halt(3) }
+/// fn give_up() {
+///     peer::node::halt(3)
+/// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peer = ct_peer!().await?;
 /// peer.cast(give_up, ());

@@ -57,10 +57,17 @@ const STALLED: &str =
 /// use peer::prelude::*;
 /// # use std::time::Duration;
 /// #[remote]
-/// fn double(n: u32) -> u32 { 2 * n }
+/// fn double(n: u32) -> u32 {
+///     2 * n
+/// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peer = ct_peer!().await?;
-/// assert_eq!(peer.call(double, (4,)).timeout(Duration::from_secs(30)).await?, 8);
+/// assert_eq!(
+///     peer.call(double, (4,))
+///         .timeout(Duration::from_secs(30))
+///         .await?,
+///     8
+/// );
 /// assert_eq!(peer.call(double, (4,)).timeout(peer::UNLIMITED).await?, 8);
 /// # peer.stop().await?; Ok(()) }
 /// ```

@@ -188,8 +188,12 @@ impl Clock {
 /// use peer::prelude::*;
 /// #[peer_test(nodes = 3, clocks)]
 /// async fn an_hour_later(nodes: Nodes) -> peer::Result {
-///     peer::Clocks::of(&nodes).skip(Duration::from_secs(3600)).await?;
-///     peer::Clocks::of([&nodes[0], &nodes[2]]).run_for(Duration::from_secs(60)).await?;
+///     peer::Clocks::of(&nodes)
+///         .skip(Duration::from_secs(3600))
+///         .await?;
+///     peer::Clocks::of([&nodes[0], &nodes[2]])
+///         .run_for(Duration::from_secs(60))
+///         .await?;
 ///     Ok(())
 /// }
 /// # fn main() {}

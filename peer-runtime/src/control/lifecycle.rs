@@ -94,14 +94,19 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
-    /// async fn serve() { std::future::pending().await }
+    /// async fn serve() {
+    ///     std::future::pending().await
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
     /// let call = tokio::spawn(peer.call(serve, ()));
     /// # tokio::task::yield_now().await;
     /// peer.kill().await?;
     /// assert_eq!(peer.state(), PeerState::Down(Reason::Killed(9)));
-    /// assert_eq!(call.await?.unwrap_err().down_reason(), Some(&Reason::Killed(9)));
+    /// assert_eq!(
+    ///     call.await?.unwrap_err().down_reason(),
+    ///     Some(&Reason::Killed(9))
+    /// );
     /// # Ok(()) }
     /// ```
     pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
@@ -137,7 +142,9 @@ impl Peer {
     /// ```no_run
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn save() { std::fs::write("vote", "3").unwrap() }
+    /// fn save() {
+    ///     std::fs::write("vote", "3").unwrap()
+    /// }
     /// #[peer_test(nodes = 1, disks)]
     /// async fn an_unsynced_vote_is_lost(nodes: Nodes) -> peer::Result {
     ///     nodes[0].call(save, ()).await?;
@@ -235,11 +242,17 @@ impl Peer {
     /// use peer::prelude::*;
     /// # use std::time::Duration;
     /// #[remote]
-    /// fn ping() -> u32 { 1 }
+    /// fn ping() -> u32 {
+    ///     1
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
     /// peer.pause().await?;
-    /// let error = peer.call(ping, ()).timeout(Duration::from_millis(50)).await.unwrap_err();
+    /// let error = peer
+    ///     .call(ping, ())
+    ///     .timeout(Duration::from_millis(50))
+    ///     .await
+    ///     .unwrap_err();
     /// assert!(error.is_timeout() && error.to_string().contains("paused"));
     /// peer.resume().await?;
     /// assert_eq!(peer.call(ping, ()).await?, 1);

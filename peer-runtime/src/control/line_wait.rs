@@ -32,7 +32,10 @@ use crate::verdicts::observation::Observation;
 ///
 /// ```
 /// use peer::LinePattern;
-/// let patterns = [LinePattern::from("ready"), LinePattern::from(|line: &str| line.ends_with(":7000"))];
+/// let patterns = [
+///     LinePattern::from("ready"),
+///     LinePattern::from(|line: &str| line.ends_with(":7000")),
+/// ];
 /// # drop(patterns);
 /// ```
 pub struct LinePattern {

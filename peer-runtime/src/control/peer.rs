@@ -39,7 +39,9 @@ use crate::verdicts::observation::Observation;
 /// ```
 /// use peer::prelude::*;
 /// #[remote]
-/// fn sum(values: Vec<u64>) -> u64 { values.iter().sum() }
+/// fn sum(values: Vec<u64>) -> u64 {
+///     values.iter().sum()
+/// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peer: Peer = ct_peer!().await?;
 /// assert_eq!(peer.call(sum, (vec![1, 2, 3],)).await?, 6);
@@ -144,7 +146,9 @@ impl Peer {
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let module = module_path!();
     /// let peer = peer::ct_peer!().await?;
-    /// let rows: usize = peer.apply(&format!("{module}::admin"), "rows", ("users",)).await?;
+    /// let rows: usize = peer
+    ///     .apply(&format!("{module}::admin"), "rows", ("users",))
+    ///     .await?;
     /// assert_eq!(rows, 5);
     /// # peer.stop().await?; Ok(()) }
     /// ```
@@ -258,7 +262,9 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
-    /// async fn next() -> Option<String> { mailbox::<String>("inbox").recv().await.ok() }
+    /// async fn next() -> Option<String> {
+    ///     mailbox::<String>("inbox").recv().await.ok()
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
     /// peer.send("inbox", "hello".to_owned());
@@ -446,7 +452,9 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let options = StartOptions::new().program("printf").args(["%s\n", "one", "two"]);
+    /// let options = StartOptions::new()
+    ///     .program("printf")
+    ///     .args(["%s\n", "one", "two"]);
     /// let printf = ct_peer!(options).await?;
     /// assert_eq!(printf.gone().await, Reason::Exited(0));
     /// assert_eq!(printf.output(), ["one", "two"]);
@@ -548,7 +556,9 @@ impl Peer {
     /// let server = ct_peer!({ program: ("sh", ["-c", script]) }).await?;
     /// let line = server.wait_for_line("listening on").await?;
     /// assert!(line.text().ends_with(":7000"));
-    /// server.wait_for_line(|line: &str| line.split(':').count() == 2).await?;
+    /// server
+    ///     .wait_for_line(|line: &str| line.split(':').count() == 2)
+    ///     .await?;
     /// # server.stop().await?; Ok(()) }
     /// ```
     pub fn wait_for_line(&self, pattern: impl Into<LinePattern>) -> LineWait {

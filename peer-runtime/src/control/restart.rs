@@ -37,7 +37,9 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn pid() -> u32 { std::process::id() }
+    /// fn pid() -> u32 {
+    ///     std::process::id()
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
     /// let (node, before) = (peer.node(), peer.call(pid, ()).await?);
@@ -83,10 +85,15 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn arguments() -> Vec<std::ffi::OsString> { peer::node::args() }
+    /// fn arguments() -> Vec<std::ffi::OsString> {
+    ///     peer::node::args()
+    /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!({ own_dir: true, args: ["--bootstrap", "--verbose"] }).await?;
-    /// let options = peer.options().clone().edit_args(|args| args.retain(|arg| arg != "--bootstrap"));
+    /// let options = peer
+    ///     .options()
+    ///     .clone()
+    ///     .edit_args(|args| args.retain(|arg| arg != "--bootstrap"));
     /// peer.restart_with(options).await?;
     /// assert_eq!(peer.call(arguments, ()).await?, ["--verbose"]);
     /// # peer.stop().await?; Ok(()) }

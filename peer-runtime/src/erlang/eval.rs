@@ -36,7 +36,10 @@ const EVAL: &str = "eval";
 /// #[peer_test]
 /// async fn a_slow_function_returns() -> peer::Result {
 ///     let node = ct_peer!({ erlang: Erlang::new() }).await?;
-///     let _: Atom = node.eval("timer:sleep(7000)").timeout(Duration::from_secs(10)).await?;
+///     let _: Atom = node
+///         .eval("timer:sleep(7000)")
+///         .timeout(Duration::from_secs(10))
+///         .await?;
 ///     Ok(())
 /// }
 /// # fn main() {}

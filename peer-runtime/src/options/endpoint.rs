@@ -13,7 +13,12 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 /// #[peer_test(network)]
 /// async fn knows_the_address_before_the_start(net: peer::Net) -> peer::Result {
 ///     let endpoint = net.reserve()?;
-///     let db = ct_peer!({ program: "mydb", network: endpoint, args: ["--listen", endpoint.addr(7000)] }).await?;
+///     let db = ct_peer!({
+///         program: "mydb",
+///         network: endpoint,
+///         args: ["--listen", endpoint.addr(7000)],
+///     })
+///     .await?;
 ///     assert_eq!(db.ip(), endpoint.ip());
 ///     Ok(())
 /// }

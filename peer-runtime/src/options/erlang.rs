@@ -207,9 +207,13 @@ impl Erlang {
     /// #[peer_test]
     /// async fn the_store_joins() -> peer::Result {
     ///     let cluster = erlang::node().start().await?;
-    ///     let store = ct_peer!({ name: "store", erlang: Erlang::new().cluster(&cluster) }).await?;
+    ///     let store =
+    ///         ct_peer!({ name: "store", erlang: Erlang::new().cluster(&cluster) }).await?;
     ///     assert!(cluster.ping("store@localhost").await);
-    ///     assert_eq!(store.apply::<Atom, _>("erlang", "node", ()).await?, "store@localhost");
+    ///     assert_eq!(
+    ///         store.apply::<Atom, _>("erlang", "node", ()).await?,
+    ///         "store@localhost"
+    ///     );
     ///     Ok(())
     /// }
     /// # fn main() {}
@@ -251,7 +255,9 @@ impl Erlang {
     /// ```
     /// use peer::erlang::Erlang;
     /// // Starts `store@localhost`.
-    /// let options = peer::StartOptions::new().name("store").erlang(Erlang::new().distributed());
+    /// let options = peer::StartOptions::new()
+    ///     .name("store")
+    ///     .erlang(Erlang::new().distributed());
     /// ```
     ///
     /// # Names

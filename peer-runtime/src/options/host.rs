@@ -33,7 +33,9 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 /// ```no_run
 /// use peer::prelude::*;
 /// #[remote]
-/// fn host() -> Option<String> { std::fs::read_to_string("/etc/hostname").ok() }
+/// fn host() -> Option<String> {
+///     std::fs::read_to_string("/etc/hostname").ok()
+/// }
 ///
 /// #[peer_test]
 /// async fn a_node_runs_on_db1() -> peer::Result {

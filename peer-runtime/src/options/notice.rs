@@ -15,7 +15,10 @@ use tokio::sync::mpsc;
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peer = ct_peer!({ wait_boot: WaitBoot::No }).await?;
-/// assert!(matches!(peer.state(), PeerState::Booting | PeerState::Running));
+/// assert!(matches!(
+///     peer.state(),
+///     PeerState::Booting | PeerState::Running
+/// ));
 /// # peer.stop().await?; Ok(()) }
 /// ```
 #[derive(Clone, Debug)]
@@ -57,10 +60,15 @@ impl fmt::Display for WaitBoot {
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let mut boots = peer::BootNotices::new();
 /// let exec = ("sh", ["-c", "exit 3"]);
-/// let options = peer::StartOptions::new().exec(exec).wait_boot(boots.tagged("server"));
+/// let options = peer::StartOptions::new()
+///     .exec(exec)
+///     .wait_boot(boots.tagged("server"));
 /// let peer = peer::ct_peer!(options).await?;
 /// let notice: peer::BootNotice = boots.recv().await?;
-/// assert_eq!((notice.tag.as_str(), notice.name.as_str()), ("server", peer.name()));
+/// assert_eq!(
+///     (notice.tag.as_str(), notice.name.as_str()),
+///     ("server", peer.name())
+/// );
 /// let error = notice.outcome.unwrap_err();
 /// assert_eq!(error.down_reason(), Some(&peer::Reason::Exited(3)));
 /// # Ok(()) }

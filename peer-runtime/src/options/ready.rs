@@ -46,7 +46,10 @@ pub(crate) use url::{HttpRequest, Server, Url};
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let script = "echo listening on 7000; exec cat";
-/// let options = StartOptions::new().program("sh").args(["-c", script]).input(Input::Fed);
+/// let options = StartOptions::new()
+///     .program("sh")
+///     .args(["-c", script])
+///     .input(Input::Fed);
 /// let server = ct_peer!(options.ready(Ready::Line("listening"))).await?;
 /// assert_eq!(server.state(), PeerState::Running);
 /// server.stop().await?;
@@ -127,7 +130,9 @@ impl Ready {
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let file = std::env::temp_dir().join(peer::random_name("ready"));
     /// let script = r#"echo "$$" > "$1"; exec sleep 1000"#;
-    /// let options = StartOptions::new().program(("sh", ["-c", script, "sh"])).args([&file]);
+    /// let options = StartOptions::new()
+    ///     .program(("sh", ["-c", script, "sh"]))
+    ///     .args([&file]);
     /// let server = ct_peer!(options.ready(Ready::File(&file))).await?;
     /// server.stop().await?;
     /// # std::fs::remove_file(file)?; Ok(()) }
@@ -159,7 +164,12 @@ impl Ready {
     /// ```no_run
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let redis = StartOptions::new().program("redis-server").args(["--port", "0", "--unixsocket", "redis.sock"]);
+    /// let redis = StartOptions::new().program("redis-server").args([
+    ///     "--port",
+    ///     "0",
+    ///     "--unixsocket",
+    ///     "redis.sock",
+    /// ]);
     /// ct_peer!(redis.own_dir(true).ready(Ready::Unix("redis.sock"))).await?;
     /// # Ok(()) }
     /// ```
@@ -228,7 +238,9 @@ impl Ready {
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let state = peer::priv_dir()?.join("state");
     /// let script = r#"echo leader > "$1"; exec sleep 1000"#;
-    /// let options = StartOptions::new().program(("sh", ["-c", script, "sh"])).arg(&state);
+    /// let options = StartOptions::new()
+    ///     .program(("sh", ["-c", script, "sh"]))
+    ///     .arg(&state);
     /// let is_leader = Ready::Check(async move || match std::fs::read_to_string(&state) {
     ///     Ok(role) if role == "leader\n" => Ok(()),
     ///     other => Err(format!("its role is {other:?}")),

@@ -254,8 +254,11 @@ impl fmt::Display for Shutdown {
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let script = "trap 'echo bye; exit 3' INT; echo up; while :; do :; done";
-/// let options = StartOptions::new().program(("sh", ["-c", script])).ready(Ready::Line("up"));
-/// let peer = ct_peer!(options.shutdown(Shutdown::Signal(Signal::Int, Duration::from_secs(5)))).await?;
+/// let options = StartOptions::new()
+///     .program(("sh", ["-c", script]))
+///     .ready(Ready::Line("up"));
+/// let peer =
+///     ct_peer!(options.shutdown(Shutdown::Signal(Signal::Int, Duration::from_secs(5)))).await?;
 /// peer.stop().await?;
 /// assert_eq!(peer.output(), ["up", "bye"]);
 /// assert_eq!(peer.exit_status().and_then(|status| status.code()), Some(3));
@@ -308,7 +311,9 @@ impl fmt::Display for Signal {
 /// use peer::prelude::*;
 /// use std::io::BufRead;
 /// #[remote]
-/// fn line() -> Option<String> { std::io::stdin().lock().lines().next()?.ok() }
+/// fn line() -> Option<String> {
+///     std::io::stdin().lock().lines().next()?.ok()
+/// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peer = ct_peer!({ input: peer::Input::Fed }).await?;
 /// peer.input("yes\n")?;
@@ -417,7 +422,10 @@ impl<P: Into<PathBuf>, I: IntoIterator<Item: Into<OsString>>> From<(P, I)> for E
 ///
 /// ```
 /// use peer::{EnvValue, StartOptions};
-/// StartOptions::new().env([("RUST_LOG", EnvValue::from("debug")), ("LANG", EnvValue::Remove)]);
+/// StartOptions::new().env([
+///     ("RUST_LOG", EnvValue::from("debug")),
+///     ("LANG", EnvValue::Remove),
+/// ]);
 /// StartOptions::new().env([("RUST_LOG", Some("debug")), ("LANG", None)]);
 /// StartOptions::new().env([("RUST_LOG", "debug")]);
 /// ```

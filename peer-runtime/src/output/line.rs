@@ -57,7 +57,12 @@ impl Line {
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let printf = ct_peer!({ program: "printf", args: [r"a\r\n\377"] }).await?;
     /// printf.gone().await;
-    /// let bytes: Vec<u8> = printf.output().iter().flat_map(peer::Line::bytes).copied().collect();
+    /// let bytes: Vec<u8> = printf
+    ///     .output()
+    ///     .iter()
+    ///     .flat_map(peer::Line::bytes)
+    ///     .copied()
+    ///     .collect();
     /// assert_eq!(bytes, b"a\r\n\xff");
     /// # Ok(()) }
     /// ```

@@ -157,8 +157,13 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 ///
 /// static REDIS: LazyLock<(Peer, u16)> = LazyLock::new(|| {
 ///     let port = free_port().unwrap();
-///     let options = StartOptions::new().name(peer::random_name("redis")).program("redis-server");
-///     let options = options.args(["--port", &port.to_string()]).own_dir(true).ready(Ready::Tcp(port));
+///     let options = StartOptions::new()
+///         .name(peer::random_name("redis"))
+///         .program("redis-server");
+///     let options = options
+///         .args(["--port", &port.to_string()])
+///         .own_dir(true)
+///         .ready(Ready::Tcp(port));
 ///     (peer::block_on(peer::start(options)).unwrap(), port)
 /// });
 ///

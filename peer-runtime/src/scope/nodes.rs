@@ -21,7 +21,9 @@ use crate::options::StartOptions;
 /// ```no_run
 /// use peer::prelude::*;
 /// #[remote]
-/// fn ping() -> u32 { 1 }
+/// fn ping() -> u32 {
+///     1
+/// }
 /// #[peer_test(nodes = 4)]
 /// async fn all_answer(nodes: Nodes) -> peer::Result {
 ///     for node in &nodes {
@@ -62,7 +64,9 @@ impl Nodes {
     /// ```no_run
     /// use peer::prelude::*;
     /// #[remote]
-    /// fn applied() -> u64 { 7 }
+    /// fn applied() -> u64 {
+    ///     7
+    /// }
     /// #[peer_test(nodes = 3)]
     /// async fn all_have_applied_as_much(nodes: Nodes) -> peer::Result {
     ///     assert_eq!(nodes.call_all(applied, ()).await?, [7, 7, 7]);

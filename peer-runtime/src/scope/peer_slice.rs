@@ -22,12 +22,22 @@ use crate::verdicts::lost_error::one_line;
 /// ```test_harness
 /// use peer::prelude::*;
 /// #[remote]
-/// fn leader() -> Option<u32> { Some(1) }
+/// fn leader() -> Option<u32> {
+///     Some(1)
+/// }
 /// #[peer_test(nodes = 3)]
 /// async fn the_survivors_have_a_leader(nodes: Nodes) -> peer::Result {
 ///     nodes[2].kill().await?;
-///     assert_eq!(nodes[..2].agree(Duration::from_secs(30), leader, ()).await?, Some(1));
-///     assert_eq!([&nodes[1], &nodes[0]].call_all(leader, ()).await?, [Some(1); 2]);
+///     assert_eq!(
+///         nodes[..2]
+///             .agree(Duration::from_secs(30), leader, ())
+///             .await?,
+///         Some(1)
+///     );
+///     assert_eq!(
+///         [&nodes[1], &nodes[0]].call_all(leader, ()).await?,
+///         [Some(1); 2]
+///     );
 ///     Ok(())
 /// }
 /// ```

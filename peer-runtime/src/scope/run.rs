@@ -30,7 +30,10 @@ use crate::options::StartOptions;
 /// ```
 /// use std::process::Command;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// assert_eq!(peer::run(Command::new("echo").arg("hello")).await?, "hello\n");
+/// assert_eq!(
+///     peer::run(Command::new("echo").arg("hello")).await?,
+///     "hello\n"
+/// );
 /// let error = peer::run(Command::new("false")).await.unwrap_err();
 /// assert_eq!(error.down_reason(), Some(&peer::Reason::Exited(1)));
 /// # Ok(()) }

@@ -34,7 +34,8 @@ const REDIS: Product = Product {
 /// ```no_run
 /// # async fn test() -> peer::Result {
 /// let cache = peer::servers::redis().database().await?;
-/// assert_eq!(cache.command(["INCR", "visits"]).await?, "1"); // or your own client, with `cache.url()`
+/// // or your own client, with `cache.url()`
+/// assert_eq!(cache.command(["INCR", "visits"]).await?, "1");
 /// # Ok(()) }
 /// ```
 pub fn redis() -> Redis {

@@ -12,7 +12,10 @@ use crate::os;
 ///
 /// ```
 /// assert_eq!(peer::Reason::Exited(3).to_string(), "exit status 3");
-/// assert_eq!(peer::Reason::Killed(9).to_string(), "killed by signal 9 (SIGKILL)");
+/// assert_eq!(
+///     peer::Reason::Killed(9).to_string(),
+///     "killed by signal 9 (SIGKILL)"
+/// );
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

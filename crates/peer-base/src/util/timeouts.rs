@@ -242,7 +242,8 @@ impl Deadline {
     /// and `block_on` may be blocking that runtime.
     pub(crate) async fn reached(self) {
         while !self.left().is_zero() {
-            let _ = tokio::time::timeout(self.left(), std::future::pending::<()>()).await; // It always times out.
+            // It always times out.
+            let _ = tokio::time::timeout(self.left(), std::future::pending::<()>()).await;
         }
     }
 }

@@ -30,7 +30,11 @@ const ERROR_BYTES: usize = 300;
 /// # use peer::history::{Client, Registers};
 /// # async fn put(node: &peer::Peer, key: &str, value: u64) -> std::io::Result<()> { Ok(()) }
 /// async fn write(client: &Client<Registers<u64>>, nodes: &peer::Nodes) {
-///     let (node, key, value) = (&nodes[client.random(nodes.len())], client.key(), client.unique());
+///     let (node, key, value) = (
+///         &nodes[client.random(nodes.len())],
+///         client.key(),
+///         client.unique(),
+///     );
 ///     client.write(&key, value, put(node, &key, value)).await;
 /// }
 /// ```

@@ -39,7 +39,11 @@ impl<C: Checker> History<C> {
     /// # use peer::{history::{History, Registers}, prelude::*};
     /// # async fn get(node: &Peer, key: &str) -> std::io::Result<Option<u64>> { Ok(None) }
     /// # async fn test(history: History<Registers<u64>>, nodes: Nodes) -> peer::Result {
-    /// history.finally(nodes.len(), async |client, key| client.read(key, get(&nodes[client.rank()], key)).await).await?;
+    /// history
+    ///     .finally(nodes.len(), async |client, key| {
+    ///         client.read(key, get(&nodes[client.rank()], key)).await
+    ///     })
+    ///     .await?;
     /// history.check().await
     /// # }
     /// ```

@@ -58,7 +58,9 @@ pub(crate) fn observe(observer: Observer) {
 ///     client.read(&key, get(node, &key)).await;
 ///     client.write(&key, value, put(node, &key, value)).await;
 /// });
-/// Nemesis::new(&nodes).run(Duration::from_secs(20), workload).await?;
+/// Nemesis::new(&nodes)
+///     .run(Duration::from_secs(20), workload)
+///     .await?;
 /// history.check().await
 /// # }
 /// ```

@@ -33,18 +33,24 @@ pub(super) const AFTER_ERROR: Duration = Duration::from_millis(100);
 /// # async fn put(connection: &mut Connection, key: &str, value: u64) -> std::io::Result<()> { Ok(()) }
 /// # async fn test(nodes: Nodes) -> peer::Result {
 /// let history = History::<Registers<u64>>::new();
-/// let workload = history.clients_with(nodes.len(), |_| None, async |client, idle: &mut Option<Connection>| {
-///     let (key, value) = (client.key(), client.unique());
-///     let request = async {
-///         // The request owns the connection, so an error or a time-out closes it.
-///         let mut connection = match idle.take() {
-///             Some(connection) => connection,
-///             None => connect(&nodes[client.rank()]).await?,
+/// let workload = history.clients_with(
+///     nodes.len(),
+///     |_| None,
+///     async |client, idle: &mut Option<Connection>| {
+///         let (key, value) = (client.key(), client.unique());
+///         let request = async {
+///             // The request owns the connection, so an error or a time-out closes it.
+///             let mut connection = match idle.take() {
+///                 Some(connection) => connection,
+///                 None => connect(&nodes[client.rank()]).await?,
+///             };
+///             put(&mut connection, &key, value)
+///                 .await
+///                 .map(|()| *idle = Some(connection))
 ///         };
-///         put(&mut connection, &key, value).await.map(|()| *idle = Some(connection))
-///     };
-///     client.write(&key, value, request).await;
-/// });
+///         client.write(&key, value, request).await;
+///     },
+/// );
 /// workload.lasting(Duration::from_secs(5)).await
 /// # }
 /// ```

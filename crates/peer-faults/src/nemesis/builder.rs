@@ -58,7 +58,12 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// async fn survives(nodes: Nodes) -> peer::Result {
 ///     Nemesis::new(&nodes)
 ///         .role("leader", || find_leader(&nodes))
-///         .faults([Fault::isolate().of("leader"), Fault::partition(), Fault::pause(), Fault::power_off()])
+///         .faults([
+///             Fault::isolate().of("leader"),
+///             Fault::partition(),
+///             Fault::pause(),
+///             Fault::power_off(),
+///         ])
 ///         .lasting(Duration::from_secs(2)..Duration::from_secs(4))
 ///         .run(Duration::from_secs(30), workload(&nodes))
 ///         .await
@@ -228,7 +233,9 @@ impl<'a> Nemesis<'a> {
     /// ```no_run
     /// # use peer::{nemesis::{Fault, Nemesis}, prelude::*};
     /// # fn example(nodes: &Nodes) -> Nemesis<'_> {
-    /// Nemesis::new(nodes).faults([Fault::partition(), Fault::ring()]).beside([Fault::kill(), Fault::pause()])
+    /// Nemesis::new(nodes)
+    ///     .faults([Fault::partition(), Fault::ring()])
+    ///     .beside([Fault::kill(), Fault::pause()])
     /// # }
     /// ```
     ///

@@ -21,7 +21,9 @@ use super::schedule::{Action, Event, Harm, Target};
 /// ```no_run
 /// # use peer::{nemesis::Fault, prelude::*};
 /// let faults = [
-///     Fault::isolate().of("leader").lasting(Duration::from_secs(3)..Duration::from_secs(5)),
+///     Fault::isolate()
+///         .of("leader")
+///         .lasting(Duration::from_secs(3)..Duration::from_secs(5)),
 ///     Fault::kill().of_any(2),
 ///     Fault::power_off().of_all(),
 /// ];
@@ -231,7 +233,10 @@ impl Fault {
     ///
     /// ```no_run
     /// # use peer::nemesis::Fault;
-    /// let faults = [Fault::flip_bit("**/*.blk"), Fault::truncate("snapshots/*").of("leader")];
+    /// let faults = [
+    ///     Fault::flip_bit("**/*.blk"),
+    ///     Fault::truncate("snapshots/*").of("leader"),
+    /// ];
     /// ```
     pub fn flip_bit(pattern: impl Into<String>) -> Self {
         Self::new(Action::Damage {
@@ -271,7 +276,11 @@ impl Fault {
     /// # use peer::{nemesis::Fault, prelude::*};
     /// # async fn remove_member(node: &Peer) -> peer::Result { Ok(()) }
     /// # async fn add_member(node: &Peer) -> peer::Result { Ok(()) }
-    /// let leave = Fault::custom("leave", async |node| remove_member(&node).await, async |node| add_member(&node).await);
+    /// let leave = Fault::custom(
+    ///     "leave",
+    ///     async |node| remove_member(&node).await,
+    ///     async |node| add_member(&node).await,
+    /// );
     /// let faults = [leave.stops_node().of("leader")];
     /// ```
     pub fn custom(

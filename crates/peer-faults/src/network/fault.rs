@@ -20,7 +20,9 @@ use crate::switched::session::NetworkSession;
 /// ```no_run
 /// # use peer::prelude::*;
 /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
-/// net.link(&nodes, &nodes).delay(Duration::from_millis(5)).await?;
+/// net.link(&nodes, &nodes)
+///     .delay(Duration::from_millis(5))
+///     .await?;
 /// let isolation: peer::NetFault = net.isolate(&nodes[0]).await?;
 /// isolation.heal().await?; // the delay stays
 /// # Ok(()) }

@@ -19,7 +19,10 @@ use super::fault::{self, NetFault, Operation, Side};
 /// ```no_run
 /// # use peer::prelude::*;
 /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
-/// net.link(&nodes[0], &nodes[1..]).delay(Duration::from_millis(40)).loss(0.01).await?;
+/// net.link(&nodes[0], &nodes[1..])
+///     .delay(Duration::from_millis(40))
+///     .loss(0.01)
+///     .await?;
 /// net.cut(&nodes[1], &nodes[2]).one_way().port(2380).await?;
 /// # Ok(()) }
 /// ```

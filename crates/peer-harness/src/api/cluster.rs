@@ -33,8 +33,13 @@ const OPERATION: &str = "starting a cluster";
 ///
 /// async fn three_members() -> Result<Nodes, peer::Error> {
 ///     peer::cluster(3, ["raft"], |member| {
-///         let seeds = member.all().map(|other| format!("--seed={}", other.addr(other.port("raft"))));
-///         let options = StartOptions::new().program("mydb").args(seeds).arg(format!("--id={}", member.rank()));
+///         let seeds = member
+///             .all()
+///             .map(|other| format!("--seed={}", other.addr(other.port("raft"))));
+///         let options = StartOptions::new()
+///             .program("mydb")
+///             .args(seeds)
+///             .arg(format!("--id={}", member.rank()));
 ///         Ok(options.own_dir(true).ready(Ready::Line("has a leader")))
 ///     })
 ///     .await

@@ -21,7 +21,10 @@ use peer_runtime::scope::{self, Scope};
 /// ```no_run
 /// use peer::prelude::*;
 /// fn seeds(node: &peer::Member) -> String {
-///     node.all().map(|member| format!("127.0.0.1:{}", member.port("raft"))).collect::<Vec<_>>().join(",")
+///     node.all()
+///         .map(|member| format!("127.0.0.1:{}", member.port("raft")))
+///         .collect::<Vec<_>>()
+///         .join(",")
 /// }
 /// #[peer_test(nodes = 3, program = "mydb", ports = ["raft"],
 ///     args = |node| ["--id", node.rank(), "--port", node.port("raft"), "--seeds", seeds(node)])]

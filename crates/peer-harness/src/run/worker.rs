@@ -179,7 +179,8 @@ impl Worker {
         let (tasks, queue) = mpsc::channel();
         let subscription = {
             let events = events.clone();
-            cancel.subscribe(move || drop(events.send(WorkerEvent::Interrupted))) // The worker may have ended.
+            // The worker may have ended.
+            cancel.subscribe(move || drop(events.send(WorkerEvent::Interrupted)))
         };
         let thread = Arc::<OnceLock<OwnThread>>::default();
         let body = {
@@ -512,7 +513,8 @@ fn run_tasks(
                 let mut stopped = false;
                 let result = catch_unwind(AssertUnwindSafe(|| {
                     drive(&runtime, async {
-                        let say = |place| drop(events.send(WorkerEvent::Place(place))); // The worker may have gone.
+                        // The worker may have gone.
+                        let say = |place| drop(events.send(WorkerEvent::Place(place)));
                         tokio::select! {
                             result = poller.runs(awaits::observed(job(), &look, say)) => result,
                             () = stop.notified() => {

@@ -55,10 +55,14 @@ impl ScenarioResult {
 ///
 /// ```
 /// use peer::prelude::*;
-/// let verdict = peer::scenario("the server starts", Duration::from_secs(60), || -> peer::Result {
-///     peer::block_on(ct_peer!({ program: ("sleep", ["60"]) }))?;
-///     Ok(())
-/// });
+/// let verdict = peer::scenario(
+///     "the server starts",
+///     Duration::from_secs(60),
+///     || -> peer::Result {
+///         peer::block_on(ct_peer!({ program: ("sleep", ["60"]) }))?;
+///         Ok(())
+///     },
+/// );
 /// assert_eq!(verdict, peer::ScenarioResult::Passed);
 /// ```
 #[track_caller]

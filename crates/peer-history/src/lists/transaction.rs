@@ -173,8 +173,11 @@ pub(super) fn keys_of_missing_appends<'a>(
         .iter()
         .filter(|transaction| !transaction.is_ok() && !transaction.has_failed())
     {
-        let (found, missing): (Vec<_>, Vec<_>) = (unknown.input.iter().filter(|step| !step.is_read()))
-            .partition(|step| matches!(step, Step::Append(key, value) if seen.contains(&(key.as_str(), *value))));
+        let (found, missing): (Vec<_>, Vec<_>) =
+            (unknown.input.iter().filter(|step| !step.is_read())).partition(|step| match step {
+                Step::Append(key, value) => seen.contains(&(key.as_str(), *value)),
+                _ => false,
+            });
         keys.extend(
             missing
                 .into_iter()

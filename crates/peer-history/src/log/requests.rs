@@ -9,8 +9,12 @@ use serde::{Deserialize, Serialize};
 /// ```no_run
 /// # use peer::history::{History, Log, LogInput, LogOutput};
 /// let client = History::<Log<u64>>::new().client(0);
-/// client.invoke("orders", LogInput::Append(7)).ok(LogOutput::Appended(Some(0)));
-/// client.invoke("orders", LogInput::Poll(0)).ok(LogOutput::Records(vec![(0, 7)]));
+/// client
+///     .invoke("orders", LogInput::Append(7))
+///     .ok(LogOutput::Appended(Some(0)));
+/// client
+///     .invoke("orders", LogInput::Poll(0))
+///     .ok(LogOutput::Records(vec![(0, 7)]));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

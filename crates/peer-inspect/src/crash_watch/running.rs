@@ -113,11 +113,14 @@ impl Recurrence {
         let count = Arc::<AtomicU64>::default();
         let (seen, tid) = (Arc::clone(&count), handler.tid);
         let observe = move |stop: &Stop| {
+            // Count the fault only if a handler is still installed. If the handler has removed
+            // itself, the repeated signal is fatal.
             let is_same = (stop.tid, stop.cause) == (tid, StopCause::Signal(handler.signal))
-                && stop.registers().is_some_and(|(registers, _)| registers == handler.frame.registers)
-                // Count the fault only if a handler is still installed. If the handler has removed
-                // itself, the repeated signal is fatal.
-                && ThreadStatus::read(tid).is_some_and(|status| status.catches_any(&[handler.signal]));
+                && stop
+                    .registers()
+                    .is_some_and(|(registers, _)| registers == handler.frame.registers)
+                && ThreadStatus::read(tid)
+                    .is_some_and(|status| status.catches_any(&[handler.signal]));
             seen.fetch_add(is_same.into(), Ordering::Release) + u64::from(is_same) < RECURRENCES
         };
         Self {

@@ -181,7 +181,8 @@ impl CrashWatch {
             .filter(|_| is_crash)
             .or_else(|| stuck?.site)?;
         let ((found, report), is_overflow) = (oneshot::channel(), site.is_overflow);
-        threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The caller may have timed out.
+        // The caller may have timed out.
+        threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?;
         let overdue = CrashReport {
             is_overflow,
             ..CrashReport::overdue()

@@ -97,7 +97,8 @@ impl Tracer {
                 // The thread that has followed the first `execve` may be about to exit.
                 family::wait_for_other_tracer(pid, Deadline::after(LOOK_AT_CRASH));
             }
-            let _ = attached.send(family.session(pid).observe(only, observer)); // The receiver waits for this.
+            // The receiver waits for this.
+            let _ = attached.send(family.session(pid).observe(only, observer));
         });
         sent.ok()?;
         Some(Self {

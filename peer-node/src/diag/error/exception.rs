@@ -60,7 +60,10 @@ impl fmt::Display for Class {
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let node = ct_peer!({ erlang: Erlang::new() }).await?;
-/// let error = node.apply::<(), _>("erlang", "throw", (Atom::new("enough"),)).await.unwrap_err();
+/// let error = node
+///     .apply::<(), _>("erlang", "throw", (Atom::new("enough"),))
+///     .await
+///     .unwrap_err();
 /// let exception = error.exception().expect("the function raised one");
 /// assert_eq!(exception.class(), Class::Throw);
 /// assert_eq!(exception.reason::<Atom>()?, "enough");

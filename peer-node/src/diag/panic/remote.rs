@@ -21,7 +21,9 @@ pub const REMOTE_BACKTRACE: &str = "remote backtrace:";
 /// ```
 /// use peer::prelude::*;
 /// #[remote]
-/// fn divide(a: u32, b: u32) -> u32 { a / b }
+/// fn divide(a: u32, b: u32) -> u32 {
+///     a / b
+/// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let peer = ct_peer!().await?;
 /// let error = peer.call(divide, (1, 0)).await.unwrap_err();

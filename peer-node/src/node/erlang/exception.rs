@@ -28,7 +28,9 @@ pub(super) struct Raise {
 /// use peer::erlang::{Atom, Class, raise};
 /// #[peer::remote]
 /// fn account(number: u32) -> String {
-///     if number == 0 { raise(Class::Throw, &(Atom::new("no_account"), number)) }
+///     if number == 0 {
+///         raise(Class::Throw, &(Atom::new("no_account"), number))
+///     }
 ///     format!("account {number}")
 /// }
 /// ```

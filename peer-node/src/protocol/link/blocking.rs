@@ -205,7 +205,8 @@ impl Outgoing {
         // kernel resets the TCP connection and discards unsent data.
         if os::be_writable_when_sent(&self.fd) {
             let left = Timespec::try_from(deadline.left()).ok();
-            let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref()); // The node ends in any case.
+            // The node ends in any case.
+            let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref());
         }
     }
 

@@ -23,7 +23,9 @@ use crate::term;
 /// ```
 /// use peer::{Peer, RemoteFn};
 /// #[peer::remote]
-/// fn double(n: u32) -> u32 { 2 * n }
+/// fn double(n: u32) -> u32 {
+///     2 * n
+/// }
 /// /// Asks all peers the same question.
 /// async fn ask<F, M>(peers: &[Peer], question: F, n: u32) -> Result<Vec<u32>, peer::Error>
 /// where

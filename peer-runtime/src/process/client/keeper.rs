@@ -305,7 +305,8 @@ impl Keeper {
         let mut running = Vec::new();
         for entry in entries.into_values() {
             match entry {
-                ProcessEntry::Requested(answer) => drop(answer.send(Err(self.lost_error()))), // The caller may be gone.
+                // The caller may be gone.
+                ProcessEntry::Requested(answer) => drop(answer.send(Err(self.lost_error()))),
                 ProcessEntry::Running(process) => running.push(process),
             }
         }

@@ -42,7 +42,12 @@ pub struct PowerLoss {
 /// ```no_run
 /// # async fn example(node: peer::Peer) -> peer::Result {
 /// let loss = node.power_off().await?;
-/// assert!(loss.files().iter().all(|file| file.path().starts_with("cache")), "{loss}");
+/// assert!(
+///     loss.files()
+///         .iter()
+///         .all(|file| file.path().starts_with("cache")),
+///     "{loss}"
+/// );
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Debug)]

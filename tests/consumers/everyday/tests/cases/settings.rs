@@ -97,11 +97,8 @@ async fn a_subscriber_gets_every_frame(nodes: Nodes) -> peer::Result {
 }
 
 fn with_memory_limit(node: &Member) -> Vec<String> {
-    let policy = if HAS_BUGS {
-        "allkeys-lru"
-    } else {
-        "volatile-lru"
-    }; // planted: eviction
+    #[rustfmt::skip]
+    let policy = if HAS_BUGS { "allkeys-lru" } else { "volatile-lru" }; // planted: eviction
     redis(
         node,
         &format!("--maxmemory 4mb --maxmemory-policy {policy}"),

@@ -85,9 +85,10 @@ async fn talk(client: TcpStream) -> io::Result<()> {
             ("get", key) if !BLOBS.contains_key(key) => "missing",
             ("touch", key) => touch(key),
             ("forward", _) => forward().await,
-            ("metrics", _) => tokio::spawn(async { panic!("no metrics") })
-                .await
-                .map_or("ok", |()| "ok"), // <- no_metrics
+            ("metrics", _) => {
+                let metrics = tokio::spawn(async { panic!("no metrics") }); // <- no_metrics
+                metrics.await.map_or("ok", |()| "ok")
+            }
             _ => "ok",
         };
         writer.write_all(format!("{reply}\n").as_bytes()).await?;

@@ -177,9 +177,9 @@ async fn look_stuck() -> peer::Result<u16> {
     tokio::spawn(async {
         (
             ROWS.lock().await,
-            tokio::time::timeout(PATIENT, ROWS.lock()).await,
+            tokio::time::timeout(PATIENT, ROWS.lock()).await, // <- backs_off
         )
-    }); // <- backs_off
+    });
     tokio::spawn(async move { (listener.accept().await, servers::work(3_600_000).await) });
     Ok(port)
 }

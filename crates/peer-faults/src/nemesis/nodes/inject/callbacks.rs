@@ -74,7 +74,9 @@ impl Injector<'_> {
             // A node that another fault pauses or cuts off learns only later that it has to exit.
             if self.overlapped.borrow().contains(&index) && !process.life.is_down() {
                 tokio::select! {
-                    reason = process.life.wait_gone() => self.doubt_late_exit(index, member, reason),
+                    reason = process.life.wait_gone() => {
+                        self.doubt_late_exit(index, member, reason);
+                    }
                     () = member.node.handle.leniency().unhindered_for(grace) => {}
                 }
             }

@@ -27,11 +27,8 @@ pub fn start(server: &Arc<Server>) {
 pub async fn committed(server: &Server, index: u64) -> anyhow::Result<()> {
     let has_quorum = |stored: &Vec<u64>| {
         let followers = stored[1..].iter();
-        let reached = if bug("quorum") {
-            followers.min()
-        } else {
-            followers.max()
-        }; // planted: quorum
+        #[rustfmt::skip]
+        let reached = if bug("quorum") { followers.min() } else { followers.max() }; // planted: quorum
         reached.is_some_and(|&reached| reached >= index)
     };
     server.stored.subscribe().wait_for(has_quorum).await?; // waits: quorum

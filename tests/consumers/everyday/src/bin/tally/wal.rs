@@ -38,11 +38,8 @@ impl Wal {
 
     pub fn append(&mut self, entry: &Entry) -> io::Result<()> {
         let text = entry.to_string();
-        let length = if bug("length") {
-            text.chars().count()
-        } else {
-            text.len()
-        }; // planted: length
+        #[rustfmt::skip]
+        let length = if bug("length") { text.chars().count() } else { text.len() }; // planted: length
         self.0.write_all(format!("{length}:{text}\n").as_bytes())
     }
 
