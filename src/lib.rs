@@ -6,7 +6,7 @@
 //! test fails, the report says which node failed first, where and why. The API follows OTP's
 //! [`peer`](https://www.erlang.org/doc/apps/stdlib/peer.html) module and Common Test's `?CT_PEER`.
 //!
-//! ```no_run
+//! ```test_harness,no_run
 //! use peer::prelude::*;
 //!
 //! #[remote] // callable on any node that runs this code
@@ -21,7 +21,6 @@
 //!     }
 //!     Ok(())
 //! }
-//! # fn main() {}
 //! ```
 //!
 //! # What most tests need
@@ -339,7 +338,7 @@ macro_rules! ct_peer_name {
 /// them without a warning. Move them to another target, or make them `#[peer_test]`s.
 ///
 /// # Examples
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 ///
 /// #[peer_test(nodes = 1)]
@@ -352,7 +351,7 @@ macro_rules! ct_peer_name {
 ///
 /// In this example, all tests share one node. `weight = 1` reserves a slot for that node:
 ///
-/// ```
+/// ```test_harness
 /// use peer::prelude::*;
 ///
 /// struct Registry(Peer);

@@ -3,7 +3,7 @@
 //!
 //! Needs the feature `servers`.
 //!
-//! ```no_run
+//! ```test_harness,no_run
 //! #[tokio::test] // or #[peer_test], or #[test] with `peer::block_on`
 //! async fn stores_an_order() -> peer::Result {
 //!     let db = peer::servers::postgres()
@@ -18,7 +18,6 @@
 //!     );
 //!     Ok(())
 //! }
-//! # fn main() {}
 //! ```
 //!
 //! | to get | use |

@@ -93,7 +93,7 @@ pub mod public {
     /// the process share. The node ends when its connection to the test ends. The nodes can call
     /// each other:
     ///
-    /// ```no_run
+    /// ```test_harness,no_run
     /// use peer::erlang::Erlang;
     /// use peer::prelude::*;
     ///
@@ -119,7 +119,6 @@ pub mod public {
     ///     assert_eq!(balance, 42);
     ///     Ok(())
     /// }
-    /// # fn main() {}
     /// ```
     ///
     /// - As an argument, the name of a node is an atom: `Atom::new(ledger.node())`.

@@ -296,7 +296,7 @@ impl StartOptions {
     /// a test. Later starts find it in the target directory. Call functions of another release with
     /// [`apply`](crate::Peer::apply).
     ///
-    /// ```no_run
+    /// ```test_harness,no_run
     /// use peer::prelude::*;
     /// #[peer_test(timetrap = "10m")]
     /// async fn old_and_new_form_a_cluster() -> peer::Result {
@@ -307,7 +307,6 @@ impl StartOptions {
     ///         .await?;
     ///     Ok(())
     /// }
-    /// # fn main() {}
     /// ```
     ///
     /// # The build

@@ -25,6 +25,7 @@ mod sbin;
 mod schema;
 mod servers;
 mod tools;
+mod tutorial;
 mod users;
 
 /// Removes the limit for the boot of a server.

@@ -1,11 +1,10 @@
-//! Checks the pages in Markdown: links resolve, the book has all of its pages, and it contains the
-//! code of the README.
+//! Checks the pages in Markdown: links resolve, and the book has all of its pages.
 
 use std::path::{Component, Path, PathBuf};
 
 use crate::source::{Source, Violations, files, root};
 
-const PAGES: &str = "docs/src/";
+pub(crate) const PAGES: &str = "docs/src/";
 
 /// Finds links to files or headings that do not exist.
 pub(crate) fn broken_links() -> Violations {
@@ -78,78 +77,6 @@ pub(crate) fn forgotten_pages() -> Violations {
     violations
 }
 
-/// Finds Rust code that no test compiles. The pages that `src/book.rs` lists are doc tests. Code
-/// that is marked as `ignore` must be in an example, and that of the README in a page. Hidden lines
-/// are refused: GitHub shows them.
-pub(crate) fn code_without_a_test() -> Violations {
-    let mut violations = Violations::default();
-    let doc_tests = Source::read("src/book.rs")
-        .expect("the book has doc tests")
-        .text;
-    let examples = files("rs")
-        .into_iter()
-        .filter(|file| file.path.starts_with("examples/"));
-    let examples: String = examples.map(|file| trimmed(&file.text)).collect();
-    let mut pages = files("md");
-    pages.retain(|page| page.path.starts_with(PAGES));
-    let book: String = pages.iter().map(|page| page.text.as_str()).collect();
-    for page in pages.into_iter().chain(Source::read("README.md")) {
-        for (line, language, code) in code_blocks(&page.text) {
-            let mut add = |what, remedy| violations.add(&page.path, line, what, remedy);
-            if !language.starts_with("rust") {
-                continue;
-            }
-            if code
-                .lines()
-                .any(|line| line == "#" || line.starts_with("# "))
-            {
-                add(
-                    "a hidden line, which GitHub shows",
-                    "show only code that compiles, or code of an example",
-                );
-            }
-            if page.path == "README.md" && !book.contains(code) {
-                add(
-                    "no page of the book has this code",
-                    "take it from one, as it is there",
-                );
-            }
-            if language.contains("ignore") && !examples.contains(&trimmed(code)) {
-                add(
-                    "no example has this code",
-                    "take it from one, as it is there",
-                );
-            }
-            if let Some(name) = page.path.strip_prefix(PAGES)
-                && !language.contains("ignore")
-                && !doc_tests.contains(&format!("\"{name}\""))
-            {
-                add(
-                    "no doc test compiles this code",
-                    "add the page to src/book.rs",
-                );
-            }
-        }
-    }
-    violations
-}
-
-/// Returns the code blocks of a page: the line at which each begins, its language, and its code.
-fn code_blocks(text: &str) -> impl Iterator<Item = (usize, &str, &str)> {
-    let mut line = 1;
-    text.split("```").enumerate().filter_map(move |(at, part)| {
-        let start = line;
-        line += part.matches('\n').count();
-        let (language, code) = part.split_once('\n')?;
-        (at % 2 == 1).then_some((start, language, code))
-    })
-}
-
-/// Removes the indentation.
-fn trimmed(code: &str) -> String {
-    code.lines().flat_map(|line| [line.trim(), "\n"]).collect()
-}
-
 /// Returns the path of `link` in a page, relative to the root of the repository.
 fn beside(page: &str, link: &str) -> String {
     let mut path = PathBuf::from(page);
@@ -174,7 +101,7 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// Returns the targets of all links, with their line numbers.
-fn links(text: &str) -> Vec<(usize, &str)> {
+pub(crate) fn links(text: &str) -> Vec<(usize, &str)> {
     let ends = prose(text)
         .flat_map(|(number, line)| line.split("](").skip(1).map(move |end| (number, end)));
     ends.filter_map(|(number, end)| Some((number, end.split_once(')')?.0)))

@@ -3,6 +3,8 @@
 
 mod book;
 mod ci;
+mod code_blocks;
+mod examples;
 mod imports;
 mod map;
 mod modules;
@@ -49,7 +51,22 @@ fn the_book_has_every_page() {
 
 #[test]
 fn the_code_of_the_pages_is_tested() {
-    book::code_without_a_test().none();
+    examples::untested_code_in_pages().none();
+}
+
+#[test]
+fn the_tests_in_doc_tests_are_compiled() {
+    examples::missing_test_harness().none();
+}
+
+#[test]
+fn the_tests_of_the_readme_and_the_tutorial_run() {
+    examples::tutorial_tests_that_never_run().none();
+}
+
+#[test]
+fn ci_runs_the_examples_that_cargo_leaves_out() {
+    examples::targets_missing_from_ci().none();
 }
 
 #[test]

@@ -47,7 +47,7 @@ use crate::term::{self, Atom, Pid, Reference};
 /// yourself, set the environment variable `ERL_EPMD_PORT`, use the same cookie, and pass
 /// `-start_epmd false`.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::erlang::{self, Erlang};
 /// use peer::prelude::*;
 ///
@@ -61,7 +61,6 @@ use crate::term::{self, Atom, Pid, Reference};
 ///     assert_eq!(sum, 6);
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 #[doc(alias = "net_kernel")]
 pub fn node() -> NodeOptions {

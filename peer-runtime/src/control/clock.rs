@@ -18,7 +18,7 @@ use crate::faults::clock::{ClockDevice, Passage};
 /// and a strobe, and last until [`heal`](Self::heal). All changes last over a restart, and the peer
 /// may be paused or down meanwhile.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// # #[remote] fn holds_lease() -> bool { false }
 /// #[peer_test(nodes = 1, clocks)]
@@ -27,7 +27,6 @@ use crate::faults::clock::{ClockDevice, Passage};
 ///     assert!(!nodes[0].call(holds_lease, ()).await?);
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # What follows the clock
@@ -184,7 +183,7 @@ impl Clock {
 /// The clocks of several peers, on which time passes at once: after one peer has read the new time,
 /// no other reads the old one. Needs the feature `faults`. OTP has no such type.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// #[peer_test(nodes = 3, clocks)]
 /// async fn an_hour_later(nodes: Nodes) -> peer::Result {
@@ -196,7 +195,6 @@ impl Clock {
 ///         .await?;
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # Errors

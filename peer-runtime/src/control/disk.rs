@@ -34,7 +34,7 @@ const NEXT_SYNC: Duration = Duration::from_millis(250);
 ///
 /// Every method fails with `is_bad_option` if the peer does not have the option `disk`.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// # #[remote] fn put(value: u64) {}
 /// #[peer_test(nodes = 1, disks)]
@@ -47,7 +47,6 @@ const NEXT_SYNC: Duration = Duration::from_millis(250);
 ///     assert!(write.await?.is_err(), "acknowledged before the sync");
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # What survives a power loss

@@ -139,7 +139,7 @@ impl Peer {
     /// `is_noproc` during a restart. If the node's syncs could not be tracked, the error says why,
     /// and no file is changed.
     ///
-    /// ```no_run
+    /// ```test_harness,no_run
     /// use peer::prelude::*;
     /// #[remote]
     /// fn save() {
@@ -151,7 +151,6 @@ impl Peer {
     ///     assert_eq!(nodes[0].power_off().await?.bytes(), 1);
     ///     Ok(())
     /// }
-    /// # fn main() {}
     /// ```
     pub fn power_off(
         &self,

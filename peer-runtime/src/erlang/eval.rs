@@ -29,7 +29,7 @@ const EVAL: &str = "eval";
 /// [`Peer::eval`](crate::Peer::eval) returns this type. It waits 5 s for the result, unless
 /// [`timeout`](Self::timeout) sets another limit.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::erlang::{Atom, Erlang};
 /// use peer::prelude::*;
 ///
@@ -42,7 +42,6 @@ const EVAL: &str = "eval";
 ///         .await?;
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 #[must_use = "the code is not evaluated until this is awaited"]
 pub struct Eval<R> {

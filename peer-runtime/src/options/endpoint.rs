@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 ///
 /// Needs the feature `faults`.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// #[peer_test(network)]
 /// async fn knows_the_address_before_the_start(net: peer::Net) -> peer::Result {
@@ -22,7 +22,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 ///     assert_eq!(db.ip(), endpoint.ip());
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Endpoint {

@@ -18,7 +18,7 @@ use peer_node::distribution::{Member, Node};
 /// options such as `name`, `env` and `own_dir`, work as they do for Rust nodes. The option `args`
 /// is what `init:get_plain_arguments()` returns. In OTP, every peer is such a node.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::erlang::Erlang;
 /// use peer::prelude::*;
 ///
@@ -29,7 +29,6 @@ use peer_node::distribution::{Member, Node};
 ///     assert_eq!(sum, 6);
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # Settings that `peer` adds
@@ -200,7 +199,7 @@ impl Erlang {
     /// `store@localhost`. Use the option `host` to set another host part. Starting the peer
     /// connects it to `node`.
     ///
-    /// ```no_run
+    /// ```test_harness,no_run
     /// use peer::erlang::{self, Atom, Erlang};
     /// use peer::prelude::*;
     ///
@@ -216,7 +215,6 @@ impl Erlang {
     ///     );
     ///     Ok(())
     /// }
-    /// # fn main() {}
     /// ```
     pub fn cluster(mut self, node: &Node) -> Self {
         self.cluster = Some(node.member());

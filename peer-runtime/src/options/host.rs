@@ -30,7 +30,7 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 ///
 /// The closest options in OTP are `exec` and `post_process_args`.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// #[remote]
 /// fn host() -> Option<String> {
@@ -43,7 +43,6 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 ///     println!("{:?}", peer.call(host, ()).await?);
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # What differs on another host

@@ -55,14 +55,13 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 /// Fails with the compiler's messages if the build fails. Where no build is possible, fails if the
 /// executable does not exist, or if there are arguments for cargo.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// #[peer_test]
 /// async fn it_starts() -> peer::Result {
 ///     ct_peer!({ program: peer::cargo_bin("kv")?, ready: Ready::Line("listening") }).await?;
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
     static BUILT: Mutex<BTreeMap<String, Result<PathBuf, Error>>> = Mutex::new(BTreeMap::new());

@@ -150,7 +150,7 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 /// exit status or signal, the command line and the last output. Fails with `is_timeout` if the peer
 /// has not started within `wait_boot`.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use std::sync::LazyLock;
 ///
 /// use peer::prelude::*;
@@ -172,7 +172,6 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 ///     std::net::TcpStream::connect(("127.0.0.1", REDIS.1))?;
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # A server in a static

@@ -18,7 +18,7 @@ use crate::options::StartOptions;
 /// The nodes of a test: booted, linked, and named after the test. Any other peers can be collected
 /// into `Nodes`, too.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// #[remote]
 /// fn ping() -> u32 {
@@ -61,7 +61,7 @@ impl Nodes {
     /// An `Err` of a serde type is an answer like any other. It becomes the error only if other
     /// nodes then time out.
     ///
-    /// ```no_run
+    /// ```test_harness,no_run
     /// use peer::prelude::*;
     /// #[remote]
     /// fn applied() -> u64 {
@@ -72,7 +72,6 @@ impl Nodes {
     ///     assert_eq!(nodes.call_all(applied, ()).await?, [7, 7, 7]);
     ///     Ok(())
     /// }
-    /// # fn main() {}
     /// ```
     #[doc(alias = "multicall")]
     pub fn call_all<F, A, M>(&self, function: F, args: A) -> CallAll<F::Output>

@@ -162,7 +162,7 @@ impl Database {
     /// Call it in a [shared function](crate::shared), so that your own code prepares a schema once
     /// in a run:
     ///
-    /// ```no_run
+    /// ```test_harness,no_run
     /// use peer::servers::{Template, postgres};
     /// # async fn migrate(_: &str) -> peer::Result { Ok(()) }
     ///
@@ -179,7 +179,6 @@ impl Database {
     ///     assert_eq!(db.sql("SELECT count(*) FROM orders").await?, "0");
     ///     Ok(())
     /// }
-    /// # fn main() {}
     /// ```
     ///
     /// # Errors

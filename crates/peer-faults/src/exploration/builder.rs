@@ -45,7 +45,7 @@ const MOST_STATES_PER_SYNC: usize = 10_000;
 /// | `PEER_SEED=7` | chooses the same states again, if the workload writes the same data |
 /// | `PEER_CRASH_STATE=crash-state.bin` | skips the workload, and checks only the state from a bundle |
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::exploration::Exploration;
 /// use peer::prelude::*;
 /// # #[remote] fn put(key: u64) {}
@@ -71,7 +71,6 @@ const MOST_STATES_PER_SYNC: usize = 10_000;
 ///         .await?;
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # The workload

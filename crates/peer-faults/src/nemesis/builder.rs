@@ -48,7 +48,7 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// | `PEER_SHRINK=10m` | after a failure, searches this long for a shorter schedule that also fails |
 /// | `PEER_CAMPAIGN=30m` | runs the test in [varied rounds](#campaigns) for this long |
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::nemesis::{Fault, Nemesis};
 /// use peer::prelude::*;
 /// # async fn find_leader(nodes: &Nodes) -> Option<&Peer> { nodes.first() }
@@ -68,7 +68,6 @@ const RECOVERY: Duration = Duration::from_secs(30);
 ///         .run(Duration::from_secs(30), workload(&nodes))
 ///         .await
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # A run

@@ -29,7 +29,7 @@ use crate::switched::session::NetworkSession;
 /// with `is_bad_option`, and changes nothing, if a side is empty or contains a node of another
 /// network.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// # async fn put(_: std::net::SocketAddr, _: &str, _: u32) -> peer::Result { Ok(()) }
 /// #[peer_test(nodes = 3, network, program = "mydb", ready = Ready::Tcp(8080))]
@@ -39,7 +39,6 @@ use crate::switched::session::NetworkSession;
 ///     net.heal().await?;
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 ///
 /// # Addresses

@@ -29,7 +29,7 @@ use crate::everywhere;
 /// peers has crashed unnoticed before the skip, or if it has leaked a process under
 /// `leaks = "fail"`. The same holds for an init hook and its group.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 ///
 /// #[peer_test(nodes = 2)]
@@ -39,7 +39,6 @@ use crate::everywhere;
 ///     }
 ///     assert_eq!(nodes.len(), 2);
 /// }
-/// # fn main() {}
 /// ```
 pub fn skip(why: impl Into<String>) -> ! {
     let why = truncate::text(&why.into()).into_owned();
@@ -77,7 +76,7 @@ pub fn ct_peer_or_skip(
 /// tests and hooks, the comment is discarded. A text longer than 64 KiB is truncated in the middle.
 /// Only the last MiB of a test's comments is kept.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 ///
 /// #[peer_test(nodes = 3)]
@@ -85,7 +84,6 @@ pub fn ct_peer_or_skip(
 ///     let rounds = nodes.len();
 ///     peer::comment(format!("{rounds} rounds until there was a leader"));
 /// }
-/// # fn main() {}
 /// ```
 pub fn comment(text: impl Into<String>) {
     let text = truncate::text(&text.into()).into_owned();

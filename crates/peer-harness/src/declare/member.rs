@@ -18,7 +18,7 @@ use peer_runtime::scope::{self, Scope};
 /// With `ready = |node| Ready::Tcp(node.port("raft"))`, the start of each node waits for that
 /// node's own port.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 /// fn seeds(node: &peer::Member) -> String {
 ///     node.all()
@@ -31,7 +31,6 @@ use peer_runtime::scope::{self, Scope};
 /// async fn forms_a_cluster(nodes: Nodes) {
 ///     assert_ne!(nodes[0].port("raft"), nodes[1].port("raft"));
 /// }
-/// # fn main() {}
 /// ```
 #[derive(Clone, Debug)]
 pub struct Member {

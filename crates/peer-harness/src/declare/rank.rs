@@ -23,7 +23,7 @@ use serde::Serialize;
 /// node. The timetrap also ends a body that blocks its runtime. Hooks around the test run in the
 /// test's own process.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 ///
 /// #[peer_test(nodes = 3, everywhere)]
@@ -39,7 +39,6 @@ use serde::Serialize;
 ///     rank.barrier("greeted").await?;
 ///     Ok(())
 /// }
-/// # fn main() {}
 /// ```
 #[derive(Clone)]
 pub struct Rank(Arc<RankInfo>);
@@ -71,7 +70,7 @@ impl Rank {
 
     /// The full names of all nodes, `name@host`, in the order of their ranks.
     ///
-    /// ```no_run
+    /// ```test_harness,no_run
     /// use peer::prelude::*;
     ///
     /// #[peer_test(nodes = 3, everywhere)]
@@ -79,7 +78,6 @@ impl Rank {
     ///     assert_eq!(rank.names().len(), rank.size());
     ///     assert_eq!(rank.names()[rank.rank()], peer::node::name());
     /// }
-    /// # fn main() {}
     /// ```
     pub fn names(&self) -> &[String] {
         &self.0.names

@@ -10,7 +10,7 @@ use peer_base::util::timeouts;
 ///
 /// Needs the feature `test`.
 ///
-/// ```no_run
+/// ```test_harness,no_run
 /// use peer::prelude::*;
 ///
 /// #[peer_group]
@@ -27,7 +27,6 @@ use peer_base::util::timeouts;
 ///     #[peer_test]
 ///     async fn elects_a_leader() {}
 /// }
-/// # fn main() {}
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -1,0 +1,21 @@
+// tests/orders.rs
+use peer::prelude::*;
+
+#[tokio::test] // or #[peer_test]
+async fn the_shop_stores_an_order() -> peer::Result {
+    let postgres = peer::servers::postgres().migrations("migrations");
+    let db = postgres.database().await?; // a fresh database
+    let port = free_port()?;
+    ct_peer!({
+        program: peer::cargo_bin("shop")?, // your service
+        args: [port],
+        env: [("DATABASE_URL", db.url())],
+        ready: Ready::Tcp(port),
+    })
+    .await?;
+
+    let orders = format!("http://127.0.0.1:{port}/orders");
+    peer::run(std::process::Command::new("curl").args(["-fsS", "-d", "tea", &orders])).await?;
+    assert_eq!(db.sql("SELECT item FROM orders").await?, "tea");
+    Ok(())
+}
