@@ -85,6 +85,8 @@ impl Peer {
     /// - A type gets only what its own serde code keeps. A `skip` field gets its default, an
     ///   untagged enum takes the first variant that fits, and a tagged or flattened type refuses
     ///   128-bit integers.
+    /// - A variant whose `alias` is the name of a later variant takes that variant's place, as in
+    ///   JSON.
     /// - The encoding is human-readable in serde's sense, so a type with two forms uses the one
     ///   that it has in JSON.
     /// - serde_json's `RawValue` arrives, but it cannot be read from a value of another type.
