@@ -95,13 +95,14 @@ async fn a_sanitizer_can_trace_a_process_with_a_signal_handler() -> peer::Result
         peer::run(StartOptions::new().program(&program).clock(true)).await?,
         ""
     );
-    // A pid namespace has other numbers for the threads. Some machines forbid it.
+    // A pid namespace has other numbers for the threads.
+    if run(command("unshare").args(["-rpf", "--mount-proc", "true"])).code != Some(0) {
+        skip("this machine forbids pid namespaces; the check without one has passed");
+    }
     let confined = StartOptions::new()
         .program(("unshare", ["-rpf", "--mount-proc"]))
         .arg(program);
-    if peer::run(confined.clone()).await.is_ok() {
-        assert_eq!(peer::run(confined.clock(true)).await?, "");
-    }
+    assert_eq!(peer::run(confined.clock(true)).await?, "");
     Ok(())
 }
 

@@ -35,6 +35,21 @@ fn verdicts(
         .map(str::to_owned)
         .collect();
     assert_eq!(verdicts.len(), 41, "{}", ran.text());
+
+    // Equal verdicts prove nothing if the tests fail on both sides, or for other reasons.
+    let count = |verdict: &str| {
+        verdicts
+            .iter()
+            .filter(|line| line.contains(verdict))
+            .count()
+    };
+    assert_eq!(
+        [" ... ok", " ... ignored"].map(count),
+        [36, 1],
+        "{}",
+        ran.text()
+    );
+    ran.says(&["a row is missing", "| line 2", "no quorum"]);
     (verdicts, ran.text())
 }
 

@@ -449,18 +449,28 @@ mod mailboxes {
         Ok(())
     }
 
+    #[remote]
+    fn count_up(sender: usize, count: u64, to: Address<(usize, u64)>) {
+        for number in 0..count {
+            to.send((sender, number));
+        }
+    }
+
     #[peer_test(nodes = 2)]
     async fn receive_in_order(nodes: Nodes) -> peer::Result {
-        let reports = mailbox::<u64>("reports");
-        for node in &nodes {
-            node.cast(super::mailboxes::report, (reports.address(),));
+        const COUNT: u64 = 100;
+        let reports = mailbox::<(usize, u64)>("reports");
+        for (sender, node) in nodes.iter().enumerate() {
+            node.cast(count_up, (sender, COUNT, reports.address()));
         }
-        let mut all = Vec::new();
-        while all.len() < 6 {
-            all.push(reports.recv().await?);
+
+        // The messages of the two nodes may interleave, but those of each node keep their order.
+        let mut expected = [0, 0];
+        while expected != [COUNT, COUNT] {
+            let (sender, number) = reports.recv().await?;
+            assert_eq!(number, expected[sender], "from node {sender}");
+            expected[sender] += 1;
         }
-        all.sort_unstable();
-        assert_eq!(all, [0, 0, 1, 1, 2, 2]);
         Ok(())
     }
 }

@@ -99,6 +99,10 @@ async fn check(kinds: &[Kind], sample: usize) {
                 .all(|word| format!("{cell:?}").contains(word))
         }),
     }
+    if chosen.is_empty() {
+        skip("VERDICT_CELLS selects no cell with these kinds of peers");
+    }
+
     let (table, next) = (book::table(), AtomicUsize::new(0));
     let run_batches = || {
         let mut mistakes = Vec::new();
@@ -144,6 +148,9 @@ async fn check(kinds: &[Kind], sample: usize) {
         chosen.len(),
         mistakes.join("\n")
     );
+    if !has_disks {
+        skip("the kernel refuses simulated disks; the cells without a disk have passed");
+    }
 }
 
 #[peer_test(weight = 4, timetrap = "1h")]

@@ -273,12 +273,12 @@ mod tests {
         let ports = Ports::default();
         let port = ports.lease().unwrap();
         after_close(|| is_free(port).unwrap());
+        let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
         for address in ["127.0.0.1", "0.0.0.0", "::1", "::"] {
-            // Skip addresses that cannot be bound, such as IPv6 addresses on a machine without
-            // IPv6.
-            let Ok(listener) = TcpListener::bind((address, port)) else {
+            if address.contains(':') && !has_ipv6 {
                 continue;
-            };
+            }
+            let listener = TcpListener::bind((address, port)).unwrap();
             assert!(!is_free(port).unwrap(), "{address}");
             drop(listener);
             after_close(|| is_free(port).unwrap());

@@ -71,11 +71,12 @@ async fn the_calls_take_a_time_limit(nodes: Nodes) {
             .unwrap_err(),
         &["7ms"],
     );
-    for result in nodes
+    let results = nodes
         .try_call_all(fail_with_message, ())
         .timeout(limit)
-        .await
-    {
+        .await;
+    assert_eq!(results.len(), nodes.len());
+    for result in results {
         says(result.unwrap_err(), &["7ms"]);
     }
 }

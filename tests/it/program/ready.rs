@@ -226,9 +226,6 @@ async fn a_probe_that_succeeds_without_the_program_is_refused() {
 
 #[peer_test]
 async fn a_file_that_an_earlier_server_still_writes_does_not_count() -> peer::Result {
-    if option_env!("PEER_BUILD_PORTABLE") == Some("1") {
-        return Ok(()); // It cannot list the files of other processes.
-    }
     let log = peer::priv_dir()?.join("log");
     let script = r#"exec 3>> "$1"; echo open; while sleep 0.01; do echo alive >&3; done"#;
     peer::start_link(shell(script, [text(&log)]).ready(Ready::Line("open"))).await?;

@@ -61,6 +61,7 @@ mod tests {
             assert!(!is_secure(&own));
         } else {
             assert!(!is_secure(Path::new("/")));
+            assert!(!is_own(Path::new("/")));
         }
         fs::remove_dir_all(&folder).unwrap();
     }
