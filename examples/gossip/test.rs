@@ -53,9 +53,7 @@ async fn a_killed_member_is_declared_dead_by_all_others(nodes: Nodes) -> peer::R
 #[peer_test(weight = 4, timetrap = "2m")]
 async fn both_sides_see_a_partition_and_its_healing() -> peer::Result {
     let net = match peer::Net::create().await {
-        Err(error) if error.is_not_available() && std::env::var_os("CI").is_none() => {
-            skip(error.to_string())
-        }
+        Err(error) if error.is_not_available() => skip(error.to_string()),
         net => net?,
     };
     let (mut nodes, mut addresses) = (Vec::new(), Vec::new());

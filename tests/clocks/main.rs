@@ -34,8 +34,8 @@ async fn the_machine_allows_clocks() {
         Err(error) => error,
     };
     let is_refused = error.is_bad_option() || error.to_string().contains("the kernel refuses");
-    assert!(is_refused && std::env::var_os("CI").is_none(), "{error}");
-    skip(error.to_string());
+    assert!(is_refused, "{error}");
+    support::installed::skip_unavailable(error.to_string());
 }
 
 peer::main!();

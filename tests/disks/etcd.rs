@@ -28,8 +28,7 @@ fn etcd(is_fixed: bool, install: &str) -> PathBuf {
     all.find(|etcd| has_fix(etcd) == is_fixed)
         .unwrap_or_else(|| {
             let why = format!("that release of etcd is not installed; {install}");
-            assert!(std::env::var_os("CI").is_none(), "{why}");
-            skip(why)
+            support::installed::skip_unavailable(why)
         })
 }
 

@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 
 use peer::erlang::{self, Erlang, Node, Term};
 use peer::prelude::*;
-use support::installed::installed;
+use support::installed::{installed, skip_unavailable};
 use support::{DEADLINE, command, example, run};
 
-use crate::peers::missing;
 use crate::sockets::listeners;
 
 fn executables() -> [PathBuf; 2] {
@@ -213,7 +212,7 @@ async fn a_node_knows_itself_and_others() -> peer::Result {
 #[peer_test(weight = 2, leaks = "report")]
 async fn a_long_name_has_the_domain_of_the_machine() -> peer::Result {
     if !rustix::process::geteuid().is_root() {
-        missing("only root may give a process its own host name");
+        skip_unavailable("only root may give a process its own host name");
     }
     let (origin, hosts) = (Origin::start().await?, peer::priv_dir()?.join("hosts"));
     fs::write(

@@ -5,16 +5,10 @@ use std::path::{Path, PathBuf};
 
 use peer::erlang::{Erlang, Term};
 use peer::prelude::*;
-use support::installed::installed;
+use support::installed::{installed, skip_unavailable};
 use support::{DEADLINE, example, says};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/erlang");
-
-/// Ignores the test; with `CI`, it fails.
-pub(crate) fn missing(why: &str) -> ! {
-    assert!(std::env::var_os("CI").is_none(), "{why}");
-    peer::skip(why)
-}
 
 /// Runs the suite, behind a prefix that reaches another Erlang.
 async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
@@ -45,7 +39,7 @@ async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
         .iter()
         .find(|line| line.starts_with("skipped ") && !line.contains("has no option"))
     {
-        missing(&format!("the suite {skipped}"));
+        skip_unavailable(format!("the suite {skipped}"));
     }
     Ok(())
 }
@@ -56,7 +50,7 @@ fn debian_prefix(debian: &str) -> [PathBuf; 2] {
     let debians =
         std::env::var_os("DEBIANS").map_or_else(|| "/var/cache/peer-debian".into(), PathBuf::from);
     if !debians.join(debian).join("usr/bin/erl").exists() {
-        missing(&format!(
+        skip_unavailable(format!(
             "there is no Erlang of Debian {debian}; run `tests/erlang/debian {debian}` as root"
         ));
     }

@@ -5,11 +5,10 @@ use std::fs;
 
 use peer::erlang::{self, Atom, Erlang, Term};
 use peer::prelude::*;
-use support::installed::installed;
+use support::installed::{installed, skip_unavailable};
 use support::sshd::Sshd;
 use support::{DEADLINE, Folder, command, run, says, until};
 
-use crate::peers::missing;
 use crate::sockets::listeners;
 
 #[peer_test]
@@ -181,7 +180,7 @@ async fn two_containers_join() -> peer::Result {
         .success()
         || !erl.starts_with("/usr/")
     {
-        missing("this needs a Docker daemon, and Erlang below /usr");
+        skip_unavailable("this needs a Docker daemon, and Erlang below /usr");
     }
     let docker = Docker(peer::random_name("peer-erlang"));
     let create =

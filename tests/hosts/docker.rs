@@ -65,8 +65,7 @@ impl Image {
                 "{engine} does not work: {}",
                 String::from_utf8_lossy(&imported.stderr).trim()
             );
-            assert!(std::env::var_os("CI").is_none(), "{why}");
-            peer::skip(why);
+            support::installed::skip_unavailable(why);
         }
         Ok(Self { engine, tag })
     }

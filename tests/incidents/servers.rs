@@ -43,8 +43,7 @@ pub(crate) fn c(sanitizer: &str) -> PathBuf {
     folder.join("victim")
 }
 
-/// Skips the test where the C compiler lacks this sanitizer, or the kernel does not suit it. In CI
-/// it must work.
+/// Skips the test where the C compiler lacks this sanitizer, or the kernel does not suit it.
 pub(crate) fn needs_sanitizer(sanitizer: &str) {
     let folder = Folder::new();
     let script = r#"echo 'int main() { return 0; }' | cc -fsanitize="$0" -x c -o "$1" - && "$1""#;
@@ -52,8 +51,10 @@ pub(crate) fn needs_sanitizer(sanitizer: &str) {
         .args(["-c", script, sanitizer])
         .arg(folder.path("empty")));
     if ran.code != Some(0) {
-        assert!(std::env::var_os("CI").is_none(), "{}", ran.text());
-        skip(format!("`cc -fsanitize={sanitizer}` does not work here"));
+        support::installed::skip_unavailable(format!(
+            "`cc -fsanitize={sanitizer}` does not work here: {}",
+            ran.text()
+        ));
     }
 }
 

@@ -79,7 +79,7 @@ async fn real_servers_work_for_an_ordinary_user() -> peer::Result {
     tests
         .current_dir(&home)
         .env_clear()
-        .envs(std::env::var("CI").map(|value| ("CI", value)));
+        .envs(std::env::vars_os().filter(|(name, _)| name == "PEER_FAIL_ON_SKIP"));
     // The members of etcd must not use it.
     let proxy = std::net::TcpListener::bind("127.0.0.1:0")?;
     tests.env("HTTP_PROXY", format!("http://{}", proxy.local_addr()?));

@@ -277,6 +277,9 @@ mod as_root {
     #[peer_test]
     async fn a_clock_works_or_names_the_missing_capability() -> peer::Result {
         needs_root();
+        if !cfg!(target_arch = "x86_64") {
+            skip("clocks need x86-64");
+        }
         match ct_peer!(
             shell("read line; date +%s")
                 .user(4711)

@@ -18,14 +18,14 @@ mod subject;
 
 use peer::prelude::*;
 
-/// Whether the kernel allows simulated disks. In CI it must.
+/// Whether the kernel allows simulated disks.
 async fn has_disks() -> bool {
-    let started = ct_peer!({ program: "true", disk: true }).await;
-    assert!(
-        started.is_ok() || std::env::var_os("CI").is_none(),
-        "{started:?}"
-    );
-    started.is_ok()
+    let Err(error) = ct_peer!({ program: "true", disk: true }).await else {
+        return true;
+    };
+    let is_refused = error.is_bad_option() || error.to_string().contains("the kernel refuses");
+    assert!(is_refused, "{error}");
+    false
 }
 
 peer::main!();

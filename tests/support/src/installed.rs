@@ -2,8 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
-/// Returns the path of a program from this Debian package. If it is missing, the test is ignored;
-/// with `CI`, it fails.
+/// Set in the test runs that a test starts under `PEER_FAIL_ON_SKIP`. They do not inherit that
+/// variable, because some of them skip on purpose.
+pub(crate) const FAIL_IF_UNAVAILABLE: &str = "PEER_TEST_FAIL_IF_UNAVAILABLE";
+
+/// Skips the test because this machine lacks a program, a permission or a kernel feature.
+/// `PEER_FAIL_ON_SKIP=1` makes that a failure, also in a test that another test has started.
+pub fn skip_unavailable(why: impl Into<String>) -> ! {
+    let why = why.into();
+    assert!(std::env::var_os(FAIL_IF_UNAVAILABLE).is_none(), "{why}");
+    peer::skip(why)
+}
+
+/// Returns the path of a program from this Debian package. If it is missing, the test is ignored.
 pub fn installed(program: &str, package: &str) -> PathBuf {
     installed_by(program, &format!("apt-get install {package}"))
 }
@@ -24,11 +35,7 @@ pub fn installed_by(program: &str, install: &str) -> PathBuf {
         .iter()
         .map(|folder| folder.join(program))
         .find(|path| path.is_file());
-    found.unwrap_or_else(|| {
-        let why = format!("{program} is not installed; {install}");
-        assert!(std::env::var_os("CI").is_none(), "{why}");
-        peer::skip(why)
-    })
+    found.unwrap_or_else(|| skip_unavailable(format!("{program} is not installed; {install}")))
 }
 
 /// Returns the processes whose working directory is `folder` or below it, with their command lines.

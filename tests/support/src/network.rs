@@ -11,12 +11,11 @@ async fn refusal() -> Option<String> {
         .map(|error| error.to_string())
 }
 
-/// Skips the test or group if this machine has no networks; with `CI`, fails it.
+/// Skips the test or group if this machine has no networks.
 pub async fn require() -> peer::Result {
     let probe = ct_peer!().await?;
     if let Some(why) = probe.call(refusal, ()).timeout(crate::DEADLINE).await? {
-        assert!(std::env::var_os("CI").is_none(), "{why}");
-        skip(why);
+        crate::installed::skip_unavailable(why);
     }
     Ok(probe.stop().await?)
 }

@@ -9,6 +9,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::io::Errno;
 use rustix::io::retry_on_intr;
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, pidfd_open, waitid,
@@ -151,6 +152,9 @@ pub fn without_harness(command: &mut Command) -> &mut Command {
         "RUST_TEST_SHUFFLE",
     ] {
         command.env_remove(name);
+    }
+    if std::env::var("PEER_FAIL_ON_SKIP").is_ok_and(|value| value == "1") {
+        command.env(crate::installed::FAIL_IF_UNAVAILABLE, "1");
     }
     // The command gets its own budget of nodes. In a shared one it could wait for slots that this
     // test holds.
@@ -355,8 +359,12 @@ pub async fn ended(pid: u32) {
     let raw = Pid::from_raw(i32::try_from(pid).unwrap()).unwrap();
     let pidfd = match pidfd_open(raw, PidfdFlags::empty()) {
         Ok(pidfd) => pidfd,
-        Err(rustix::io::Errno::NOSYS) => return ended_without_pidfd(pid).await,
-        Err(_) => return,
+        Err(Errno::SRCH) => return,
+        // Pidfds are refused, or the process is just being reaped.
+        Err(Errno::NOSYS | Errno::PERM | Errno::INVAL | Errno::NOENT) => {
+            return ended_without_pidfd(pid).await;
+        }
+        Err(error) => panic!("cannot watch process {pid}: {error}"),
     };
     #[expect(
         deprecated,

@@ -252,10 +252,9 @@ impl Drop for Sshd {
     }
 }
 
-/// Ignores the test unless root runs it. With `CI`, the test fails instead.
+/// Ignores the test unless root runs it.
 pub fn needs_root(to: &str) {
     if !rustix::process::geteuid().is_root() {
-        assert!(std::env::var_os("CI").is_none(), "only root may {to}");
-        peer::skip(format!("only root may {to}"));
+        crate::installed::skip_unavailable(format!("only root may {to}"));
     }
 }
