@@ -60,10 +60,8 @@ async fn a_stale_read_is_explained_by_three_operations() {
     assert_eq!(lines[0], "key \"x\" is not linearizable");
     says(&lines[1], &["3", "201"]);
     assert_eq!(lines[2..], expected);
-    assert_eq!(
-        history.check().await.unwrap_err().location().line(),
-        line!()
-    );
+    let failure = history.check().await.unwrap_err();
+    assert_eq!(failure.location().line(), line!() - 1);
 }
 
 #[peer_test]

@@ -17,12 +17,9 @@ pub(crate) fn paths_elsewhere() -> Violations {
     for file in suspects.filter(|file| is_checked(&file.path) && !file.is_unit_tests()) {
         for line in lines_with_paths(&file.tokens()) {
             // A comparison with a path opens nothing.
-            if !file
-                .text
-                .lines()
-                .nth(line - 1)
-                .is_some_and(|text| text.contains(".starts_with("))
-            {
+            let from_line: String = file.text.lines().skip(line - 1).collect();
+            let statement = from_line.split([';', '{', '}']).next().unwrap_or_default();
+            if !statement.contains(".starts_with(") {
                 violations.add(
                     &file.path,
                     line,

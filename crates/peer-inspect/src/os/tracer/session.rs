@@ -451,7 +451,7 @@ impl Session {
             // tracer.
             StopCause::Clone => match stop.message() {
                 Some(tid) if ptrace::is_thread_of(self.pid, tid) => {
-                    drop(self.threads.entry(tid).or_default())
+                    self.threads.entry(tid).or_default();
                 }
                 pid => self
                     .forks
