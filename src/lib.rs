@@ -6,7 +6,7 @@
 //! test fails, the report says which node failed first, where and why. The API follows OTP's
 //! [`peer`](https://www.erlang.org/doc/apps/stdlib/peer.html) module and Common Test's `?CT_PEER`.
 //!
-//! ```test_harness,no_run
+//! ```test_harness
 //! use peer::prelude::*;
 //!
 //! #[remote] // callable on any node that runs this code
@@ -338,7 +338,7 @@ macro_rules! ct_peer_name {
 /// them without a warning. Move them to another target, or make them `#[peer_test]`s.
 ///
 /// # Examples
-/// ```test_harness,no_run
+/// ```test_harness
 /// use peer::prelude::*;
 ///
 /// #[peer_test(nodes = 1)]

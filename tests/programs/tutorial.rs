@@ -1,8 +1,8 @@
 //! Runs the tutorial's failing test, and compares its report with the one that the book prints.
 
 use peer::prelude::*;
-use std::process::Command;
-use support::{run, without_harness};
+use support::suite::cargo;
+use support::{Folder, run};
 
 /// Removes the numbers that differ between runs: times, and the count of attempts.
 fn without_timing(line: &str) -> String {
@@ -16,10 +16,10 @@ fn without_timing(line: &str) -> String {
 
 #[peer_test(timetrap = "20m")]
 async fn the_failing_test_prints_the_report_of_the_book() {
-    let mut cargo = Command::new(env!("CARGO"));
-    without_harness(&mut cargo)
-        .args(["test", "--locked", "--test", "replicas"])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+    let bundles = Folder::new();
+    let mut cargo = cargo(&["test"], &["replicas"]);
+    cargo
+        .env("PEER_DUMP_DIR", bundles.path(""))
         .env("RUST_BACKTRACE", "0")
         .env("NO_COLOR", "1");
     let report = run(&mut cargo)

@@ -23,7 +23,7 @@ static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
 /// See [`Barrier`]. In a test executable, the error is `is_noscope` if the scope of the calling
 /// thread has ended. The error is `is_bad_option` if `name` is empty or longer than 256 bytes.
 ///
-/// ```test_harness,no_run
+/// ```test_harness
 /// use peer::prelude::*;
 /// # fn bulk_load(_shard: usize) {}
 /// # fn rows() -> u64 { 3_000 }

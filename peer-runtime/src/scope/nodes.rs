@@ -18,7 +18,7 @@ use crate::options::StartOptions;
 /// The nodes of a test: booted, linked, and named after the test. Any other peers can be collected
 /// into `Nodes`, too.
 ///
-/// ```test_harness,no_run
+/// ```test_harness
 /// use peer::prelude::*;
 /// #[remote]
 /// fn ping() -> u32 {
@@ -61,7 +61,7 @@ impl Nodes {
     /// An `Err` of a serde type is an answer like any other. It becomes the error only if other
     /// nodes then time out.
     ///
-    /// ```test_harness,no_run
+    /// ```test_harness
     /// use peer::prelude::*;
     /// #[remote]
     /// fn applied() -> u64 {

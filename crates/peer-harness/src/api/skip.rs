@@ -76,7 +76,7 @@ pub fn ct_peer_or_skip(
 /// tests and hooks, the comment is discarded. A text longer than 64 KiB is truncated in the middle.
 /// Only the last MiB of a test's comments is kept.
 ///
-/// ```test_harness,no_run
+/// ```test_harness
 /// use peer::prelude::*;
 ///
 /// #[peer_test(nodes = 3)]

@@ -23,7 +23,7 @@ use serde::Serialize;
 /// node. The timetrap also ends a body that blocks its runtime. Hooks around the test run in the
 /// test's own process.
 ///
-/// ```test_harness,no_run
+/// ```test_harness
 /// use peer::prelude::*;
 ///
 /// #[peer_test(nodes = 3, everywhere)]
@@ -70,7 +70,7 @@ impl Rank {
 
     /// The full names of all nodes, `name@host`, in the order of their ranks.
     ///
-    /// ```test_harness,no_run
+    /// ```test_harness
     /// use peer::prelude::*;
     ///
     /// #[peer_test(nodes = 3, everywhere)]

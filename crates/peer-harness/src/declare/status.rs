@@ -10,7 +10,7 @@ use peer_base::util::timeouts;
 ///
 /// Needs the feature `test`.
 ///
-/// ```test_harness,no_run
+/// ```test_harness
 /// use peer::prelude::*;
 ///
 /// #[peer_group]
