@@ -93,12 +93,57 @@ install_oldest_rust() {
     [ -x "$OLDEST_RUST/bin/rustc" ] || from_conda "$OLDEST_RUST" "rust=$version"
 }
 
-# Debian has no servers of Kubernetes. tests/disks needs this etcd, which loses a write, beside Debian's fixed one.
+# tests/disks needs etcd 3.4.16, which loses a write, beside Debian's fixed one.
+install_etcd() {
+    [ -x /usr/bin/etcd ] || from_debian etcd-server
+    export PATH=$PATH:$cache/peer-etcd/bin
+    [ -x "$cache/peer-etcd/bin/etcd" ] || from_conda "$cache/peer-etcd" etcd=3.4.16
+}
+
 install_kubernetes() {
-    local prefix=$cache/peer-kubernetes
-    export PATH=$PATH:$prefix/bin
-    [ ! -x "$prefix/bin/kubelet" ] || return 0
-    from_conda "$prefix" etcd=3.4.16 kubernetes-{server,node,client}=1.34
+    local missing=()
+    command -v runc >/dev/null || missing+=(runc)
+    command -v containerd >/dev/null || missing+=(containerd)
+    from_debian "${missing[@]}"
+    # Debian has no servers of Kubernetes.
+    export PATH=$PATH:$cache/peer-kubernetes/bin
+    [ -x "$cache/peer-kubernetes/bin/kubelet" ] || from_conda "$cache/peer-kubernetes" kubernetes-{server,node,client}=1.34
+}
+
+install_slurm() {
+    local missing=()
+    [ -x /usr/sbin/munged ] || missing+=(munge)
+    [ -x /usr/sbin/slurmctld ] || missing+=(slurmctld)
+    [ -x /usr/sbin/slurmd ] || missing+=(slurmd)
+    command -v srun >/dev/null || missing+=(slurm-client)
+    from_debian "${missing[@]}"
+}
+
+install_podman() {
+    local missing=()
+    command -v podman >/dev/null || missing+=(podman)
+    command -v runc >/dev/null || missing+=(runc)
+    from_debian "${missing[@]}"
+}
+
+install_runtimes() {
+    local missing=()
+    [ -x /usr/bin/javac ] || missing+=(default-jdk-headless)
+    [ -x /usr/bin/go ] || missing+=(golang-go)
+    command -v node >/dev/null || missing+=(nodejs)
+    [ -x /usr/bin/python3 ] || missing+=(python3)
+    from_debian "${missing[@]}"
+}
+
+install_services() {
+    local missing=()
+    [ -x /usr/sbin/nats-server ] || missing+=(nats-server)
+    [ -x /usr/sbin/mariadbd ] || missing+=(mariadb-server)
+    from_debian "${missing[@]}"
+}
+
+install_browser() {
+    command -v chromium >/dev/null || from_debian chromium
 }
 
 # install_postgresql VERSION: tests find it in the cache.
@@ -128,10 +173,11 @@ start_docker() {
 
 # Two newer releases of Erlang, from newer releases of Debian, both at once.
 unpack_debians() {
+    command -v debootstrap >/dev/null || from_debian debootstrap
     run 15m xargs --max-args=1 --max-procs=2 tests/erlang/debian <<<"trixie sid"
 }
 
-# Everything that the tests with real programs use, except the newer releases of Erlang. `CI` makes them fail without it.
+# What the tests of the step `programs` use. `PEER_FAIL_ON_SKIP` makes them fail without it.
 install_programs() {
     local missing=()
     command -v erl >/dev/null || missing+=(erlang-base)
@@ -139,22 +185,15 @@ install_programs() {
     compgen -G '/usr/lib/erlang/lib/common_test-*/include/ct.hrl' >/dev/null || missing+=(erlang-dev)
     compgen -G '/usr/lib/erlang/lib/tools-*' >/dev/null || missing+=(erlang-tools)
     command -v elixir >/dev/null || missing+=(elixir)
-    command -v chromium >/dev/null || missing+=(chromium)
     command -v rebar3 >/dev/null || missing+=(rebar3)
-    command -v debootstrap >/dev/null || missing+=(debootstrap)
     command -v sqlite3 >/dev/null || missing+=(sqlite3)
     command -v tshark >/dev/null || missing+=(tshark)
-    [ -x /usr/bin/etcd ] || missing+=(etcd-server)
     [ -x /usr/bin/python3 ] || missing+=(python3)
-    [ -x /usr/bin/javac ] || missing+=(default-jdk-headless)
-    [ -x /usr/bin/go ] || missing+=(golang-go)
-    command -v node >/dev/null || missing+=(nodejs)
-    [ -x /usr/sbin/nats-server ] || missing+=(nats-server)
-    [ -x /usr/sbin/mariadbd ] || missing+=(mariadb-server)
     command -v gdb >/dev/null || missing+=(gdb)
     command -v strace >/dev/null || missing+=(strace)
     command -v valgrind >/dev/null || missing+=(valgrind)
     command -v xmllint >/dev/null || missing+=(libxml2-utils)
+    command -v curl >/dev/null || missing+=(curl)
     command -v git >/dev/null || missing+=(git)
     command -v ip >/dev/null || missing+=(iproute2)
     [ -x /usr/sbin/nscd ] || missing+=(nscd)
@@ -162,22 +201,15 @@ install_programs() {
     command -v ssh >/dev/null || missing+=(openssh-client)
     [ -x /usr/sbin/sshd ] || missing+=(openssh-server)
     command -v docker >/dev/null || missing+=(docker.io)
-    command -v podman >/dev/null || missing+=(podman)
-    command -v runc >/dev/null || missing+=(runc)
-    command -v containerd >/dev/null || missing+=(containerd)
     command -v openssl >/dev/null || missing+=(openssl)
     command -v zstd >/dev/null || missing+=(zstd)
     [ -d /usr/share/doc/busybox-static ] || missing+=(busybox-static)
-    [ -x /usr/sbin/munged ] || missing+=(munge)
-    [ -x /usr/sbin/slurmctld ] || missing+=(slurmctld)
-    [ -x /usr/sbin/slurmd ] || missing+=(slurmd)
-    command -v srun >/dev/null || missing+=(slurm-client)
     from_debian "${missing[@]}"
     install_servers
     install_nextest
     install_postgresql 12.3
     install_postgresql 18
-    install_kubernetes
+    install_etcd
     install_readers
     [ -x "$cache/peer-readers/bin/cargo2junit" ] ||
         run 5m cargo install --quiet --locked --debug --root "$cache/peer-readers" cargo2junit

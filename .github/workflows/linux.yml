@@ -1,7 +1,9 @@
 # Runs the steps of `.ci/run` as parallel jobs, and once a week and on request `all`, and `newest` on beta Rust.
 name: Linux
 on:
+  # A pull request runs for its own pushes.
   push:
+    branches: [main]
   pull_request:
   workflow_dispatch:
   schedule:
@@ -20,7 +22,7 @@ jobs:
           ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '["all", "newest"]'
           || '["lint package", "test programs", "consumers", "survival ui"]') }}
     runs-on: ubuntu-latest
-    timeout-minutes: ${{ matrix.steps == 'all' && 240 || 120 }}
+    timeout-minutes: ${{ matrix.steps == 'all' && 330 || 120 }}
     # The steps need Debian and root, and start namespaces and containers. tests/ui expects the messages of this Rust.
     container:
       image: rust:1.95-bookworm
