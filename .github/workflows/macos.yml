@@ -1,6 +1,10 @@
 # Runs the portable back end on a real Mac. `.ci/platforms` can only link it.
 name: macOS
-on: [push, pull_request, workflow_dispatch]
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
 permissions:
   contents: read
 

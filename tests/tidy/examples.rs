@@ -5,6 +5,8 @@ use crate::code_blocks::{CodeBlock, rust_blocks};
 use crate::source::{Source, Violations, files, rust_in};
 
 const MACRO_PAGES: &str = "peer-macros/src/docs/";
+/// The example that fails on purpose. `tests/programs/tutorial.rs` runs it.
+const FAILING_EXAMPLE: &str = "replicas";
 const COPY_IT: &str = "take it from one, as it is there";
 
 /// Finds Rust code in pages that no test compiles. The pages that `src/book.rs` lists are doc
@@ -107,35 +109,39 @@ pub(crate) fn tutorial_tests_that_never_run() -> Violations {
     violations
 }
 
-/// Finds files in `examples/tests` that neither `cargo test` nor `.ci/run` runs.
+/// Finds tests in `examples` that neither `cargo test` nor `.ci/run` runs.
 pub(crate) fn targets_missing_from_ci() -> Violations {
     let mut violations = Violations::default();
-    let manifest = read("Cargo.toml").text;
+    let root_manifest = read("Cargo.toml");
     let script = read(".ci/run").text;
     let lists = script.lines().filter(|line| line.starts_with("examples_"));
     let listed: Vec<_> = lists.flat_map(|line| line.split(['(', ' ', ')'])).collect();
 
-    for example in rust_in("examples/tests/") {
-        let mut add = |what, remedy| violations.add(&example.path, 1, what, remedy);
-        let name = example
-            .path
-            .trim_start_matches("examples/tests/")
-            .trim_end_matches(".rs");
-        match manifest
+    for example in rust_in("examples/") {
+        let Some((folder, file)) = example.path.split_once("/tests/") else {
+            continue;
+        };
+        let name = file.trim_end_matches(".rs");
+        let own_manifest = Source::read(&format!("{folder}/Cargo.toml"));
+        let manifest = own_manifest.as_ref().unwrap_or(&root_manifest);
+        let table = manifest
+            .text
             .split("[[")
-            .find(|table| table.contains(&example.path))
-        {
-            None => add(
+            .find(|table| table.starts_with(&format!("test]]\nname = \"{name}\"")));
+
+        let mut add = |what, remedy| violations.add(&example.path, 1, what, remedy);
+        if table.is_none() && own_manifest.is_none() {
+            add(
                 "this test is never compiled",
                 "add a `[[test]]` to Cargo.toml",
-            ),
-            Some(table) if table.contains("test = false") && !listed.contains(&name) => {
-                add(
-                    "this test never runs",
-                    "add it to a list of examples in .ci/run",
-                );
-            }
-            Some(_) => {}
+            );
+        }
+        let runs_only_by_name = table.is_some_and(|table| table.contains("test = false"));
+        if runs_only_by_name && !listed.contains(&name) && name != FAILING_EXAMPLE {
+            add(
+                "this test never runs",
+                "add it to a list of examples in .ci/run",
+            );
         }
     }
     violations

@@ -60,9 +60,14 @@ fn the_report_leads_to_the_sync_and_the_page() -> peer::Result {
         .output()?;
     let report = String::from_utf8([output.stdout, output.stderr].concat())?;
     assert!(!output.status.success(), "{report}");
+
+    let mut source = include_str!("commits.rs").lines();
+    let commit_line = 1 + source
+        .position(|line| line.contains("tx.commit()"))
+        .unwrap();
     for part in [
         "at jammdb-0.11.0/src/tx.rs:",
-        "commits.rs:17",
+        &format!("commits.rs:{commit_line}:"),
         r#""db" lost page "#,
         "replay: PEER_CRASH_STATE=",
     ] {

@@ -132,14 +132,8 @@ async fn jobs_outlast_a_full_cache(nodes: Nodes) -> peer::Result {
 }
 
 fn with_cluster_name(node: &Member) -> Vec<String> {
-    nats(
-        node,
-        if HAS_BUGS && node.rank() == 2 {
-            "shop-eu"
-        } else {
-            "shop"
-        },
-    ) // planted: name
+    let is_wrong = HAS_BUGS && node.rank() == 2;
+    nats(node, if is_wrong { "shop-eu" } else { "shop" }) // planted: name
 }
 
 /// One server has another cluster name, so it gets no routes.
