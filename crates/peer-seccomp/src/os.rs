@@ -442,8 +442,8 @@ impl Listener {
     /// # Safety
     /// `T` must be the type that `request` takes.
     unsafe fn control<T>(&self, request: Opcode, argument: &mut T) -> Result<(), Errno> {
-        // SAFETY: the caller guarantees that `T` is the argument type of `request`.
         retry_on_intr(|| {
+            // SAFETY: the caller guarantees that `T` is the argument type of `request`.
             match unsafe { libc::ioctl(self.0.as_raw_fd(), request as _, &raw mut *argument) } {
                 ..0 => Err(last_errno()),
                 _ => Ok(()),
