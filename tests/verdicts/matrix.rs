@@ -1,7 +1,6 @@
 //! Runs cells of the matrix in child processes, and compares their verdicts with the table in the
 //! book.
 
-use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use peer::prelude::*;
@@ -10,7 +9,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 use serde_json::Value;
 use support::installed::installed;
-use support::{run_within, variable, without_harness, wording};
+use support::{driven, run, variable, wording};
 
 use crate::book::{self, OperationVerdict, Row};
 use crate::cell::{Cell, Context, TOLD, cells};
@@ -19,8 +18,6 @@ use crate::subject::{Kind, RUST_KINDS};
 /// How many cells one process runs, as the rounds of [`batch`]. It reads its debug information only
 /// once.
 const BATCH: usize = 40;
-/// On a busy machine, a batch of Erlang nodes takes longer than the usual minute of a command.
-const BATCH_DEADLINE: Duration = Duration::from_secs(10 * 60);
 
 fn all_cells() -> Vec<Cell> {
     cells(&[&RUST_KINDS[..], &[Kind::Erlang]].concat())
@@ -114,13 +111,11 @@ async fn check(kinds: &[Kind], sample: usize) {
             .nth(next.fetch_add(1, Ordering::Relaxed))
         {
             let numbers: Vec<_> = batch.iter().map(|(number, _)| number.to_string()).collect();
-            let mut command = Command::new(std::env::current_exe().unwrap());
-            without_harness(&mut command)
-                .args(["--ignored", "--exact", "matrix::batch"])
+            let mut command = driven!("batch", unhurried);
+            let ran = run(command
                 .args(["--format", "json"])
                 .env("PEER_TEST_CELLS", numbers.join(","))
-                .env("PEER_DUMP_DIR", "off");
-            let ran = run_within(BATCH_DEADLINE, &mut command);
+                .env("PEER_DUMP_DIR", "off"));
             let events = ran
                 .stdout
                 .lines()
