@@ -160,7 +160,7 @@ async fn a_launcher_that_is_not_installed() {
     );
 }
 
-#[peer_test]
+#[peer_test(timetrap = "5m")]
 async fn a_launcher_that_prints_for_ever() -> peer::Result {
     let babble = Host::command((
         "sh",
@@ -169,6 +169,8 @@ async fn a_launcher_that_prints_for_ever() -> peer::Result {
             "head -c 300000000 /dev/zero; head -c 300000000 /dev/zero >&2; exit 7",
         ],
     ));
+    // On a busy machine, reading that much takes longer than the default limit.
+    let babble = babble.timeout(Duration::from_secs(4 * 60));
     let other = ct_peer!().await?;
     let failed = tokio::spawn(ct_peer!({ on: babble }));
     // The I/O thread is free for others.

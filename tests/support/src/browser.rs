@@ -44,11 +44,8 @@ impl Browser {
             "--no-proxy-server",
             "--host-resolver-rules=MAP * ~NOTFOUND",
         ]);
-        chromium.args(
-            rustix::process::geteuid()
-                .is_root()
-                .then_some("--no-sandbox"),
-        );
+        // The sandbox refuses root, and needs user namespaces. The browser opens only our own page.
+        chromium.arg("--no-sandbox");
         chromium.arg(format!(
             "--blink-settings=preferredColorScheme={}",
             u8::from(!self.is_dark)
