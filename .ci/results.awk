@@ -1,5 +1,6 @@
 # Reads the output of `cargo test`, and fails if a target below tests/ or examples/tests/ ran no test, or if a test was skipped.
 # The variable `may_skip` names the targets that may skip tests, separated by spaces.
+# For a run of one target, `passed_before` counts its tests that an earlier step has passed.
 
 function refuse(problem) {
     print problem
@@ -7,7 +8,7 @@ function refuse(problem) {
 }
 
 function close_target() {
-    if (target ~ /^(examples\/)?tests\// && passed == 0) refuse("no test ran in " target)
+    if (target ~ /^(examples\/)?tests\// && passed + passed_before == 0) refuse("no test ran in " target)
     passed = 0
 }
 
