@@ -6,8 +6,9 @@ use std::os::unix::fs::FileExt;
 
 use peer::prelude::*;
 use support::DEADLINE;
+use support::installed::skip_unavailable;
 
-use crate::shell::{options, run};
+use crate::shell::{attempt, options, run};
 
 /// A shell with a file of 4 MiB that was synced often enough for incremental syncs to stop reading
 /// all of it.
@@ -36,27 +37,46 @@ const WRITE: &str = "dd if=/dev/urandom of=a bs=4096 seek=100 count=2 conv=notru
 #[peer_test]
 async fn every_kind_of_change_to_a_large_file_is_saved() -> peer::Result {
     crate::calls::script();
-    // Not every file system supports the commands that may fail.
     for script in [
         WRITE,
         "put a 1",
         "../calls MS_ASYNC",
         "../calls spliced",
-        "../calls F_SETFL || true",
-        &format!("{WRITE} oflag=direct || true"),
         &format!("{WRITE}; ../calls DONTNEED"),
         "truncate -s 4000001 a; truncate -s 4M a",
         ": >a; truncate -s 4M a",
-        "fallocate --punch-hole -o 5000 -l 50000 a || true",
-        "../calls MADV_REMOVE || true",
-        "fallocate --zero-range -o 5000 -l 50000 a || true",
-        "fallocate --collapse-range -o 3600K -l 8K a || true",
     ] {
         for is_incremental in [false, true] {
             let shell = with_large_file(is_incremental).await;
             run(&shell, script).await;
             assert_saved(&shell, &format!("{script}, incremental: {is_incremental}")).await?;
         }
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn changes_that_only_some_file_systems_support_are_saved() -> peer::Result {
+    crate::calls::script();
+    let mut refusals = Vec::new();
+    for script in [
+        "../calls F_SETFL",
+        &format!("{WRITE} oflag=direct"),
+        "fallocate --punch-hole -o 5000 -l 50000 a",
+        "../calls MADV_REMOVE",
+        "fallocate --zero-range -o 5000 -l 50000 a",
+        "fallocate --collapse-range -o 3600K -l 8K a",
+    ] {
+        for is_incremental in [false, true] {
+            let shell = with_large_file(is_incremental).await;
+            if let Err(error) = attempt(&shell, script).await {
+                refusals.push(format!("{script}: {error}"));
+            }
+            assert_saved(&shell, &format!("{script}, incremental: {is_incremental}")).await?;
+        }
+    }
+    if !refusals.is_empty() {
+        skip_unavailable(format!("this file system refuses {refusals:?}"));
     }
     Ok(())
 }

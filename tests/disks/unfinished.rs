@@ -205,8 +205,10 @@ async fn a_truncation_discards_dropped_pages_and_old_blocks() -> peer::Result {
 async fn a_failed_sync_drops_no_synced_data_that_was_shifted() -> peer::Result {
     let calls = crate::calls::script();
     for mode in ["COLLAPSE_RANGE", "INSERT_RANGE"] {
-        // Not every file system can shift data.
-        let shell = after(&format!("seq 4000 >a; sync a; {calls} {mode} || true")).await;
+        let shell = after("seq 4000 >a; sync a").await;
+        if attempt(&shell, &format!("{calls} {mode}")).await.is_err() {
+            support::installed::skip_unavailable(format!("this file system refuses {mode}"));
+        }
         let written = crate::shell::list(&shell.priv_dir()?);
         shell.disk().fail_syncs_and_drop_pages().await?;
         says(
