@@ -6,9 +6,8 @@ use std::os::unix::fs::FileExt;
 
 use peer::prelude::*;
 use support::DEADLINE;
-use support::installed::skip_unavailable;
 
-use crate::shell::{attempt, options, run};
+use crate::shell::{options, run, run_or_skip};
 
 /// A shell with a file of 4 MiB that was synced often enough for incremental syncs to stop reading
 /// all of it.
@@ -58,7 +57,6 @@ async fn every_kind_of_change_to_a_large_file_is_saved() -> peer::Result {
 #[peer_test]
 async fn changes_that_only_some_file_systems_support_are_saved() -> peer::Result {
     crate::calls::script();
-    let mut refusals = Vec::new();
     for script in [
         "../calls F_SETFL",
         &format!("{WRITE} oflag=direct"),
@@ -69,14 +67,9 @@ async fn changes_that_only_some_file_systems_support_are_saved() -> peer::Result
     ] {
         for is_incremental in [false, true] {
             let shell = with_large_file(is_incremental).await;
-            if let Err(error) = attempt(&shell, script).await {
-                refusals.push(format!("{script}: {error}"));
-            }
+            run_or_skip(&shell, script).await;
             assert_saved(&shell, &format!("{script}, incremental: {is_incremental}")).await?;
         }
-    }
-    if !refusals.is_empty() {
-        skip_unavailable(format!("this file system refuses {refusals:?}"));
     }
     Ok(())
 }

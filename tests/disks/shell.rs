@@ -36,6 +36,15 @@ pub(crate) async fn run(shell: &Peer, script: &str) {
     assert_eq!(attempt(shell, script).await, Ok(()), "{script}");
 }
 
+/// Runs a script that not every file system supports. If it fails, the test is skipped.
+pub(crate) async fn run_or_skip(shell: &Peer, script: &str) {
+    if let Err(error) = attempt(shell, script).await {
+        support::installed::skip_unavailable(format!(
+            "`{script}` failed, so this file system may not support it: {error}"
+        ));
+    }
+}
+
 /// Starts a shell, and runs a script in it.
 pub(crate) async fn after(script: &str) -> Peer {
     let shell = ct_peer!(options()).await.unwrap();

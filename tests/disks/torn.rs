@@ -78,8 +78,8 @@ async fn a_file_with_shifted_data_is_kept_or_lost_as_a_whole() -> peer::Result {
             let shell = after("seq 4000 >a").await;
             // The script appends this word, and syncs.
             let synced = list(&shell.priv_dir()?) + "old";
-            // Not every file system can shift data.
-            crate::shell::run(&shell, &format!("{calls} {mode} || true; put a end")).await;
+            crate::shell::run_or_skip(&shell, &format!("{calls} {mode}")).await;
+            crate::shell::run(&shell, "put a end").await;
             let written = list(&shell.priv_dir()?);
             shell.disk().tear(seed).await?;
             let loss = shell.power_off().await?;

@@ -7,7 +7,7 @@ use std::path::Path;
 use peer::prelude::*;
 use support::{driven, says};
 
-use crate::shell::{after, attempt, run, survivors};
+use crate::shell::{after, attempt, run, run_or_skip, survivors};
 
 /// A shell whose `sync` of `target` is held in the background.
 async fn holding(before: &str, target: &str) -> peer::Result<Peer> {
@@ -206,9 +206,7 @@ async fn a_failed_sync_drops_no_synced_data_that_was_shifted() -> peer::Result {
     let calls = crate::calls::script();
     for mode in ["COLLAPSE_RANGE", "INSERT_RANGE"] {
         let shell = after("seq 4000 >a; sync a").await;
-        if attempt(&shell, &format!("{calls} {mode}")).await.is_err() {
-            support::installed::skip_unavailable(format!("this file system refuses {mode}"));
-        }
+        run_or_skip(&shell, &format!("{calls} {mode}")).await;
         let written = crate::shell::list(&shell.priv_dir()?);
         shell.disk().fail_syncs_and_drop_pages().await?;
         says(
@@ -230,7 +228,7 @@ async fn shifts_around_a_failed_sync() -> peer::Result {
     run(
         &shell,
         &format!(
-            "{} COLLAPSE_RANGE || true; mv a before; put after 1",
+            "{} COLLAPSE_RANGE; mv a before; put after 1",
             crate::calls::script()
         ),
     )
@@ -245,7 +243,7 @@ async fn shifts_around_a_failed_sync() -> peer::Result {
     shell.disk().heal().await?;
     run(
         &shell,
-        "for file in after unchanged; do fallocate --collapse-range -l 4K $file || true; done",
+        "for file in after unchanged; do fallocate --collapse-range -l 4K $file; done",
     )
     .await;
     Ok(())
@@ -253,6 +251,9 @@ async fn shifts_around_a_failed_sync() -> peer::Result {
 
 #[peer_test]
 async fn a_pass_says_that_a_shift_has_saved_the_pages_of_a_failed_sync() {
+    let shell = after("seq 4000 >a").await;
+    run_or_skip(&shell, "fallocate --collapse-range -l 4K a").await;
+
     let passed = support::run(&mut driven!("shifts_around_a_failed_sync")).passed();
     let told = format!("{}{}", passed.stdout, passed.stderr);
     says(&told, &[r#"no page of "before""#, r#"no page of "after""#]);
