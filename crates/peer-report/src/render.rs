@@ -9,5 +9,6 @@ pub mod palette;
 pub mod result;
 pub mod short_names;
 mod shortened;
+mod source_code;
 pub mod stacks;
 mod waits;

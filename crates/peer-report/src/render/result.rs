@@ -21,7 +21,7 @@ use peer_base::util::timeouts;
 use super::cause::Cause;
 use super::nodes::Details;
 use super::palette::Palette;
-use super::{findings, shortened};
+use super::{findings, source_code};
 use crate::cause::first_cause::{Finding, FirstCause};
 use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
@@ -299,7 +299,7 @@ fn paragraph(cause: &Cause, attempt: &Attempt, is_brief: bool) -> String {
     );
     locations
         .iter()
-        .find_map(|it| shortened::with_source(&text, it, &attempt.bundle.sources))
+        .find_map(|it| source_code::insert(&text, it, &attempt.bundle.sources))
         .unwrap_or(text)
 }
 

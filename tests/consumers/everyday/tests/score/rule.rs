@@ -51,6 +51,7 @@ pub fn score(kind: Kind, labels: &Labels, section: &[&str]) -> Score {
     let block: Vec<_> = section
         .iter()
         .take_while(|line| !line.trim().is_empty())
+        .filter(|line| !is_source_code(line))
         .collect();
     let has_label = block.iter().any(|line| {
         labels.places.iter().any(|place| has_place(line, place))
@@ -62,6 +63,13 @@ pub fn score(kind: Kind, labels: &Labels, section: &[&str]) -> Score {
         (_, true) => Score::Wrong,
         (_, false) => Score::Silent,
     }
+}
+
+/// Quoted code may contain the text of a message that no node has logged.
+fn is_source_code(line: &str) -> bool {
+    line.trim_start_matches([' ', '>'])
+        .split_once(" | ")
+        .is_some_and(|(number, _code)| number.parse::<u32>().is_ok())
 }
 
 /// `wal.rs:1` is a part of neither `wal.rs:12` nor `old_wal.rs:1`.
@@ -107,6 +115,11 @@ fn the_first_block_decides() {
             "a deadlock at src/old_wal.rs:12",
             Score::Wrong,
             Score::Wrong,
+        ),
+        (
+            "peer test `a` failed\n> 7 | warn!(\"the disk is full\");",
+            Score::Silent,
+            Score::Right,
         ),
         ("deadlock in `nodes[0]`", Score::Wrong, Score::Wrong),
         ("`nodes[1]` still runs `load`", Score::Silent, Score::Right),
