@@ -48,6 +48,7 @@
 //! | expect a peer to crash or exit | [`Peer::gone`] |
 //! | expect a [`Warning`] | `#[peer_test(allow = ["panic"])]` |
 //! | share a server between tests | [`#[peer::shared]`](shared) |
+//! | keep a token out of reports and bundles | [`secrets::add`] |
 //!
 //! The [`prelude`] imports most of these items. The search also finds items by their names in OTP
 //! and in `std::process`, such as `get_state`, `Child` or `try_wait`.
@@ -97,7 +98,7 @@ pub use inert::*;
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_faults::{Endpoints, Link, Net, NetFault, exploration, history, nemesis};
 #[cfg(all(unix, feature = "test"))]
-pub use peer_harness::{Member, Rank, ScenarioResult, claim_output, scenario, skip};
+pub use peer_harness::{Member, Rank, ScenarioResult, claim_output, scenario, secrets, skip};
 #[cfg(unix)]
 pub use peer_runtime::node;
 #[cfg(all(unix, feature = "erlang"))]
@@ -297,7 +298,7 @@ macro_rules! ct_peer_name {
 /// If more than 16 MiB wait to be printed, further lines are dropped and counted.
 ///
 /// `--color`, `NO_COLOR` and `CLICOLOR` also apply to the colours that nodes print. Reports escape
-/// all other control characters of nodes, and JSON contains the unchanged text. In a GitHub Actions
+/// all other control characters of nodes, and JSON keeps them. In a GitHub Actions
 /// job, `##[` is printed as `## [`, and a leading `::` as `: :`, so that the output of a node is
 /// never a workflow command. What the test process prints itself is not changed.
 ///

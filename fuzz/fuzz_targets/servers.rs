@@ -8,6 +8,9 @@
 // Stands for `peer::Error`.
 use std::io::Error;
 
+// Stands for `peer::secrets`.
+use peer_base::text::secrets;
+
 #[path = "../../src/servers/error.rs"]
 mod error;
 #[path = "../../src/servers/redis/reply.rs"]

@@ -13,6 +13,7 @@ pub mod http;
 pub mod logs;
 pub mod messages;
 pub mod payloads;
+pub mod secrets;
 #[cfg(test)]
 mod seeds;
 mod stream;
@@ -29,6 +30,7 @@ pub use http::http;
 pub use logs::logs;
 pub use messages::messages;
 pub use payloads::payloads;
+pub use secrets::secrets;
 pub use stream::frames;
 #[cfg(feature = "erlang")]
 pub use terms::terms;
@@ -48,6 +50,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("logs", logs),
     ("messages", messages),
     ("payloads", payloads),
+    ("secrets", secrets),
     #[cfg(feature = "erlang")]
     ("terms", terms),
 ];

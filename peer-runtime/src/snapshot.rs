@@ -8,7 +8,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peer_base::util::{sanitize, timeouts};
+use peer_base::text::sanitize;
+use peer_base::util::timeouts;
 use peer_report::facts::description::Description;
 
 use crate::link::pending_calls::CallInFlight;

@@ -7,7 +7,7 @@ use std::path::Path;
 pub(super) type Result<T = ()> = std::result::Result<T, Error>;
 
 /// Says why a server or a database is not available, or why a statement has failed. `Debug` shows
-/// the same text as `Display`.
+/// the same text as `Display`, with [secrets](crate::secrets) masked.
 #[derive(Clone)]
 pub struct Error(String);
 
@@ -40,13 +40,13 @@ impl From<crate::Error> for Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&crate::secrets::mask(&self.0))
     }
 }
 
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        fmt::Display::fmt(self, f)
     }
 }
 

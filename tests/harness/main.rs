@@ -27,6 +27,7 @@ mod ranks;
 mod reports;
 mod results;
 mod runners;
+mod secrets;
 mod skips;
 mod slots;
 mod whole;

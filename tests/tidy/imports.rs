@@ -18,6 +18,7 @@ const ORDERED: [(&str, Order); 3] = [
 const LAYERS: Order = &[
     &["util"],
     &["os"],
+    &["text"],
     &["term"],
     &["diag"],
     &["distribution"],

@@ -28,6 +28,13 @@ pub mod os;
     missing_debug_implementations,
     reason = "only the other crates of `peer` use these items"
 )]
+pub mod text;
+
+#[doc(hidden)]
+#[allow(
+    missing_debug_implementations,
+    reason = "only the other crates of `peer` use these items"
+)]
 pub mod diag;
 
 pub use diag::reason::Reason;

@@ -1,4 +1,4 @@
-//! Small tools that know nothing of peers: locks, threads, deadlines, text and settings.
+//! Small tools that know nothing of peers: locks, threads, deadlines, names and settings.
 
 pub mod buffers;
 pub mod interrupt;
@@ -6,11 +6,9 @@ pub mod io_thread;
 pub mod mutex;
 pub mod name;
 pub mod network_host;
-pub mod sanitize;
 pub mod setting;
 pub mod sort;
 pub mod threads;
 pub mod timeouts;
 mod tokio_context;
-pub mod truncate;
 pub mod variables;

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter, Write};
 
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 use super::reader::{Reader, magnitude, signed};
 use super::value::{Atom, Pairs, Pid, Reference, Term};

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use peer_base::util::{sanitize, threads};
+use peer_base::text::sanitize;
+use peer_base::util::threads;
 use peer_harness::outcome::AttemptOutcome;
 use peer_history::{Checked, Verdict};
 use peer_report::report::InvalidHistory;

@@ -14,6 +14,7 @@
 //! | a run | after 1 GiB of files, 1 MiB for each further bundle; copies leave 32 MiB of the disk free |
 //! | from another host | the directory of each node, into `host-files/`: 4 MiB of a node, and 1 MiB of a file |
 //! | never copied | sockets, links, files behind a prefix such as `exec: ("ssh", ..)` |
+//! | masked | the secrets of `peer::secrets`, in all files except core files; binary data keeps its length |
 //! | taken for secrets | PEM private keys, `kubeconfig`, `.env`, `.ssh`, `.git` and the like; the cookie and the configuration of an Erlang release |
 
 pub(crate) mod campaign;

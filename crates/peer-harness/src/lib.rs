@@ -33,6 +33,7 @@ mod termination;
 mod variables;
 
 pub use api::cluster::cluster;
+pub use api::secrets;
 pub use api::shared_call::claim_output;
 pub use api::skip::{comment, skip};
 pub use declare::{Member, Rank, TestStatus};

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 
+use peer_node::diag::panic;
 use peer_node::protocol::registry;
 use peer_runtime::hook::{Harness, PEER_HARNESS};
 use peer_runtime::os::Start;
@@ -26,6 +27,7 @@ fn before_main() -> bool {
 }
 
 fn before_main_of_origin(start: &Start, args: &[OsString]) {
+    panic::wrap_default_hook();
     plain_test::follow_threads();
     variables::share_uses();
     fixture_host::serve_if_asked(start, args);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use peer_base::diag::span::{Span, SpanKind, Violation};
+use peer_base::text::secrets;
 
 use super::checker::{Anomaly, Checker, Clue, Op};
 use super::operation::Outcome;
@@ -139,9 +140,10 @@ fn first_difference(a: &str, b: &str) -> Option<usize> {
 /// Removes the middle of a long text. If the character at `difference` is there, keeps the part
 /// around it instead of the end.
 fn shortened(text: &str, difference: Option<usize>) -> String {
+    let text = secrets::mask(text);
     let (all, head, rest) = (Vec::from_iter(text.chars()), LONGEST / 3, LONGEST * 2 / 3);
     if all.len() <= LONGEST {
-        return text.to_owned();
+        return text.into_owned();
     }
     let last = all.len() - rest;
     let from = difference

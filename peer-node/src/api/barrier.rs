@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use peer_base::text::truncate;
 use peer_base::util::threads;
 use peer_base::util::timeouts::BARRIER;
-use peer_base::util::truncate;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 

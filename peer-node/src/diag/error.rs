@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::sanitize;
+use peer_base::text::{sanitize, secrets};
 use peer_base::util::timeouts;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +24,8 @@ pub use exception::{Class, Exception};
 /// about it. The text ends with the node's last output, with colours removed and other control
 /// characters escaped. The methods distinguish OTP's `timeout`, `undef`, `badarg`, `noconnection`,
 /// `noproc` and `boot_failed`.
+///
+/// The text has `***` in place of passwords and the other secrets that `peer::secrets` describes.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -517,7 +519,7 @@ impl fmt::Display for Error {
             .chain(hint.as_deref())
             .collect();
         if !hints.is_empty() {
-            write!(f, "\n  help: {}", hints.join("\n"))?;
+            write!(f, "\n  help: {}", secrets::mask(&hints.join("\n")))?;
         }
         if let Some(output) = output {
             f.write_str("\n  last output of the node:")?;

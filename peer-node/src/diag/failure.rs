@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use peer_base::os::true_time;
+use peer_base::text::secrets;
 
 /// The failure of a test. The `?` operator converts any error to a `Failure`, which records the
 /// source location of that `?`.
@@ -134,7 +135,8 @@ impl fmt::Debug for Failure {
         let report = READER.get().and_then(|reader| reader(self));
         write!(
             f,
-            "{self}\n  at {}{}",
+            "{}\n  at {}{}",
+            secrets::mask(&self.to_string()),
             self.location,
             report.unwrap_or_default()
         )

@@ -4,12 +4,14 @@
 //! another thread, because an async task can move between threads during a remote call. So the
 //! whole process shares the records, and looks them up by panic message.
 
+mod default_hook;
 mod frames;
 mod hook;
 mod list;
 mod payload;
 mod remote;
 
+pub use default_hook::wrap_default_hook;
 pub use frames::Frames;
 pub(crate) use hook::finish_printing;
 pub use hook::{

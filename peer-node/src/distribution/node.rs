@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use peer_base::text::secrets;
 use peer_base::util::timeouts::{
     self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME,
 };
@@ -175,6 +176,10 @@ impl NodeOptions {
         let cookie = self
             .cookie
             .unwrap_or_else(|| format!("{:032x}", UnwrapErr(SysRng).random::<u128>()));
+        secrets::add_password(&cookie);
+        for (_, other) in &self.cookies {
+            secrets::add_password(other);
+        }
         if !(1..=255).contains(&cookie.len())
             || !cookie.bytes().all(|byte| matches!(byte, b' '..=b'~'))
         {

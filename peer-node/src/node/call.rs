@@ -3,9 +3,9 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use peer_base::os;
+use peer_base::text::truncate;
 use peer_base::util::threads;
 use peer_base::util::timeouts::{Deadline, STOPPED};
-use peer_base::util::truncate;
 
 use super::async_call::{self, AsyncCall};
 use super::async_runtime;

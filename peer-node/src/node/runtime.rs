@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::sync::OnceLock;
 
 use peer_base::os;
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 use super::erlang_origin::ErlangOrigin;
 use super::input::Feeder;

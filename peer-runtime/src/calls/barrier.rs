@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 use peer_node::api::barrier::{self, AnswerFn, Arrival, BarrierOutcome, Broken, Members, Who};
 use peer_node::protocol::wire::message::{self, ToPeer};
 use peer_report::facts::timeline::ActivityKind;

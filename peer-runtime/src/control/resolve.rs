@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use peer_base::text::secrets;
 use peer_base::util::name::{self, Reservation};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 
@@ -14,7 +15,7 @@ use crate::hosts::location::HostLocation;
 use crate::hosts::placement;
 use crate::options::kind::PeerKind;
 use crate::options::resolved::Resolved;
-use crate::options::{Exec, StartOptions, restart};
+use crate::options::{EnvValue, Exec, StartOptions, restart};
 use crate::process::client::SpawnRequest;
 use crate::process::{launch, release};
 use crate::state::handle::{Adopter, LaunchSpec, Membership};
@@ -132,6 +133,7 @@ async fn checked(
     options: StartOptions,
     linked: bool,
 ) -> Result<(String, Resolved), Error> {
+    add_secrets(&options);
     options.verify()?;
     if let Some(crashes) = options.crashes.filter(|_| !linked) {
         return Err(Error::option(
@@ -153,6 +155,19 @@ async fn checked(
     Ok((name, options))
 }
 
+/// Has the passwords in `options` masked, before an error or the peer can print them.
+fn add_secrets(options: &StartOptions) {
+    for command in options.exec.iter().chain(&options.program) {
+        secrets::add_from_arguments(&command.args);
+    }
+    secrets::add_from_arguments(&options.args);
+    for (name, value) in &options.env {
+        if let EnvValue::Set(value) = value {
+            secrets::add_from_variable(name, value);
+        }
+    }
+}
+
 pub(super) fn name_in_use(name: &str) -> Error {
     let what = format!("invalid option `name: \"{name}\"`: another node has this name already");
     Error::new(ErrorKind::NameInUse, Operation::Start, what)
@@ -160,10 +175,13 @@ pub(super) fn name_in_use(name: &str) -> Error {
 }
 
 fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
-    options.erlang.as_ref().map_or_else(
+    let request = options.erlang.as_ref().map_or_else(
         || launch::request(options),
         |erlang| erlang::request(erlang, options),
-    )
+    )?;
+    // `post_process_args` may have added a password.
+    secrets::add_from_arguments(&request.args);
+    Ok(request)
 }
 
 /// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other

@@ -27,6 +27,7 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         "frames" => frames(),
         "hello" => hello(),
         "logs" => super::logs::seeds(),
+        "secrets" => super::secrets::seeds(),
         "http" => super::http::seeds(),
         "payloads" => super::payloads::seeds(),
         #[cfg(feature = "erlang")]

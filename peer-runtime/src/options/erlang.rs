@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use peer_base::util::sanitize;
+use peer_base::text::sanitize;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_node::distribution::{Member, Node};
 

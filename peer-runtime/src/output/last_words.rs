@@ -5,7 +5,7 @@ use std::fmt;
 use peer_base::diag::backtrace::users_location;
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 use super::crashes::Report;
 

@@ -9,6 +9,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::text::secrets;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_node::node::extension::NOTE;
@@ -447,9 +448,10 @@ fn oldest_unfinished(log: &[Logged]) -> Option<usize> {
 }
 
 fn print(node: &str, line: &[u8]) {
+    let line = secrets::known().mask_bytes(line);
     let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
     // The write fails if standard error is closed, in which case there is nowhere to show the line.
     let _ = std::io::stderr()
         .lock()
-        .write_all(&[node.as_bytes(), between, line, b"\n"].concat());
+        .write_all(&[node.as_bytes(), between, &line, b"\n"].concat());
 }

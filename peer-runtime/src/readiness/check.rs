@@ -3,7 +3,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 
-use peer_base::util::{threads, truncate};
+use peer_base::text::truncate;
+use peer_base::util::threads;
 use peer_node::diag::panic;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;

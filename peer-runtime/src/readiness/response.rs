@@ -3,7 +3,7 @@
 use std::fmt;
 
 use httparse::Response;
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 /// The maximum number of bytes up to the end of the final status line, including interim responses.
 pub(crate) const LIMIT: usize = 64 << 10;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use peer_base::text::truncate;
 use peer_base::util::name;
-use peer_base::util::truncate;
 use rustix::fs::Access;
 
 use crate::os::secure_dir;

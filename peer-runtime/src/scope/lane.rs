@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::panic::Location;
 use std::time::Instant;
 
+use peer_base::text::truncate;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::truncate;
 use peer_report::facts::timeline::TestActivity;
 
 use crate::util::bounded_log::BoundedLog;

@@ -4,8 +4,8 @@
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
+use peer_base::text::truncate;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::truncate;
 use peer_node::diag::panic::{Frames, Record, RemotePanic};
 use peer_report::facts::line::{Line, LineKind};
 

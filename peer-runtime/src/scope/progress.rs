@@ -4,6 +4,7 @@ use std::io::Write;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
+use peer_base::text::secrets;
 use peer_base::util::mutex::Mutex;
 use peer_node::node::extension::NOTE;
 
@@ -49,6 +50,7 @@ impl Progress {
 
     /// Prints a line at once, even if the output of the test is captured.
     pub fn announce(&self, text: String) {
+        let text = secrets::mask(&text).into_owned();
         match self.printer.get().and_then(Weak::upgrade) {
             Some(print) => print(text),
             // If standard error is closed, there is nowhere to show the line.

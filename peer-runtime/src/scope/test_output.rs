@@ -4,6 +4,8 @@
 use std::fmt;
 use std::io;
 
+use peer_base::text::secrets;
+
 use super::current;
 
 /// Returns a writer that prints as `print!` does, and adds the text to the timeline of the current
@@ -46,7 +48,7 @@ impl io::Write for TestWriter {
     )]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         current::test().inspect(|test| test.lane().printed(bytes));
-        print!("{}", String::from_utf8_lossy(bytes));
+        print!("{}", secrets::mask(&String::from_utf8_lossy(bytes)));
         Ok(bytes.len())
     }
 

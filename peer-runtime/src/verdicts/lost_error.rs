@@ -5,8 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_base::text::{sanitize, truncate};
 use peer_base::util::mutex::Mutex;
-use peer_base::util::{sanitize, truncate};
 
 use crate::options::Crashes;
 

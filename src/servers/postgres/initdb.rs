@@ -55,6 +55,7 @@ pub(super) struct Data {
 #[crate::shared(timetrap = "10m", crate = "crate")]
 pub(super) async fn initdb(installation: Installation) -> Result<Data, Error> {
     let (program, password) = (installation.directory.join("initdb"), random() + &random());
+    crate::secrets::add_password(&password);
     let options = StartOptions::new()
         .name(crate::random_name("initdb"))
         .own_dir(true);

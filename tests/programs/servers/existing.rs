@@ -1,6 +1,7 @@
 //! `PEER_POSTGRES_URL`, which names a server that the driving test has started.
 
 use peer::prelude::*;
+use support::dumps::{below, dumping};
 use support::installed::installed;
 use support::*;
 
@@ -132,5 +133,63 @@ async fn the_server_of_a_developer_stays_as_it_was() -> peer::Result {
             .await?,
         "precious"
     );
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by another test"]
+async fn careless_service() -> peer::Result {
+    let existing = postgres().database().await?;
+    let own = postgres().setting("fsync", "off").start().await?;
+    let cache = peer::servers::redis().setting("requirepass", variable("CACHE"));
+    let _cache = cache.database().await?;
+    std::fs::write(variable("OWN"), own.password())?;
+
+    let quoted = format!("SELECT $${}$$::int", existing.password());
+    says(existing.sql(quoted).await.unwrap_err(), &[r#""***""#]);
+    ct_peer!({
+        program: ("sh", ["-c", r#"echo "$@"; exit 1"#, "sh"]),
+        args: ["--database-url", existing.url(), existing.password(), own.password()],
+        ready: Ready::Line("listening"),
+    })
+    .await?;
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn no_password_of_a_server_reaches_a_bundle() -> peer::Result {
+    installed("redis-server", "redis-server");
+    let server = postgres().setting("fsync", "off").start().await?;
+    server
+        .sql(r#"CREATE USER ci CREATEDB PASSWORD 'QzXj/"@'"#)
+        .await?;
+    let url = format!("postgres://ci:QzXj%2f%22@@127.0.0.1:{}", server.port("db"));
+    let (folder, own) = (Folder::new(), priv_dir()?.join("password"));
+    let mut tests = dumping(driven!("careless_service", unhurried), &folder);
+    tests
+        .env("PEER_POSTGRES_URL", url)
+        .env("OWN", &own)
+        .env("CACHE", "QzXj\"é");
+
+    let output = whole_run(&mut tests).failed().text();
+    says(
+        &output,
+        &["--database-url postgres://ci:***@127.0.0.1", " *** ***"],
+    );
+    std::fs::write(folder.path("output"), output)?;
+
+    let (files, own) = (below(&folder.path("")), std::fs::read_to_string(own)?);
+    assert!(files.iter().any(|file| file.ends_with("redis.conf")));
+    for file in files {
+        let bytes = std::fs::read(&file)?;
+        for password in ["QzXj", &own] {
+            assert_eq!(
+                peer_base::os::find(&bytes, password.as_bytes()),
+                None,
+                "{}",
+                file.display()
+            );
+        }
+    }
     Ok(())
 }

@@ -6,5 +6,6 @@ mod crashing;
 mod evidence;
 mod hanging;
 mod lanes;
+mod secrets;
 
 peer::main!();

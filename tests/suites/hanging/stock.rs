@@ -4,3 +4,4 @@
 mod evidence;
 mod hanging;
 mod lanes;
+mod secrets;

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, MutexGuard, OnceLock};
 
 use crate::util::mutex::Mutex;
-use crate::util::truncate;
 
 /// The longest name that the option `name` accepts, in bytes.
 pub const LONGEST: usize = 255;
@@ -89,10 +88,7 @@ pub fn from_function(path: &str) -> String {
         .filter(|part| !part.is_empty() && *part != "_" && !part.starts_with('{'))
         .map(|part| part.chars().filter(|c| is_of_word(*c)).collect())
         .collect();
-    numbered(
-        truncate::start(&parts.join("-"), LONGEST_DERIVED - UNIQUE),
-        false,
-    )
+    numbered(&limited(parts.join("-"), LONGEST_DERIVED - UNIQUE), false)
 }
 
 /// Whether this character is kept in a name that is derived from a function. Letters of all scripts
@@ -109,7 +105,14 @@ pub fn for_file(path: &str, longest: usize) -> String {
         .chars()
         .filter(|c| is_of_word(*c))
         .collect();
-    truncate::start(&name, longest).to_owned()
+    limited(name, longest)
+}
+
+fn limited(mut name: String, longest: usize) -> String {
+    while name.len() > longest {
+        name.pop();
+    }
+    name
 }
 
 /// Checks a value of the option `name`, and returns the reason if it is invalid.

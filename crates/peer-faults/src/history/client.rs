@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use peer_base::text::truncate;
+use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
-use peer_base::util::{io_thread, truncate};
 use peer_history::{Checker, Outcome};
 use peer_runtime::verdicts::observation::{Consuming, Poller};
 

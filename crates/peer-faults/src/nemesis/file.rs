@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use peer_base::util::{setting, truncate};
+use peer_base::text::truncate;
+use peer_base::util::setting;
 use peer_disk::Moment;
 use peer_report::facts::clock_fault::ClockFault;
 

@@ -2,7 +2,7 @@
 
 use std::panic::resume_unwind;
 
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 use peer_node::diag::error::Error;
 use peer_node::diag::panic::Skip;
 use peer_runtime::control::peer::Peer;

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use peer_base::text::secrets;
 use peer_report::campaign::{Campaign, SHRUNK_FILE};
 use peer_report::page;
 
@@ -25,10 +26,9 @@ pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, Wr
         {
             // The user may have removed the bundle.
             if !page.with_file_name(SHRUNK_FILE).exists() && page.exists() {
-                shrunk
-                    .files()
-                    .iter()
-                    .try_for_each(|(name, text)| replace(&page.with_file_name(name), text))?;
+                shrunk.files().iter().try_for_each(|(name, text)| {
+                    replace(&page.with_file_name(name), &secrets::mask(text))
+                })?;
             }
         }
         replace(&directory.join(JSON), &campaign.json().line())?;

@@ -1,9 +1,13 @@
-//! Tells from its contents how much a file is worth to a bundle.
+//! Reads the files of nodes, to tell how much each is worth to a bundle and to copy it.
 
+use std::borrow::Cow;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+
+use peer_base::text::secrets;
 
 /// How many bytes of a file show its kind. It counts as text if they contain no NUL byte.
 const HEAD: u64 = 16 << 10;
@@ -22,6 +26,23 @@ pub(super) fn piece(file: &File) -> io::Result<Vec<u8>> {
     file.take(HEAD).read_to_end(&mut bytes).map(|_| bytes)
 }
 
+/// Reads a `part` of a file for its copy. Also returns whether secrets were masked in it.
+pub(super) fn masked(mut file: impl Read + Seek, part: Range<u64>) -> io::Result<(Vec<u8>, bool)> {
+    // A secret may span either end of the part.
+    let context = secrets::CONTEXT as u64;
+    let from = part.start.saturating_sub(context);
+    let mut bytes = Vec::new();
+    file.seek(SeekFrom::Start(from))?;
+    file.take(part.end + context - from)
+        .read_to_end(&mut bytes)?;
+
+    // The file may have shrunk.
+    let offset = |position: u64| bytes.len().min((position - from) as usize);
+    let masked = secrets::known().mask_file(&bytes, offset(part.start)..offset(part.end));
+    let has_secrets = matches!(masked, Cow::Owned(_));
+    Ok((masked.into_owned(), has_secrets))
+}
+
 /// Whether a file is binary, as the data files of a database are.
 pub(super) fn is_data(path: &Path) -> bool {
     open(path)
@@ -38,6 +59,21 @@ pub(super) fn are_equal(a: &Path, b: &Path) -> io::Result<bool> {
             (a, b) if a != b => return Ok(false),
             (a, _) if a.is_empty() => return Ok(true),
             _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_part_of_a_file_has_a_part_of_a_password() {
+        let read = |part| masked(io::Cursor::new("a db://u:ZZZZ@h b"), part).unwrap();
+        assert_eq!(read(0..99), (b"a db://u:***@h b".into(), true));
+        assert_eq!(read(14..17), (b"h b".into(), false));
+        for cut in 0..20 {
+            assert!(!read(0..cut).0.contains(&b'Z') && !read(cut..20).0.contains(&b'Z'));
         }
     }
 }

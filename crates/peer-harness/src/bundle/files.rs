@@ -12,11 +12,12 @@
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use peer_base::text::secrets;
 use peer_base::util::timeouts::{self, Deadline, FILE_TIME};
 use peer_base::util::{io_thread, sort, threads};
 use peer_report::facts::files::FileEntry;
@@ -367,10 +368,10 @@ impl Files {
         data
     }
 
-    /// Copies at most `limit` bytes of the file. Returns a note if the copy is truncated.
+    /// Copies at most `limit` bytes of the file. Returns a note if the copy is truncated or masked.
     fn copy_one(&mut self, file: &Found, limit: u64) -> io::Result<Option<String>> {
         planted::check(&file.readable)?;
-        let mut from = contents::open(&file.readable)?;
+        let from = contents::open(&file.readable)?;
         let (head, bytes) = (contents::piece(&from)?, file.metadata.len());
         if cores::is_core(&head) {
             self.cores.push(file.source.clone());
@@ -404,15 +405,17 @@ impl Files {
                 .join(&file.path),
         };
         to.parent().map_or(Ok(()), fs::create_dir_all)?;
-        from.seek(SeekFrom::Start(start))?;
+        let (copy, has_secrets) = contents::masked(from, start..start + bytes.min(limit))?;
         // Remove a partial copy, because on a full disk the report needs the space. Return the copy
         // error even if the removal fails.
-        io::copy(
-            &mut from.take(bytes.min(limit)),
-            &mut File::create_new(&to)?,
-        )
-        .inspect_err(|_| drop(fs::remove_file(&to)))?;
-        Ok(note)
+        File::create_new(&to)?
+            .write_all(&copy)
+            .inspect_err(|_| drop(fs::remove_file(&to)))?;
+        let masked = has_secrets.then(|| "secrets are masked".to_owned());
+        Ok(note
+            .into_iter()
+            .chain(masked)
+            .reduce(|a, b| format!("{a}; {b}")))
     }
 
     fn leave_out(&mut self, source: PathBuf, bytes: u64, why: impl ToString) {
@@ -551,10 +554,11 @@ fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
 }
 
 /// Percent-encodes the characters that GitHub's upload action rejects in a file name. Also encodes
-/// a leading dot, because the action omits hidden files.
+/// a leading dot, because the action omits hidden files. Masks secrets.
 fn encoded(name: &OsStr) -> String {
     let mut text = String::new();
-    for chunk in name.as_encoded_bytes().utf8_chunks() {
+    let name = secrets::known().mask_bytes(name.as_encoded_bytes());
+    for chunk in name.utf8_chunks() {
         for c in chunk.valid().chars() {
             if c.is_ascii_control() || "\"%*/:<>?\\|".contains(c) || c == '.' && text.is_empty() {
                 text += &format!("%{:02X}", u32::from(c));

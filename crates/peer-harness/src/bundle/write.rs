@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use peer_base::text::secrets;
 use peer_base::util::name;
 use peer_report::page;
 use peer_runtime::scope::Attachment;
@@ -66,7 +67,8 @@ impl Bundle<'_> {
     fn fill(&self, test: &Path) -> io::Result<()> {
         self.files.map_or(Ok(()), |files| files.move_to(test))?;
         for (file, content) in self.attachments {
-            fs::write(test.join(file), content)?;
+            let masked = secrets::known().mask_file(content, 0..content.len());
+            fs::write(test.join(file), masked)?;
         }
         self.texts
             .iter()

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use peer_base::diag::location::Location;
 use peer_base::os::true_time;
+use peer_base::text::secrets::Secret;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::PLACE;
@@ -28,8 +29,12 @@ use crate::declare::{Body, BodyError, BodyFuture, Content, Inputs, Rank, TESTS, 
 
 type RankBody = fn(&Inputs) -> BodyFuture<'_>;
 
-/// A comment from a rank: the rank number and the comment text.
-pub(super) type Comment = (usize, String);
+/// What a rank tells the origin for the report.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Comment {
+    Text { rank: usize, text: String },
+    Secret(Secret),
+}
 
 /// Tells a node which test to run, and which rank the node has.
 #[derive(Debug, Serialize, Deserialize)]
@@ -88,8 +93,20 @@ pub(crate) static FUNCTIONS: [RemoteFunction; 2] = [
 pub(crate) fn comment(text: &str) -> bool {
     COMMENTS
         .get()
-        .map(|(rank, to)| to.send((*rank, text.to_owned())))
+        .map(|(rank, to)| {
+            to.send(Comment::Text {
+                rank: *rank,
+                text: text.to_owned(),
+            })
+        })
         .is_some()
+}
+
+/// If this process is a rank, has its origin mask `secret`.
+pub(crate) fn share_secret(secret: &Secret) {
+    if let Some((_, origin)) = COMMENTS.get() {
+        origin.send(Comment::Secret(secret.clone()));
+    }
 }
 
 /// Whether a panic or an error has occurred in this node. If so, the test body may be about to

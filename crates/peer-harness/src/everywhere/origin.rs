@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use peer_base::diag::location::Location;
+use peer_base::text::secrets;
 use peer_base::util::io_thread::{self, Pending};
 use peer_base::util::sort;
 use peer_base::util::timeouts::{Deadline, EXIT_REPORT, UNLIMITED};
@@ -126,8 +127,11 @@ impl Ranks {
         }
     }
 
-    fn take(&self, (rank, text): Comment) {
-        self.scope.comment(format!("rank {rank}: {text}"));
+    fn take(&self, comment: Comment) {
+        match comment {
+            Comment::Text { rank, text } => self.scope.comment(format!("rank {rank}: {text}")),
+            Comment::Secret(secret) => secrets::add([secret]),
+        }
     }
 
     fn ended(&mut self, rank: usize, result: RankResult) {

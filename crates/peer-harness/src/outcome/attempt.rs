@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use peer_base::text::secrets;
 use peer_base::util::sort;
 use peer_report::cause::first_cause::FirstCause;
 use peer_report::cause::node_facts::Scene;
@@ -58,6 +59,9 @@ impl From<Attempt> for AttemptOutcome {
 
 impl AttemptOutcome {
     pub(crate) fn new(problem: Option<Problem>, took: Duration, peers: Peers) -> Self {
+        if problem.is_some() {
+            secrets::add_from_environment();
+        }
         Self {
             peers,
             ..Attempt {

@@ -4,7 +4,8 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use peer_base::util::{setting, truncate};
+use peer_base::text::truncate;
+use peer_base::util::setting;
 use peer_report::bundle_texts::{self, Run};
 use peer_report::campaign::{REGRESSION_FILE, SHRUNK_FILE};
 use peer_report::facts::files::Core;

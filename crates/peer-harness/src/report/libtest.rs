@@ -8,8 +8,9 @@
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 
+use peer_base::text::sanitize;
+use peer_base::util::setting;
 use peer_base::util::timeouts::debugged;
-use peer_base::util::{sanitize, setting};
 use peer_report::campaign::State;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::round;

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use peer_base::util::sanitize;
+use peer_base::text::sanitize;
 
 pub(super) fn print(line: &str) {
     let line = sanitize::for_job(&sanitize::text(line)).into_owned() + "\n";

@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::thread::{self, ThreadId};
 
+use peer_base::text::sanitize;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::sanitize;
 use peer_report::facts::line::{Line, LineKind};
 use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;

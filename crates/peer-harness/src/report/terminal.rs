@@ -7,7 +7,8 @@ use std::path::PathBuf;
 
 use anstream::{AutoStream, ColorChoice};
 use indicatif::{ProgressBar, ProgressStyle};
-use peer_base::util::{sanitize, setting};
+use peer_base::text::sanitize;
+use peer_base::util::setting;
 use peer_report::render::palette::Palette;
 
 use super::settings::{Format, ReportSettings};

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
-use peer_base::util::sanitize;
+use peer_base::text::sanitize;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, skip_reason};
 use peer_report::verdict::TestVerdict;

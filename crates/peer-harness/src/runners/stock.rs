@@ -4,6 +4,7 @@
 use std::panic::resume_unwind;
 use std::sync::{LazyLock, Once};
 
+use peer_base::text::secrets;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_report::verdict::{ShouldPanic, SkippedBy, TestVerdict};
@@ -139,13 +140,25 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, NotRun>) {
                 panic: Some(message),
                 ..
             })),
-            Some(_),
-        ) => resume_unwind(Box::new(message)),
+            Some(expected),
+        ) => resume_unwind(Box::new(for_libtest(message, expected))),
         (Ok(_), Some(_)) => {}
         (Ok(Some(deciding)), None) if deciding.verdict.fails() => {
             ending::test_failed();
             resume_unwind(Box::new("the test failed, as reported above"))
         }
         (Ok(_), None) => {}
+    }
+}
+
+/// Masks a panic message that libtest will print because it lacks the `expected` text. The result
+/// of libtest's comparison stays the same.
+fn for_libtest(message: String, expected: &str) -> String {
+    if message.contains(expected) {
+        return message;
+    }
+    match secrets::mask(&message) {
+        masked if masked.contains(expected) => String::new(),
+        masked => masked.into_owned(),
     }
 }

@@ -1,7 +1,7 @@
 //! Writes a node's resource usage and logged errors to `summary.json`. `docs/src/formats.md`
 //! documents the fields.
 
-use peer_base::util::sanitize;
+use peer_base::text::sanitize;
 
 use crate::cause::node_facts::Message;
 use crate::facts::limits::{Limits, Listener, MemoryLimit, Usage};

@@ -7,7 +7,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::span::{Dependency, Period, Span};
 use peer_base::diag::stacks::Stack;
-use peer_base::util::sanitize;
+use peer_base::text::sanitize;
 
 use super::node_facts;
 use super::timeline::VERSION;

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use peer_base::diag::location::Location;
-use peer_base::util::{sanitize, sort};
+use peer_base::text::sanitize;
+use peer_base::util::sort;
 use serde::{Serialize, Serializer};
 
 use crate::cause::first_cause::Finding;

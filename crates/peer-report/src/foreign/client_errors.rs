@@ -1,7 +1,7 @@
 //! Classifies the error message of a failed test, for example as a time-out or a lost connection.
 //! Each client library uses its own wording for these errors.
 
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 mod causes;
 

@@ -20,7 +20,7 @@ mod wording;
 
 use std::borrow::Cow;
 
-use peer_base::util::truncate;
+use peer_base::text::{secrets, truncate};
 use serde::Serialize;
 
 pub use self::formats::without_time;
@@ -120,11 +120,13 @@ fn level(entry: &LogEntry<'_>) -> Level {
     }
 }
 
+/// Removes colours. Also masks secrets, which the parsers might take apart.
 fn plain(line: &str) -> Cow<'_, str> {
     let line = truncate::start(line, READ);
     if line.contains('\x1b') {
-        anstream::adapter::strip_str(line).to_string().into()
+        let line = anstream::adapter::strip_str(line).to_string();
+        secrets::mask(&line).into_owned().into()
     } else {
-        line.into()
+        secrets::mask(line)
     }
 }

@@ -5,13 +5,18 @@
 
 use std::borrow::Cow;
 
+use peer_base::text::sanitize;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json_core::ser::Error;
 
 /// The initial size of the buffer for a line, in bytes. Most lines fit.
 const ROOM: usize = 4096;
 
-/// A JSON object whose fields keep the order in which they were added.
+/// The fields whose values programs compare. They are not masked, even if a secret is such a word.
+const KEYWORDS: [&str; 5] = ["class", "event", "kind", "type", "verdict"];
+
+/// A JSON object whose fields keep the order in which they were added. Its texts are written with
+/// their secrets masked.
 #[derive(Default)]
 pub struct Object<'a>(Vec<(&'static str, Value<'a>)>);
 
@@ -71,9 +76,14 @@ pub(crate) fn line(value: &impl Serialize) -> String {
 impl Serialize for Object<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let mut map = to.serialize_map(Some(self.0.len()))?;
-        self.0
-            .iter()
-            .try_for_each(|(field, value)| map.serialize_entry(field, value))?;
+        for (field, value) in &self.0 {
+            match value {
+                Value::Text(keyword) if KEYWORDS.contains(field) => {
+                    map.serialize_entry(field, keyword)?
+                }
+                _ => map.serialize_entry(field, value)?,
+            }
+        }
         map.end()
     }
 }
@@ -81,11 +91,11 @@ impl Serialize for Object<'_> {
 impl Serialize for Value<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match self {
-            Self::Text(text) => to.serialize_str(text),
+            Self::Text(text) => to.serialize_str(&sanitize::masked(text)),
             Self::Integer(number) => to.serialize_u64(*number),
             Self::Float(number) => to.serialize_f64(*number),
             Self::Bool(value) => to.serialize_bool(*value),
-            Self::Texts(texts) => texts.serialize(to),
+            Self::Texts(texts) => to.collect_seq(texts.iter().map(|text| sanitize::masked(text))),
             Self::Object(object) => object.serialize(to),
             Self::Objects(objects) => objects.serialize(to),
         }

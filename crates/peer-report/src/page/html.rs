@@ -1,11 +1,15 @@
 //! What all pages share.
 
+use peer_base::text::sanitize;
+
 /// The file name of each page.
 pub const FILE: &str = "index.html";
 pub(super) const STYLE: &str = include_str!("style.css");
 
+/// Masks the secrets in `text`, and escapes it for HTML.
 pub fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
+    sanitize::masked(text)
+        .replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('"', "&quot;")
 }

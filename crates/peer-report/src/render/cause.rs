@@ -3,7 +3,8 @@
 use std::fmt;
 
 use peer_base::diag::location::Location;
-use peer_base::util::{timeouts, truncate};
+use peer_base::text::truncate;
+use peer_base::util::timeouts;
 
 use super::nodes::seconds;
 use super::{facts, findings, shortened};

@@ -7,7 +7,8 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use peer_base::util::{sanitize, sort};
+use peer_base::text::sanitize;
+use peer_base::util::sort;
 
 use super::shortened;
 use crate::facts::line::{Line, LineKind};

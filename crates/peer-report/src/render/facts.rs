@@ -2,7 +2,7 @@
 //! the test's faults.
 
 use peer_base::diag::node_id::NodeId;
-use peer_base::util::sanitize;
+use peer_base::text::sanitize;
 
 use super::nodes::seconds;
 use super::waits::{child, list};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt::Display;
 
 use anstyle::{AnsiColor, Style};
-use peer_base::util::sanitize;
+use peer_base::text::sanitize;
 
 use crate::verdict::TestVerdict;
 

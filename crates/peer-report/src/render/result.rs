@@ -16,6 +16,7 @@
 use std::fmt::Write;
 use std::sync::LazyLock;
 
+use peer_base::text::secrets;
 use peer_base::util::timeouts;
 
 use super::cause::Cause;
@@ -205,7 +206,7 @@ impl<'a> Rendered<'a> {
             _ => Some(format!(
                 "{}: {}",
                 problem.location()?,
-                pattern(problem.message().lines().next()?)
+                pattern(&secrets::mask(problem.message().lines().next()?))
             )),
         }
     }

@@ -12,7 +12,7 @@
 //! | output | the `digest` | all lines, also those after the failure |
 //! | lasting faults | the last 5 | the last 30 |
 
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 use crate::foreign::backtraces;
 

@@ -1,6 +1,6 @@
 //! Looks into an encoded value without its type.
 
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 use super::token::{Input, Token, tag};
 

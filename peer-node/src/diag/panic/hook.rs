@@ -3,17 +3,19 @@
 
 use std::collections::VecDeque;
 use std::io::Write;
-use std::panic::{PanicHookInfo, set_hook, take_hook};
+use std::panic::{PanicHookInfo, set_hook};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Once, OnceLock};
 use std::thread::{self, ThreadId};
 use std::time::SystemTime;
 
 use peer_base::os::true_time;
+use peer_base::text::secrets;
 use peer_base::util::mutex::{Condvar, Mutex};
 use peer_base::util::threads;
 use peer_base::util::timeouts::BACKTRACE;
 
+use super::default_hook::{self, Hook};
 use super::frames::{self, Frames};
 use super::list::{LIST, Listed};
 use super::payload;
@@ -141,17 +143,17 @@ pub fn after_printing(act: fn()) {
 /// `RecordingHook` that wraps the user's hook.
 struct RecordingHook {
     output: PanicOutput,
-    previous: Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>,
+    previous: Hook,
     /// Whether the previous hook is the standard library's default hook.
     is_default: bool,
 }
 
 impl RecordingHook {
     fn install(output: PanicOutput) {
-        let previous = take_hook();
-        // The `take_hook` above has restored the default hook, so a second `take_hook` returns the
-        // default hook for comparison.
-        let is_default = std::ptr::eq(&raw const *previous, &raw const *take_hook());
+        if matches!(output, PanicOutput::Capture(_)) {
+            default_hook::start_masking();
+        }
+        let (previous, is_default) = default_hook::take();
         let hook = Self {
             output,
             previous,
@@ -239,7 +241,7 @@ fn print_panics_before(last: &Record) {
     // Unlock `RECORDS` before printing. Another thread may hold the standard error lock while it
     // waits for `RECORDS`.
     let text: String = RECORDS.lock().iter().filter(of_thread).map(text).collect();
-    print(&text);
+    print(&secrets::mask(&text));
 }
 
 fn print(text: &str) {

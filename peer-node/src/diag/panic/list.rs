@@ -4,7 +4,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peer_base::os::true_time;
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 /// A reserved panic number. A backtrace request for this number returns the list of all panics. A
 /// node with an older version of this library returns an empty reply.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use peer_base::text::{sanitize, truncate};
 use peer_base::util::timeouts::{Deadline, EXIT_REPORT, GONE};
-use peer_base::util::{interrupt, io_thread, sanitize};
+use peer_base::util::{interrupt, io_thread};
 use peer_keeper::wire::LeakedProcess;
 use peer_report::facts::leak::Leak;
 
@@ -14,6 +15,9 @@ use crate::verdicts::incident::Incident;
 /// Helper processes that an Erlang node starts for itself. They detect the node's exit on their
 /// own, so they are not leaks.
 const HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
+
+/// The longest command line that is reported, in bytes.
+const COMMAND: usize = 300;
 
 /// Waits until all descendants of the process have exited, and reports the leaked ones. Returns
 /// whether it named any.
@@ -61,13 +65,14 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool 
         }
         let ancestors: String = ancestors
             .iter()
-            .map(|(pid, command)| format!(", below os pid {pid} `{command}`"))
+            .map(|(pid, command)| format!(", below os pid {pid} `{}`", shortened(command)))
             .collect();
         let end = if alive {
             "`peer` could not kill it, perhaps because another user owns it"
         } else {
             "killed"
         };
+        let command = shortened(&command);
         let node = peer.identity.os_pid();
         report(
             peer,
@@ -78,6 +83,13 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool 
         has_leaked = true;
     }
     has_leaked
+}
+
+fn shortened(command: &str) -> String {
+    if command.len() <= COMMAND {
+        return command.to_owned();
+    }
+    format!("{}…", truncate::start(command, COMMAND))
 }
 
 /// Removes the container, pod or job of a peer that is down. If the removal fails, reports a leak.

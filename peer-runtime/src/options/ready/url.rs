@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use peer_base::text::secrets;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 /// The ASCII characters that a request line cannot contain.
@@ -141,13 +142,19 @@ fn server(host: &str) -> Option<Server> {
     is_name.then(|| Server::Name(host.to_owned()))
 }
 
-/// Builds the HTTP Basic `Authorization` header from `user` or `user:password`.
+/// Builds the HTTP Basic `Authorization` header from `user` or `user:password`. Its secrets are
+/// masked from now on, because the server may log the request.
 fn authorization(user: &str) -> String {
     let mut pair: Vec<u8> = percent_decode_str(user).collect();
-    if !user.contains(':') {
-        pair.push(b':');
+    match user.split_once(':') {
+        Some((_, password)) => {
+            secrets::add_password(&percent_decode_str(password).decode_utf8_lossy())
+        }
+        None => pair.push(b':'),
     }
-    format!("Authorization: Basic {}\r\n", STANDARD.encode(pair))
+    let credentials = STANDARD.encode(pair);
+    secrets::add_password(&credentials);
+    format!("Authorization: Basic {credentials}\r\n")
 }
 
 impl fmt::Debug for Url {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 
 /// The longest message that is kept, in bytes.
 const LONGEST: usize = 300;

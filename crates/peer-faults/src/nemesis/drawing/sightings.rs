@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use glob::Pattern;
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 use peer_disk::Moment;
 use peer_report::foreign::log_groups;
 use peer_report::foreign::log_lines::{Logged, pattern};

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, process};
 
+use peer_base::text::sanitize;
 use peer_base::util::name;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, skip_reason};
@@ -258,10 +259,10 @@ fn failure(verdict: &TestVerdict) -> Option<(NonSuccessKind, &'static str)> {
     })
 }
 
-/// Replaces U+FFFE and U+FFFF, which XML does not allow. The `quick-junit` crate already removes
-/// color codes and the other forbidden characters.
+/// Masks secrets, and replaces U+FFFE and U+FFFF, which XML does not allow. The `quick-junit` crate
+/// already removes color codes and the other forbidden characters.
 fn text(text: &str) -> XmlString {
-    XmlString::new(text.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
+    XmlString::new(sanitize::masked(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
 }
 
 #[cfg(test)]

@@ -1,11 +1,14 @@
 //! The messages between a test process and the host of a shared hook or function. Both come from
 //! one build.
+//!
+//! Each side prints text of the other, so each message also has the secrets that its sender knows.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use peer_base::text::secrets::{self, Secret};
 use peer_node::api::codec;
 use peer_report::problem::Problem;
 use peer_runtime::verdicts::warning::Policy;
@@ -137,7 +140,8 @@ pub(crate) struct Closed {
 
 pub(crate) fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Result<()> {
     let mut bytes = Vec::new();
-    codec::to_postcard(message, &mut bytes).map_err(io::Error::other)?;
+    let message = (secrets::known().list(), message);
+    codec::to_postcard(&message, &mut bytes).map_err(io::Error::other)?;
     stream.write_all(&[&(bytes.len() as u64).to_le_bytes()[..], &bytes].concat())
 }
 
@@ -147,7 +151,10 @@ pub(crate) fn receive<T: DeserializeOwned>(mut stream: &UnixStream) -> io::Resul
     stream
         .take(u64::from_le_bytes(length))
         .read_to_end(&mut bytes)?;
-    codec::from_postcard(&bytes).map_err(io::Error::other)
+    let (known, message): (Vec<Secret>, T) =
+        codec::from_postcard(&bytes).map_err(io::Error::other)?;
+    secrets::add(known);
+    Ok(message)
 }
 
 #[cfg(test)]

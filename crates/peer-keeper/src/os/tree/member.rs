@@ -2,15 +2,16 @@
 
 use std::io;
 
-use peer_base::util::truncate;
+use peer_base::text::truncate;
 use rustix::io::Errno;
 use rustix::process::Signal;
 
 use crate::os::ProcessHandle;
 use crate::os::processes::{self, Seen};
 
-/// The longest command line that is reported, in bytes.
-const COMMAND: usize = 300;
+/// The longest command line that is sent, in bytes. The origin, which knows the secrets in it,
+/// shortens it further.
+const COMMAND: usize = 1_000;
 
 /// Sends a signal to the process that `seen` describes. A later process that has reused the pid is
 /// never signalled.

@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use peer_base::util::{sort, truncate};
+use peer_base::text::truncate;
+use peer_base::util::sort;
 
 use crate::facts::line::{Line, LineKind};
 use crate::foreign::log_groups::Sorted;

@@ -7,7 +7,8 @@
 use std::net::SocketAddr;
 
 use peer_base::diag::hang::{Child, End};
-use peer_base::util::{sanitize, sort, truncate};
+use peer_base::text::{sanitize, truncate};
+use peer_base::util::sort;
 
 use crate::facts::process::Process;
 use crate::facts::standing::Standing;

@@ -1,5 +1,5 @@
-//! Makes the output of other programs safe to print, by keeping its control characters from
-//! reaching the terminal.
+//! Makes the output of other programs safe to print, by masking its secrets and keeping its
+//! control characters from reaching the terminal.
 //!
 //! A node's output could hide lines, move the cursor, or switch to another screen. Control
 //! characters are therefore escaped in Rust syntax (`\u{1b}`). Line feeds and tabs are kept, and so
@@ -7,18 +7,46 @@
 
 use std::borrow::Cow;
 
+use super::secrets;
+
 const BEGIN: &str = "\u{1b}[";
 const RESET: &str = "\u{1b}[0m";
 
-/// Escapes control characters and removes colors.
+/// Masks secrets, escapes control characters and removes colors.
 pub fn text(text: &str) -> Cow<'_, str> {
-    sanitize(text, false)
+    match escape(text, false) {
+        Cow::Borrowed(plain) => secrets::mask(plain),
+        Cow::Owned(plain) => Cow::Owned(secrets::mask(&plain).into_owned()),
+    }
 }
 
-/// Escapes control characters and keeps colors. Colors are reset at the end of each line, so that
-/// they do not affect the next line.
+/// Like [`text`], but keeps colors. Colors are reset at the end of each line, so that they do not
+/// affect the next line.
 pub fn colored(text: &str) -> Cow<'_, str> {
-    sanitize(text, true)
+    match escape(text, true) {
+        Cow::Borrowed(plain) => secrets::mask(plain),
+        Cow::Owned(escaped) => Cow::Owned(masked(&escaped).into_owned()),
+    }
+}
+
+/// Masks the secrets of a text that may have colors. A color may begin within a secret, so a line
+/// with a secret is treated as by [`text`]. The result is borrowed if there is no secret.
+pub fn masked(text: &str) -> Cow<'_, str> {
+    if !text.contains('\u{1b}') {
+        return secrets::mask(text);
+    }
+    let mut out = String::with_capacity(text.len());
+    for line in text.split_inclusive('\n') {
+        match secrets::mask(&escape(line, false)) {
+            Cow::Owned(masked) => out += &masked,
+            Cow::Borrowed(_) => out += line,
+        }
+    }
+    if out == text {
+        Cow::Borrowed(text)
+    } else {
+        Cow::Owned(out)
+    }
 }
 
 /// In a GitHub Actions job, inserts a space into anything that the runner would interpret as a
@@ -54,7 +82,7 @@ pub fn without_cookies(text: &str) -> String {
     words.join(" ")
 }
 
-fn sanitize(text: &str, keep_colors: bool) -> Cow<'_, str> {
+fn escape(text: &str, keep_colors: bool) -> Cow<'_, str> {
     if !text.contains(|c| is_unsafe(c) && c != '\n') {
         return Cow::Borrowed(text);
     }

@@ -1,6 +1,9 @@
-//! Shortens texts at character boundaries.
+//! Shortens texts at character boundaries. No cut leaves a part of a secret, which nothing could
+//! mask later.
 
 use std::borrow::Cow;
+
+use super::secrets;
 
 /// Longer texts are shortened to this many bytes.
 pub const LIMIT: usize = 64 * 1024;
@@ -11,7 +14,11 @@ pub fn text(text: &str) -> Cow<'_, str> {
     if text.len() <= LIMIT {
         return Cow::Borrowed(text);
     }
-    let head = start(text, LIMIT / 2);
+    let text = secrets::mask(text);
+    if text.len() <= LIMIT {
+        return text;
+    }
+    let head = start(&text, LIMIT / 2);
     let tail = (text.len() - LIMIT / 2..)
         .find(|at| text.is_char_boundary(*at))
         .unwrap_or(text.len());
@@ -23,12 +30,14 @@ pub fn text(text: &str) -> Cow<'_, str> {
 }
 
 /// Returns the longest prefix of `text` that has at most `longest` bytes and ends at a character
-/// boundary.
+/// boundary outside of any secret.
 pub fn start(text: &str, longest: usize) -> &str {
+    if text.len() <= longest {
+        return text;
+    }
+    let longest = secrets::at_cut(text.as_bytes(), longest).map_or(longest, |it| it.start);
     // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
-    let end = (0..=longest.min(text.len()))
-        .rev()
-        .find(|at| text.is_char_boundary(*at));
+    let end = (0..=longest).rev().find(|at| text.is_char_boundary(*at));
     &text[..end.unwrap_or_default()]
 }
 

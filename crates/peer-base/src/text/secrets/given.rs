@@ -1,0 +1,78 @@
+//! Finds the passwords in variables and arguments, so that they are masked also where a peer prints
+//! them alone.
+
+use std::ffi::OsStr;
+
+use percent_encoding::percent_decode;
+
+use super::set::Secret;
+use super::urls;
+
+pub(super) fn in_variable(name: &OsStr, value: &OsStr) -> Vec<Secret> {
+    let value = value.to_string_lossy();
+    if names_password(&name.to_string_lossy()) {
+        vec![Secret::password(&value)]
+    } else {
+        in_value(&value)
+    }
+}
+
+pub(super) fn in_arguments(arguments: &[impl AsRef<OsStr>]) -> Vec<Secret> {
+    let is_flag = |text: &str| {
+        text.starts_with('-')
+            && !text.starts_with("--no-")
+            && !text.contains('=')
+            && names_password(text)
+    };
+    let mut all = Vec::new();
+    let mut follows_flag = false;
+    for argument in arguments {
+        let argument = argument.as_ref().to_string_lossy();
+        if follows_flag && !argument.starts_with("--") {
+            all.push(Secret::password(&argument));
+        }
+        match argument.split_once('=') {
+            Some((flag, value)) if is_flag(flag) => all.push(Secret::password(value)),
+            _ => all.extend(in_value(&argument)),
+        }
+        follows_flag = is_flag(&argument);
+    }
+    all
+}
+
+fn names_password(name: &str) -> bool {
+    let name = name.to_lowercase();
+    ["password", "requirepass", "masterauth"]
+        .iter()
+        .any(|ending| name.ends_with(ending))
+}
+
+fn in_value(value: &str) -> Vec<Secret> {
+    let bytes = value.as_bytes();
+    let mut all = Vec::new();
+    for login in urls::logins(bytes) {
+        let (user, password) = (&bytes[login.user], &bytes[login.password]);
+        let written = String::from_utf8_lossy(password);
+        for text in [written, percent_decode(password).decode_utf8_lossy()] {
+            // The name of the user stays visible.
+            all.push(if user == password {
+                Secret::Word(text.into_owned())
+            } else {
+                Secret::password(&text)
+            });
+        }
+    }
+    if all.is_empty() {
+        all.extend(in_connection_string(value).map(Secret::password));
+    }
+    all
+}
+
+/// Finds the password in `host=db password=secret`, where it may be in quotes.
+fn in_connection_string(value: &str) -> Option<&str> {
+    let (_, rest) = value.split_once("password=")?;
+    match rest.strip_prefix(['\'', '"']) {
+        Some(quoted) => quoted.split(&rest[..1]).next(),
+        None => rest.split(char::is_whitespace).next(),
+    }
+}

@@ -1,0 +1,142 @@
+//! A set of secrets, and their replacement in a text or a file.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::spelling::Spellings;
+use super::{urls, words};
+use crate::os;
+
+/// How many stars replace a secret in text.
+const STARS: usize = 3;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Secret {
+    /// Is masked wherever it appears.
+    Anywhere(String),
+    /// A password that is also an ordinary word. It is masked only where it stands as a password.
+    Word(String),
+}
+
+impl Secret {
+    pub fn password(text: &str) -> Self {
+        if words::is_ordinary(text.trim()) {
+            Self::Word(text.to_owned())
+        } else {
+            Self::Anywhere(text.to_owned())
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+pub struct Secrets(BTreeMap<Secret, Arc<Spellings>>);
+
+impl FromIterator<Secret> for Secrets {
+    fn from_iter<I: IntoIterator<Item = Secret>>(all: I) -> Self {
+        let mut secrets = Self::default();
+        for secret in all {
+            secrets.insert(secret);
+        }
+        secrets
+    }
+}
+
+impl Secrets {
+    pub(super) fn insert(&mut self, secret: Secret) {
+        let (Secret::Anywhere(text) | Secret::Word(text)) = &secret;
+        // A value from a file often ends with a line break that the server does not print.
+        let text = text.trim();
+        if text.is_empty() || self.0.contains_key(&secret) {
+            return;
+        }
+
+        // Reports show output line by line, each line with a prefix.
+        if text.contains('\n') {
+            for line in text.lines() {
+                self.insert(Secret::password(line));
+            }
+        }
+        let spellings = Arc::new(Spellings::of(text));
+        self.0.insert(secret, spellings);
+    }
+
+    pub fn list(&self) -> Vec<Secret> {
+        self.0.keys().cloned().collect()
+    }
+
+    /// Returns where `bytes` has unmasked secrets. The ranges are sorted and do not overlap.
+    pub(super) fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
+        let mut all = Vec::from_iter(urls::logins(bytes).into_iter().map(|it| it.password));
+        for (secret, spellings) in &self.0 {
+            for found in spellings.find(bytes) {
+                if matches!(secret, Secret::Anywhere(_))
+                    || words::stands_as_password(&bytes[..found.start], &bytes[found.end..])
+                {
+                    all.push(found);
+                }
+            }
+        }
+        all.retain(|found| bytes[found.clone()].iter().any(|byte| *byte != b'*'));
+        all.sort_unstable_by_key(|found| found.start);
+
+        let mut merged: Vec<Range<usize>> = Vec::new();
+        for found in all {
+            match merged.last_mut() {
+                Some(last) if found.start <= last.end => last.end = last.end.max(found.end),
+                _ => merged.push(found),
+            }
+        }
+        merged
+    }
+
+    pub fn mask<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        match self.mask_bytes(text.as_bytes()) {
+            Cow::Borrowed(_) => Cow::Borrowed(text),
+            Cow::Owned(masked) => Cow::Owned(String::from_utf8_lossy(&masked).into_owned()),
+        }
+    }
+
+    /// Like [`mask`](Self::mask), for text that may not be valid UTF-8.
+    pub fn mask_bytes<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+        self.replace(bytes, 0..bytes.len(), |_| STARS)
+    }
+
+    /// Returns a masked `part` of the contents of a file. Binary data keeps its length, so that the
+    /// lengths and offsets in it stay valid.
+    pub fn mask_file<'a>(&self, bytes: &'a [u8], part: Range<usize>) -> Cow<'a, [u8]> {
+        if os::find(bytes, b"\0").is_none() && str::from_utf8(bytes).is_ok() {
+            self.replace(bytes, part, |_| STARS)
+        } else {
+            self.replace(bytes, part, |length| length)
+        }
+    }
+
+    /// `stars` returns the length of the replacement for a secret of some length.
+    fn replace<'a>(
+        &self,
+        bytes: &'a [u8],
+        part: Range<usize>,
+        stars: fn(usize) -> usize,
+    ) -> Cow<'a, [u8]> {
+        let mut masked = Vec::new();
+        let mut copied = part.start;
+        for found in self.find(bytes) {
+            let found = found.start.max(part.start)..found.end.min(part.end);
+            if !found.is_empty() {
+                masked.extend_from_slice(&bytes[copied..found.start]);
+                masked.resize(masked.len() + stars(found.len()), b'*');
+                copied = found.end;
+            }
+        }
+        if masked.is_empty() {
+            return Cow::Borrowed(&bytes[part]);
+        }
+
+        masked.extend_from_slice(&bytes[copied..part.end]);
+        Cow::Owned(masked)
+    }
+}

@@ -1,0 +1,140 @@
+//! Finds a secret although a program has percent-encoded, quoted or escaped it.
+//!
+//! Encoders disagree on which characters they escape, but all leave ASCII letters and digits alone.
+//! So each other character of a secret may appear in any of its spellings.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use crate::os;
+
+/// The spellings of a run of letters and digits, or of one other character.
+type Piece = Vec<String>;
+
+pub(super) struct Spellings {
+    before: Vec<Piece>,
+    /// The longest piece. The search looks for it, and then compares its surroundings.
+    anchor: Piece,
+    after: Vec<Piece>,
+}
+
+impl Spellings {
+    /// `secret` must not be empty.
+    pub(super) fn of(secret: &str) -> Self {
+        let characters = Vec::from_iter(secret.chars());
+        let runs: Vec<&[char]> = characters
+            .chunk_by(|a, b| a.is_ascii_alphanumeric() && b.is_ascii_alphanumeric())
+            .collect();
+        let longest = (0..runs.len())
+            .max_by_key(|index| runs[*index].len())
+            .unwrap_or_default();
+
+        let piece = |run: &&[char]| match **run {
+            [character] if !character.is_ascii_alphanumeric() => of_character(character),
+            _ => vec![String::from_iter(*run)],
+        };
+        Self {
+            before: runs[..longest].iter().map(piece).collect(),
+            anchor: piece(&runs[longest]),
+            after: runs[longest + 1..].iter().map(piece).collect(),
+        }
+    }
+
+    pub(super) fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
+        let mut found = Vec::new();
+        for anchor in &self.anchor {
+            for at in offsets(bytes, anchor) {
+                let (head, tail) = (&bytes[..at], &bytes[at + anchor.len()..]);
+                if let Some(head) = strip(head, self.before.iter().rev(), <[u8]>::strip_suffix)
+                    && let Some(tail) = strip(tail, self.after.iter(), <[u8]>::strip_prefix)
+                {
+                    found.push(head.len()..bytes.len() - tail.len());
+                }
+            }
+        }
+        found
+    }
+}
+
+/// Returns the offset of each occurrence of `part`, which must not be empty.
+pub(super) fn offsets(bytes: &[u8], part: &str) -> Vec<usize> {
+    let mut all = Vec::new();
+    let mut from = 0;
+    while let Some(distance) = os::find(&bytes[from..], part.as_bytes()) {
+        all.push(from + distance);
+        from += distance + 1;
+    }
+    all
+}
+
+/// Removes one spelling of each piece from one end of `bytes`, and returns the shortest rest.
+fn strip<'a, 'b>(
+    bytes: &'a [u8],
+    pieces: impl Iterator<Item = &'b Piece>,
+    strip_one: fn(&'a [u8], &[u8]) -> Option<&'a [u8]>,
+) -> Option<&'a [u8]> {
+    // Several spellings may fit, such as `%` and `%25`.
+    let mut rests = vec![bytes];
+    for piece in pieces {
+        for rest in std::mem::take(&mut rests) {
+            for spelling in piece {
+                rests.extend(strip_one(rest, spelling.as_bytes()));
+            }
+        }
+        if rests.is_empty() {
+            return None;
+        }
+        rests.sort_unstable_by_key(|rest| rest.len());
+        rests.dedup_by_key(|rest| rest.len());
+    }
+    rests.first().copied()
+}
+
+fn of_character(character: char) -> Piece {
+    let mut all = BTreeSet::new();
+    // Escaped text is often escaped again: a URL in a query, or `Debug` output in a line of JSON.
+    let quoted = |text: &str| text.replace('\\', r"\\").replace('"', "\\\"");
+    for spelling in escaped_once(character) {
+        all.insert(spelling.replace('%', "%25"));
+        all.insert(quoted(&quoted(&spelling)));
+        all.insert(quoted(&spelling));
+        all.insert(spelling);
+    }
+    Vec::from_iter(all)
+}
+
+/// The spellings of URLs, Rust, JSON, C, HTML, SQL and shells.
+fn escaped_once(character: char) -> Vec<String> {
+    let text = character.to_string();
+    let code = u32::from(character);
+    let each_byte = |escape: fn(u8) -> String| text.bytes().map(escape).collect();
+    let each_unit = |escape: fn(u16) -> String| text.encode_utf16().map(escape).collect();
+    let mut all = vec![
+        text.clone(),
+        format!("\\{character}"),
+        character.escape_default().to_string(),
+        character.escape_debug().to_string(),
+        each_byte(|byte| format!("%{byte:02X}")),
+        each_byte(|byte| format!("%{byte:02x}")),
+        each_byte(|byte| format!("\\x{byte:02X}")),
+        each_byte(|byte| format!("\\x{byte:02x}")),
+        each_byte(|byte| format!("\\{byte:03o}")),
+        each_unit(|unit| format!("\\u{unit:04X}")),
+        each_unit(|unit| format!("\\u{unit:04x}")),
+        format!("&#{code};"),
+        format!("&#x{code:X};"),
+        format!("&#x{code:x};"),
+    ];
+
+    let special: &[&str] = match character {
+        ' ' => &["+"],
+        '&' => &["&amp;"],
+        '<' => &["&lt;"],
+        '>' => &["&gt;"],
+        '"' => &["&quot;", "\"\""],
+        '\'' => &["&apos;", "''", r"'\''", r#"'"'"'"#],
+        _ => &[],
+    };
+    all.extend(special.iter().map(ToString::to_string));
+    all
+}

@@ -1,0 +1,92 @@
+//! Finds the passwords of the URLs in any text.
+//!
+//! A URL parser would not do: the text does not say where a URL ends, and a server often prints a
+//! URL just because its password is not properly encoded.
+
+use std::ops::Range;
+
+use super::spelling::offsets;
+
+/// How many bytes of a URL are searched.
+const LONGEST: usize = 4 << 10;
+
+/// What follows the scheme. Some JSON encoders escape slashes.
+const SEPARATORS: [&str; 2] = ["://", r":\/\/"];
+
+/// The characters that end a URL in a quotation.
+const QUOTES: &[u8] = b"\"'`\\";
+
+pub(super) struct Login {
+    /// Empty if the password is in the query.
+    pub(super) user: Range<usize>,
+    pub(super) password: Range<usize>,
+}
+
+pub(super) fn logins(bytes: &[u8]) -> Vec<Login> {
+    let mut all = Vec::new();
+    for separator in SEPARATORS {
+        let urls = offsets(bytes, separator);
+        for (index, at) in urls.iter().enumerate() {
+            let start = at + separator.len();
+            let next_url = urls.get(index + 1).copied().unwrap_or(bytes.len());
+            let url = first_word(&bytes[start..next_url.min(start + LONGEST)]);
+
+            let in_bytes = |range: Range<usize>| start + range.start..start + range.end;
+            for login in before_host(url).into_iter().chain(in_query(url)) {
+                all.push(Login {
+                    user: in_bytes(login.user),
+                    password: in_bytes(login.password),
+                });
+            }
+        }
+    }
+    all
+}
+
+/// Returns the text before the first space, control character or invalid byte.
+fn first_word(bytes: &[u8]) -> &[u8] {
+    let word = bytes.split(|byte| *byte <= b' ').next().unwrap_or_default();
+    match str::from_utf8(word) {
+        Ok(_) => word,
+        Err(error) => &word[..error.valid_up_to()],
+    }
+}
+
+/// Returns the text before the first quote, or the first of the `delimiters`.
+fn until<'a>(bytes: &'a [u8], delimiters: &[u8]) -> &'a [u8] {
+    let is_end = |byte: &u8| delimiters.contains(byte) || QUOTES.contains(byte);
+    bytes.split(is_end).next().unwrap_or_default()
+}
+
+/// Finds `user:password@` in a URL without its scheme.
+fn before_host(url: &[u8]) -> Option<Login> {
+    let user = until(url, b":/?#[");
+    let rest = url[user.len()..].strip_prefix(b":")?;
+    let port = until(rest, b"/?#");
+    if !port.is_empty() && port.iter().all(u8::is_ascii_digit) {
+        return None;
+    }
+
+    // The password may contain `/` and `@` without their encoding.
+    let is_at = |byte: &u8| *byte == b'@';
+    let first = rest.iter().position(is_at)?;
+    let length = first + until(&rest[first..], b"/?,").iter().rposition(is_at)?;
+    let start = user.len() + 1;
+    Some(Login {
+        user: 0..user.len(),
+        password: start..start + length,
+    })
+}
+
+/// Finds the values of parameters such as `password` and `sslpassword`.
+fn in_query(url: &[u8]) -> impl Iterator<Item = Login> {
+    const NAME: &str = "password=";
+    let names = offsets(&url.to_ascii_lowercase(), NAME);
+    names.into_iter().map(|at| {
+        let start = at + NAME.len();
+        Login {
+            user: 0..0,
+            password: start..start + until(&url[start..], b"&").len(),
+        }
+    })
+}

@@ -1,0 +1,72 @@
+//! Keeps the standard library's panic hook from printing the secrets of a test.
+//!
+//! A hook cannot change the message for the hook that it wraps, and the hooks of libtest and of the
+//! user must always run. So this hook is installed before `main`, below all others.
+
+use std::borrow::Cow;
+use std::panic::{PanicHookInfo, set_hook, take_hook};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use peer_base::text::sanitize;
+
+use super::frames::Frames;
+use super::payload;
+
+pub(super) type Hook = Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>;
+
+static STANDARD: OnceLock<Hook> = OnceLock::new();
+
+/// A server may link the harness, too. Its panics stay unchanged, because it runs no test.
+static IS_MASKING: AtomicBool = AtomicBool::new(false);
+
+/// Wraps the standard library's hook, unless a constructor of the user has replaced that.
+pub fn wrap_default_hook() {
+    let (hook, is_default) = take();
+    if is_default {
+        STANDARD.get_or_init(|| hook);
+        set_hook(wrapper());
+    } else {
+        set_hook(hook);
+    }
+}
+
+pub(super) fn start_masking() {
+    IS_MASKING.store(true, Ordering::Relaxed);
+}
+
+/// Removes the current hook. Also returns whether that is the default hook, wrapped or not.
+pub(super) fn take() -> (Hook, bool) {
+    let hook = take_hook();
+    // The first `take_hook` has restored the default hook, so a second one returns it.
+    let is_default = [take_hook(), wrapper()]
+        .iter()
+        .any(|default| std::ptr::eq(&raw const *hook, &raw const **default));
+    (hook, is_default)
+}
+
+// An inlined copy could have another vtable, which `take` compares.
+#[inline(never)]
+fn wrapper() -> Hook {
+    Box::new(print)
+}
+
+#[expect(
+    clippy::print_stderr,
+    reason = "libtest captures this macro, but not direct writes to standard error"
+)]
+fn print(info: &PanicHookInfo<'_>) {
+    if IS_MASKING.load(Ordering::Relaxed)
+        && let Cow::Owned(message) = sanitize::masked(&payload::message(info.payload()))
+        && let Some(location) = info.location()
+    {
+        let thread = std::thread::current();
+        let name = thread.name().unwrap_or("<unnamed>");
+        eprintln!("\nthread '{name}' panicked at {location}:\n{message}");
+        if let Some(backtrace) = Frames::capture().asked() {
+            eprintln!("stack backtrace:\n{backtrace}");
+        }
+    } else if let Some(standard) = STANDARD.get() {
+        standard(info);
+    }
+}
