@@ -50,6 +50,12 @@ impl Url {
             return Ok(None);
         }
         Self::parse(text.to_string_lossy().trim(), schemes, default_port)
+            .inspect(|url| {
+                // The name of the user stays visible.
+                if url.password != url.user {
+                    crate::secrets::add_password(&url.password);
+                }
+            })
             .map(Some)
             .map_err(|problem| {
                 let example = format!("{}://user:password@localhost:{default_port}", schemes[0]);

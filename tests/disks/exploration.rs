@@ -739,3 +739,31 @@ async fn the_caveats_and_leaks_of_a_check_are_printed() {
     );
     says(&text, &[wording::LEAKED]);
 }
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn stores_a_password() -> peer::Result {
+    let check = async |state: CrashState<()>| match fs::read(state.directory().join("db")) {
+        Ok(bytes) if !bytes.is_empty() => Err("the check fails".into()),
+        _ => Ok(()),
+    };
+    explore_script("echo $DB_PASSWORD >db; sync db .", check)
+        .await
+        .map(drop)
+}
+
+#[peer_test]
+async fn the_replay_of_a_state_says_that_its_secrets_are_masked() {
+    let folder = support::Folder::new();
+    let mut first = support::dumps::dumping(driven!("stores_a_password"), &folder);
+    run(first.env("DB_PASSWORD", "made-up-4711"))
+        .failed()
+        .says(&["secrets are masked"]);
+    let [(bundle, _)] = support::dumps::bundles(&folder);
+    let saved = fs::read(bundle.join("crash-state.bin")).unwrap();
+    assert!(!String::from_utf8_lossy(&saved).contains("made-up"));
+
+    run(driven!("stores_a_password").env("PEER_CRASH_STATE", bundle))
+        .failed()
+        .says(&["the check fails", "secrets are masked", "replayed"]);
+}

@@ -92,3 +92,13 @@ fn a_test_reads_the_real_values() {
         run(command.env("WORD", WORD)).passed().says(&["1 passed"]);
     }
 }
+
+#[test]
+fn a_named_secret_is_masked_in_a_panic_before_any_peer_has_started() {
+    let mut command = suite(STOCK, &["--exact", "secrets::without_peers"]);
+    let output = run(command.env("WORD", WORD)).failed().text();
+    assert!(
+        output.contains("seen ***") && !output.contains(WORD),
+        "{output}"
+    );
+}

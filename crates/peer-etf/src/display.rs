@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter, Write};
 
-use peer_base::text::truncate;
+use peer_base::text::{secrets, truncate};
 
 use super::reader::{Reader, magnitude, signed};
 use super::value::{Atom, Pairs, Pid, Reference, Term};
@@ -19,11 +19,11 @@ const RESERVED: [&str; 29] = [
 
 /// Formats the first term in `bytes` for an error message, and truncates long output.
 pub(super) fn shown(bytes: &[u8]) -> String {
-    /// A writer that keeps only the first `SHOWN` bytes.
+    /// A writer that keeps only the first `SHOWN` bytes, and the rest of a secret among them.
     struct Short(String);
     impl Write for Short {
         fn write_str(&mut self, text: &str) -> fmt::Result {
-            let start = truncate::start(text, SHOWN - self.0.len());
+            let start = truncate::start(text, SHOWN + secrets::CONTEXT - self.0.len());
             self.0.push_str(start);
             if start.len() < text.len() {
                 Err(fmt::Error)
@@ -37,8 +37,8 @@ pub(super) fn shown(bytes: &[u8]) -> String {
         Err(problem) => return problem.to_string(),
     };
     let mut short = Short(String::new());
-    if write!(short, "{term}").is_err() {
-        short.0.push_str("...");
+    if write!(short, "{term}").is_err() || short.0.len() > SHOWN {
+        return format!("{}...", truncate::start(&short.0, SHOWN));
     }
     short.0
 }

@@ -33,7 +33,7 @@ pub(super) fn counterexample<C: Checker>(
         .unwrap_or_default();
     let difference = notes
         .keys()
-        .filter_map(|index| first_difference(&wrong, &text(index)))
+        .filter_map(|index| first_difference(&secrets::mask(&wrong), &secrets::mask(&text(index))))
         .max();
     let noted = |(index, notes): (usize, Vec<&str>)| Span {
         note: notes.join("; "),

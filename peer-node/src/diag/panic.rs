@@ -11,7 +11,7 @@ mod list;
 mod payload;
 mod remote;
 
-pub use default_hook::wrap_default_hook;
+pub use default_hook::{start_masking, wrap_default_hook};
 pub use frames::Frames;
 pub(crate) use hook::finish_printing;
 pub use hook::{

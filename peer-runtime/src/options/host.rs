@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::Exec;
 
 #[cfg(hosts)]
+use peer_base::text::secrets;
 use peer_base::util::setting;
 
 /// The environment variable that sets the default for [`Host::timeout`].
@@ -336,13 +337,16 @@ impl Host {
     /// `("lxc", ["exec", "db1", "--"])`. The program must forward standard input and output
     /// unchanged.
     pub fn command(command: impl Into<Exec>) -> Self {
-        Self::new(Launcher::Command(command.into()))
+        let command = command.into();
+        secrets::add_from_arguments(&command.args);
+        Self::new(Launcher::Command(command))
     }
 
     /// Adds arguments for the launcher, such as `["-p", "2222"]` for `ssh`, or
     /// `["--network", "lab"]` for `docker`.
     pub fn args<I: IntoIterator<Item: Into<OsString>>>(mut self, args: I) -> Self {
         self.args.extend(args.into_iter().map(Into::into));
+        secrets::add_from_arguments(&self.args);
         self
     }
 

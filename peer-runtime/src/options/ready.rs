@@ -6,6 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use peer_base::text::secrets;
+
 use super::look::Look;
 use super::values::Exec;
 
@@ -149,7 +151,9 @@ impl Ready {
     /// The probe also runs once before the peer is spawned, and must fail then; that run is killed
     /// after 5 s. So the probe should check once and exit, instead of waiting for the peer.
     pub fn Probe(command: impl Into<Exec>) -> Self {
-        Self(ReadyCondition::Probe(command.into()))
+        let command = command.into();
+        secrets::add_from_arguments(&command.args);
+        Self(ReadyCondition::Probe(command))
     }
 
     /// Ready when the Unix socket at this path accepts a connection, which is then closed. A

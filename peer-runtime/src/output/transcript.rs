@@ -448,7 +448,12 @@ fn oldest_unfinished(log: &[Logged]) -> Option<usize> {
 }
 
 fn print(node: &str, line: &[u8]) {
-    let line = secrets::known().mask_bytes(line);
+    // A test reads the output of a node, and masks it only for its report.
+    let line = if peer_node::node::is_node() {
+        line.into()
+    } else {
+        secrets::known().mask_bytes(line)
+    };
     let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
     // The write fails if standard error is closed, in which case there is nowhere to show the line.
     let _ = std::io::stderr()

@@ -106,7 +106,7 @@ fn status_line(line: &[u8]) -> Result<Option<HttpStatus>, NoStatus> {
     let mut response = Response::new(&mut []);
     response
         .parse(&known)
-        .map_err(|_| NoStatus::Other(line[..line.len().min(QUOTED)].escape_ascii().to_string()))?;
+        .map_err(|_| NoStatus::Other(truncate::bytes(line, QUOTED).escape_ascii().to_string()))?;
     let status = response.code.zip(response.reason);
     Ok(status.map(|(code, reason)| HttpStatus {
         code,

@@ -166,6 +166,11 @@ async fn interrupt() {
     std::future::pending().await
 }
 
+#[test]
+fn without_peers() {
+    refuse(text());
+}
+
 #[tokio::test]
 async fn plain_panic() {
     server(SERVE).await.unwrap();

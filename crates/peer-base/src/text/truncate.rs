@@ -35,10 +35,18 @@ pub fn start(text: &str, longest: usize) -> &str {
     if text.len() <= longest {
         return text;
     }
-    let longest = secrets::at_cut(text.as_bytes(), longest).map_or(longest, |it| it.start);
+    let longest = bytes(text.as_bytes(), longest).len();
     // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
     let end = (0..=longest).rev().find(|at| text.is_char_boundary(*at));
     &text[..end.unwrap_or_default()]
+}
+
+/// Like [`start`], for text that may not be valid UTF-8. The cut may split a character.
+pub fn bytes(text: &[u8], longest: usize) -> &[u8] {
+    if text.len() <= longest {
+        return text;
+    }
+    &text[..secrets::at_cut(text, longest).map_or(longest, |secret| secret.start)]
 }
 
 #[cfg(test)]

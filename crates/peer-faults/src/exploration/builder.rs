@@ -134,7 +134,7 @@ const MOST_STATES_PER_SYNC: usize = 10_000;
 /// | file | content |
 /// |---|---|
 /// | `files/crash-state/` | the files before the recovery, except those that are too large, or taken for secrets |
-/// | `crash-state.bin` | the acknowledgements, and every file of the state, including credentials |
+/// | `crash-state.bin` | the acknowledgements, and every file of the state, including credentials that are no known secrets |
 ///
 /// `PEER_CRASH_STATE` replays the files that the old code has written. So it can verify a fix of
 /// the recovery, but not a fix of the code that writes.

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use peer_base::text::secrets;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_disk::crash::{DiskState, Loss, Recording};
@@ -248,19 +249,24 @@ impl Search<'_> {
     /// Adds a state to the bundle that the test leaves if it fails.
     fn save(&self, point: usize, losses: &[Loss]) -> Result<SavedState, Error> {
         let (test, log) = (&self.checker.test, self.log_at(point));
-        let saved = SavedState {
+        let mut saved = SavedState {
             test: test.name().to_owned(),
             ordinal: self.ordinal,
             description: describe(&self.recording, point, losses, log),
             log: log.to_vec(),
             disk: self.state(point, losses),
         };
-        test.attach(
-            saved::FILE,
+        let encode = |saved: &SavedState| {
             saved
                 .encode()
-                .map_err(|why| error(ErrorKind::Codec, why.to_string()))?,
-        );
+                .map_err(|why| error(ErrorKind::Codec, why.to_string()))
+        };
+        let mut bytes = encode(&saved)?;
+        if secrets::known().mask_bytes(&bytes) != bytes {
+            saved.description += saved::MASKED;
+            bytes = encode(&saved)?;
+        }
+        test.attach(saved::FILE, bytes);
         test.set_replayable(Replayable {
             variable: saved::VARIABLE,
             file: saved::FILE,

@@ -5,7 +5,7 @@
 //! This library writes `***` in place of these secrets, without being told:
 //!
 //! - the password of any URL, as in `scheme://user:password@host` or `?password=`
-//! - the passwords of `peer::servers` and of `Ready::Http`, and Erlang's cookies
+//! - the passwords of `peer::servers` and of `Ready::Http`, and the cookies of Erlang clusters
 //! - the passwords in the variables of the test, and in the variables and arguments of its peers:
 //!   in a URL, after `password=`, or as the value of a variable or flag whose name ends in
 //!   `password`, `requirepass` or `masterauth`
@@ -18,14 +18,17 @@
 //! assert_eq!(peer::secrets::mask("GET /?key=tok-4711%2Fx"), "GET /?key=***");
 //! ```
 //!
-//! A secret is also found if it is percent-encoded, or escaped for Rust, JSON, HTML, SQL or a shell.
-//! It is not found in another encoding, such as Base64, or in compressed data.
+//! A secret is also found if it is percent-encoded, or escaped for Rust, JSON, HTML, SQL or a
+//! shell. It is not found in another encoding, such as Base64 or a list of numbers, or in
+//! compressed data.
 //!
 //! The values that a test reads are unchanged: URLs, the output of peers, the results of calls, the
 //! message of a `RemotePanic`, and files. The text of a `peer::Error` is masked. What the test
-//! prints itself is masked only if it is a panic message, or goes through `peer::test_writer`.
+//! prints itself is masked only if it goes through `peer::test_writer` in one write, or is the
+//! message of a panic after the test has used this library.
 
 use peer_base::text::secrets::{self, Secret};
+use peer_node::diag::panic;
 
 use crate::everywhere;
 
@@ -75,6 +78,7 @@ pub fn mask(text: impl AsRef<str>) -> String {
 }
 
 fn register(secret: Secret) {
+    panic::start_masking();
     everywhere::share_secret(&secret);
     secrets::add([secret]);
 }

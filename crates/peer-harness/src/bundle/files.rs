@@ -227,7 +227,11 @@ impl Files {
                         );
                     }
                     let readable = here.join(found.len().to_string());
-                    fs::write(&readable, bytes)?;
+                    // After a kill, this copy stays in the directory that CI uploads.
+                    fs::write(
+                        &readable,
+                        secrets::known().mask_file(&bytes, 0..bytes.len()),
+                    )?;
                     let parts: Vec<String> = path.iter().map(encoded).collect();
                     let path = format!(
                         "host-files/{}/{}",

@@ -31,8 +31,8 @@ type RankBody = fn(&Inputs) -> BodyFuture<'_>;
 
 /// What a rank tells the origin for the report.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Comment {
-    Text { rank: usize, text: String },
+pub(super) enum Note {
+    Comment { rank: usize, text: String },
     Secret(Secret),
 }
 
@@ -48,12 +48,12 @@ pub(super) struct Assignment {
     pub(super) names: Vec<String>,
     /// For each rank, the number that identifies its process in mailbox addresses.
     pub(super) homes: Vec<u128>,
-    /// Receives the comments of all ranks.
-    pub(super) comments: Address<Comment>,
+    /// Receives the notes of all ranks.
+    pub(super) notes: Address<Note>,
 }
 
-/// The rank of this process, and the address for its comments. A node runs one rank of one test.
-static COMMENTS: OnceLock<(usize, Address<Comment>)> = OnceLock::new();
+/// The rank of this process, and the address for its notes. A node runs one rank of one test.
+static NOTES: OnceLock<(usize, Address<Note>)> = OnceLock::new();
 
 /// The remote functions that the origin calls. Every test executable registers them.
 pub(crate) static FUNCTIONS: [RemoteFunction; 2] = [
@@ -91,10 +91,10 @@ pub(crate) static FUNCTIONS: [RemoteFunction; 2] = [
 
 /// Sends a comment of this rank to the origin. Returns false if this process is not a rank.
 pub(crate) fn comment(text: &str) -> bool {
-    COMMENTS
+    NOTES
         .get()
         .map(|(rank, to)| {
-            to.send(Comment::Text {
+            to.send(Note::Comment {
                 rank: *rank,
                 text: text.to_owned(),
             })
@@ -104,8 +104,8 @@ pub(crate) fn comment(text: &str) -> bool {
 
 /// If this process is a rank, has its origin mask `secret`.
 pub(crate) fn share_secret(secret: &Secret) {
-    if let Some((_, origin)) = COMMENTS.get() {
-        origin.send(Comment::Secret(secret.clone()));
+    if let Some((_, origin)) = NOTES.get() {
+        origin.send(Note::Secret(secret.clone()));
     }
 }
 
@@ -139,8 +139,8 @@ async fn run(job: Assignment) -> Result<(), RankError> {
             job.module, job.name
         )));
     };
-    // Each attempt boots new nodes, so `COMMENTS` is still unset.
-    let _ = COMMENTS.set((job.rank, job.comments.clone()));
+    // Each attempt boots new nodes, so `NOTES` is still unset.
+    let _ = NOTES.set((job.rank, job.notes.clone()));
     let (done, outcome) = oneshot::channel();
     let run = move || {
         os::watch_this_thread();

@@ -21,7 +21,7 @@ use peer_runtime::scope::{self, Scope};
 use peer_runtime::state::condition::{is_dying, look_for_end};
 use peer_runtime::state::incarnation::Incarnation;
 
-use super::node::{self, Assignment, Comment, RankError};
+use super::node::{self, Assignment, Note, RankError};
 use crate::declare::Test;
 
 /// After one rank has failed, how long the test waits for other ranks that are also failing. One of
@@ -31,8 +31,8 @@ const FIRST_CAUSE: Duration = Duration::from_secs(1);
 /// How much longer the test then waits for a node that seems to crash, but may live on.
 const SUSPECTED_CRASH: Duration = Duration::from_secs(8);
 
-/// The name of the mailbox for the ranks' comments, chosen so that no test uses it by accident.
-const COMMENTS: &str = "peer: comments of ranks";
+/// The name of the mailbox for the ranks' notes, chosen so that no test uses it by accident.
+const NOTES: &str = "peer: notes of ranks";
 
 /// The encoded result of a rank, or why its call failed.
 type RankResult = Result<Vec<u8>, Error>;
@@ -44,7 +44,7 @@ struct Ranks {
     running: Vec<usize>,
     /// Each failure, with its panic, whose backtrace is still in the node.
     failed: Vec<(RankFailure, Option<RemotePanic>)>,
-    comments: Mailbox<Comment>,
+    notes: Mailbox<Note>,
     scope: Scope,
 }
 
@@ -55,7 +55,7 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
     let mut ranks = Ranks::start(test, nodes, scope);
     while ranks.failed.is_empty() && ranks.next(Deadline::after(UNLIMITED)).await {}
     ranks.settle().await;
-    ranks.last_comments().await;
+    ranks.last_notes().await;
     // Drop the pending calls. Otherwise the report would list each unfinished rank twice: as a
     // running rank, and as a call in flight.
     ranks.calls.clear();
@@ -72,7 +72,7 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
 
 impl Ranks {
     fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
-        let comments = peer_node::node::route::mailbox::<Comment>(COMMENTS);
+        let notes = peer_node::node::route::mailbox::<Note>(NOTES);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
         // A node's `home` is the number that identifies its process in mailbox addresses. The node
         // sent this number in its hello message.
@@ -88,7 +88,7 @@ impl Ranks {
                 rank,
                 names: names.clone(),
                 homes: homes.clone(),
-                comments: comments.address(),
+                notes: notes.address(),
             };
             let shown = CallName {
                 function: test.whole_path().into(),
@@ -105,7 +105,7 @@ impl Ranks {
             calls,
             running,
             failed: Vec::new(),
-            comments,
+            notes,
             scope,
         }
     }
@@ -116,8 +116,8 @@ impl Ranks {
         loop {
             tokio::select! {
                 biased;
-                // Poll comments first, because a rank sends its comments before its result.
-                Ok(said) = self.comments.recv_within(UNLIMITED) => self.take(said),
+                // Poll notes first, because a rank sends its notes before its result.
+                Ok(said) = self.notes.recv_within(UNLIMITED) => self.take(said),
                 ended = io_thread::within(deadline, io_thread::next(&mut self.calls)) => {
                     let Some(Some((rank, outcome))) = ended else { return false };
                     self.ended(rank, outcome);
@@ -127,10 +127,10 @@ impl Ranks {
         }
     }
 
-    fn take(&self, comment: Comment) {
-        match comment {
-            Comment::Text { rank, text } => self.scope.comment(format!("rank {rank}: {text}")),
-            Comment::Secret(secret) => secrets::add([secret]),
+    fn take(&self, note: Note) {
+        match note {
+            Note::Comment { rank, text } => self.scope.comment(format!("rank {rank}: {text}")),
+            Note::Secret(secret) => secrets::add([secret]),
         }
     }
 
@@ -237,8 +237,8 @@ impl Ranks {
         {}
     }
 
-    async fn last_comments(&mut self) {
-        while let Ok(said) = self.comments.recv_within(std::time::Duration::ZERO).await {
+    async fn last_notes(&mut self) {
+        while let Ok(said) = self.notes.recv_within(std::time::Duration::ZERO).await {
             self.take(said);
         }
     }

@@ -31,7 +31,8 @@ pub fn wrap_default_hook() {
     }
 }
 
-pub(super) fn start_masking() {
+/// Masks the secrets in all later panic messages.
+pub fn start_masking() {
     IS_MASKING.store(true, Ordering::Relaxed);
 }
 

@@ -4,6 +4,7 @@ use super::MAGIC;
 use super::dialect::Decode;
 pub use super::item::Item;
 pub(crate) use super::item::TooLong;
+use peer_base::text::truncate;
 use peer_base::util::buffers;
 
 /// The size of a frame's length prefix, in bytes.
@@ -178,7 +179,7 @@ impl Stream {
         };
         let length = u32::from_be_bytes(*prefix) as usize;
         if length > self.limit {
-            let start = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]).into_owned();
+            let start = String::from_utf8_lossy(truncate::bytes(bytes, 60)).into_owned();
             return Err(TooLong {
                 length,
                 limit: self.limit,

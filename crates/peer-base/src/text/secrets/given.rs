@@ -62,17 +62,26 @@ fn in_value(value: &str) -> Vec<Secret> {
             });
         }
     }
-    if all.is_empty() {
-        all.extend(in_connection_string(value).map(Secret::password));
-    }
+    all.extend(assigned(value).into_iter().map(Secret::password));
     all
 }
 
-/// Finds the password in `host=db password=secret`, where it may be in quotes.
-fn in_connection_string(value: &str) -> Option<&str> {
-    let (_, rest) = value.split_once("password=")?;
-    match rest.strip_prefix(['\'', '"']) {
-        Some(quoted) => quoted.split(&rest[..1]).next(),
-        None => rest.split(char::is_whitespace).next(),
+/// Finds the passwords in `PGPASSWORD=a`, `host=db password='b'` and `Password=c;Server=db`.
+fn assigned(value: &str) -> Vec<&str> {
+    let mut all = Vec::new();
+    for (at, name) in value.to_ascii_lowercase().match_indices("password=") {
+        if value[..at].ends_with(['?', '&']) {
+            // That is the query of a URL, which has its own syntax.
+            continue;
+        }
+        let rest = &value[at + name.len()..];
+        if let Some(quoted) = rest.strip_prefix(['\'', '"']) {
+            all.extend(quoted.split(&rest[..1]).next());
+        } else if let Some(word) = rest.split(char::is_whitespace).next() {
+            // A semicolon may end the password, or belong to it.
+            all.push(word);
+            all.extend(word.split_once(';').map(|(start, _)| start));
+        }
     }
+    all
 }

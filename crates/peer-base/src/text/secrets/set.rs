@@ -50,7 +50,9 @@ impl Secrets {
         let (Secret::Anywhere(text) | Secret::Word(text)) = &secret;
         // A value from a file often ends with a line break that the server does not print.
         let text = text.trim();
-        if text.is_empty() || self.0.contains_key(&secret) {
+        // Such as `MYSQL_ALLOW_EMPTY_PASSWORD=1`, for which a search would stop at every few bytes.
+        let is_switch = matches!(secret, Secret::Word(_)) && text.len() == 1;
+        if text.is_empty() || is_switch || self.0.contains_key(&secret) {
             return;
         }
 

@@ -36,6 +36,8 @@ fn a_url_without_a_password_is_unchanged() {
         &[
             "http://h:80/users/a@b http://[::1]:80/@a ssh://git@h:22/repo db://u:@h",
             r#"{"url":"http://h:80","mail":"a@b"}"#,
+            r#"{"url":"http://h:${PORT}","mail":"a@b"}"#,
+            "--peers=1@http://a:9093,2@http://b:9093",
             "http://h:80 is n1@host, file:///a:b@c ://",
         ],
     );
@@ -102,6 +104,9 @@ fn passwords_are_taken_from_arguments_and_variables() {
         "second-2",
         "--password=third 3",
         "host=h password='fourth 4' user=u",
+        "POSTGRES_PASSWORD=sixth;6",
+        "Password=seventh-7;Server=h",
+        "MYSQL_ALLOW_EMPTY_PASSWORD=1",
         "--no-password",
         "public-1",
     ]);
@@ -112,6 +117,7 @@ fn passwords_are_taken_from_arguments_and_variables() {
         all,
         &[
             "«first/1» «%66irst%2F1» «second-2» «third 3» «fourth 4» «fifth-5»",
+            "«sixth;6» «seventh-7» pass 1",
             "public-1 public-2 user=shop_test password=«shop_test»",
         ],
     );

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use super::spelling::offsets;
+use crate::os;
 
 /// How many bytes of a URL are searched.
 const LONGEST: usize = 4 << 10;
@@ -28,8 +29,11 @@ pub(super) fn logins(bytes: &[u8]) -> Vec<Login> {
         let urls = offsets(bytes, separator);
         for (index, at) in urls.iter().enumerate() {
             let start = at + separator.len();
-            let next_url = urls.get(index + 1).copied().unwrap_or(bytes.len());
-            let url = first_word(&bytes[start..next_url.min(start + LONGEST)]);
+            let rest = match urls.get(index + 1) {
+                Some(next) => before_next_url(&bytes[start..*next]),
+                None => &bytes[start..],
+            };
+            let url = first_word(&rest[..rest.len().min(LONGEST)]);
 
             let in_bytes = |range: Range<usize>| start + range.start..start + range.end;
             for login in before_host(url).into_iter().chain(in_query(url)) {
@@ -41,6 +45,16 @@ pub(super) fn logins(bytes: &[u8]) -> Vec<Login> {
         }
     }
     all
+}
+
+/// Removes the scheme of the next URL, and its `@` in a list such as `1@tcp://a:1,2@tcp://b:1`.
+fn before_next_url(bytes: &[u8]) -> &[u8] {
+    let scheme = bytes
+        .iter()
+        .rev()
+        .take_while(|it| it.is_ascii_alphanumeric());
+    let rest = &bytes[..bytes.len() - scheme.count()];
+    rest.strip_suffix(b"@").unwrap_or(rest)
 }
 
 /// Returns the text before the first space, control character or invalid byte.
@@ -70,6 +84,10 @@ fn before_host(url: &[u8]) -> Option<Login> {
     // The password may contain `/` and `@` without their encoding.
     let is_at = |byte: &u8| *byte == b'@';
     let first = rest.iter().position(is_at)?;
+    if os::find(&rest[..first], br#"":""#).is_some() {
+        // That `@` is in a later field of a JSON object.
+        return None;
+    }
     let length = first + until(&rest[first..], b"/?,").iter().rposition(is_at)?;
     let start = user.len() + 1;
     Some(Login {

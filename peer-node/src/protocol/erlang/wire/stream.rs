@@ -1,6 +1,7 @@
 //! The framing of terms in OTP's `peer` module: a term either has a length prefix, or is encoded as
 //! special characters within text.
 
+use peer_base::text::truncate;
 use peer_base::util::buffers;
 
 use crate::protocol::wire::dialect::Decode;
@@ -165,7 +166,7 @@ impl Decoder {
                     return Ok((4, Some(Item::Frame(&self.item))));
                 }
             }
-            let start = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]).into_owned();
+            let start = String::from_utf8_lossy(truncate::bytes(bytes, 60)).into_owned();
             return Err(TooLong {
                 length,
                 limit,
