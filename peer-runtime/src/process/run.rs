@@ -1,6 +1,8 @@
 //! Identifies the test run. Under nextest, a run consists of many test processes.
 
+use std::ffi::OsStr;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -84,7 +86,8 @@ impl Run {
             .next()?;
         // The executable of merged doctests starts itself for each of them.
         let is_wrapper = |pid| {
-            matches!(&*processes::name(pid), "rustdoc" | "rust_out")
+            runs_program(pid, "rustdoc")
+                || processes::name(pid) == "rust_out"
                 || processes::arguments(pid)
                     .iter()
                     .skip(1)
@@ -103,11 +106,12 @@ impl Run {
         let id = setting::text("NEXTEST_RUN_ID")?;
         // A wrapper script may stand between nextest and the test.
         for pid in ancestors() {
-            match &*processes::name(pid) {
-                _ if is_nextest(pid) => return Some(Self { pid, id }),
+            if is_nextest(pid) {
+                return Some(Self { pid, id });
+            }
+            if is_cargo(pid) {
                 // A test has started another run, which has inherited the variable.
-                "cargo" => return None,
-                _ => {}
+                return None;
             }
         }
         None
@@ -115,14 +119,39 @@ impl Run {
 }
 
 fn ancestors() -> impl Iterator<Item = u32> {
+    lineage(std::os::unix::process::parent_id())
+}
+
+/// Returns `pid` and its ancestors.
+pub(crate) fn lineage(pid: u32) -> impl Iterator<Item = u32> {
     let parent = |pid: &u32| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0);
-    std::iter::successors(Some(std::os::unix::process::parent_id()), parent)
+    std::iter::successors(Some(pid), parent)
+}
+
+/// Whether the process `pid` runs the program `name`. A wrapper may have taken the name of its
+/// file, and then passes that name as argument 0, or calls the file `.NAME-wrapped`, as in nixpkgs.
+pub(crate) fn runs_program(pid: u32, name: &str) -> bool {
+    let has_name = |path: &Vec<u8>| {
+        let file = Path::new(OsStr::from_bytes(path)).file_name();
+        let file = file.and_then(OsStr::to_str).unwrap_or_default();
+        file.trim_start_matches('.').split("-wrapped").next() == Some(name)
+    };
+    processes::name(pid) == name || processes::arguments(pid).first().is_some_and(has_name)
+}
+
+/// Whether the process `pid` is cargo. Under any other file name, it puts its path into `CARGO`.
+fn is_cargo(pid: u32) -> bool {
+    let is_announced = || {
+        let cargo = std::fs::canonicalize(std::env::var_os("CARGO")?).ok()?;
+        Some(processes::executable(pid).canonicalize().ok()? == cargo)
+    };
+    runs_program(pid, "cargo") || is_announced() == Some(true)
 }
 
 /// Whether the process `pid` is nextest. Under any file name, its first argument is that of a cargo
 /// subcommand.
 pub fn is_nextest(pid: u32) -> bool {
-    processes::name(pid) == "cargo-nextest"
+    runs_program(pid, "cargo-nextest")
         || processes::arguments(pid)
             .get(1)
             .is_some_and(|it| it == b"nextest")
@@ -130,5 +159,39 @@ pub fn is_nextest(pid: u32) -> bool {
 
 /// Whether the process `pid` is cargo or nextest.
 pub(crate) fn is_runner(pid: u32) -> bool {
-    processes::name(pid) == "cargo" || is_nextest(pid)
+    is_cargo(pid) || is_nextest(pid)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::os::unix::process::CommandExt;
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn a_runner_is_recognized_behind_a_wrapper() {
+        for (name, expected) in [
+            ("/nix/bin/cargo", true),
+            ("/nix/bin/.cargo-wrapped", true),
+            ("..cargo-nextest-wrapped-wrapped", true),
+            ("cargo-watch", false),
+            ("/cargo/make", false),
+        ] {
+            let mut shell = Command::new("/bin/sh");
+            shell.arg0(name).args(["-c", "echo; read line"]);
+            let mut shell = shell
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .spawn()
+                .unwrap();
+            // The process has its arguments once it prints.
+            shell.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+            let found = is_runner(shell.id());
+            shell.kill().unwrap();
+            shell.wait().unwrap();
+            assert_eq!(found, expected, "{name}");
+        }
+    }
 }
