@@ -12,6 +12,7 @@ pub use peer_base::os::*;
 pub use peer_keeper::os::*;
 
 pub mod functions;
+pub(crate) mod startup;
 
 mod unix;
 pub use unix::*;

@@ -10,7 +10,8 @@ use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
@@ -18,12 +19,12 @@ use peer_node::diag::error::{Error, ErrorKind};
 use rustix::fs::{FlockOperation, flock};
 
 use super::time_off::BUILDS;
-use crate::options::Exec;
-use crate::os::processes::{self, Seen};
+use crate::options::{EnvValue, Exec};
+use crate::os::{processes, startup};
 use crate::process::build;
 use crate::process::client::SpawnRequest;
-use crate::process::run::{Run, is_runner};
-use crate::util::cargo::{self, BinBuild, Invocation};
+use crate::process::run::{Run, is_runner, lineage, runs_program};
+use crate::util::cargo::{self, BinBuild, Runner, Source};
 
 /// How long the record of a run is kept.
 const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
@@ -31,10 +32,15 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 /// Builds the binary target `name` of any member of the workspace, and returns the path of its
 /// executable.
 ///
-/// `cargo test` builds only the binaries of the packages that it tests. This function runs
-/// `cargo build`, with the profile, the platform and the features of the run. It does so once for
-/// each run, also under nextest. The build counts against the time limit of no test in the process,
-/// and does not replace the executables in `target/debug`.
+/// An integration test gets the binaries of its own package as cargo has just built them. In other
+/// cases, this function runs `cargo build`, with the profile, the platform and the features of the
+/// run. It does so once for each run, also under nextest. The build counts against the time limit
+/// of no test in the process, and does not replace the executables in `target/debug`.
+///
+/// The build has the environment, the working directory and the `--config` of cargo or nextest, so
+/// the variables that a test or a build script sets do not reach it. It reuses what the run has
+/// compiled, with the features that dev-dependencies enable. If the selected packages have
+/// examples, it builds one of them for that purpose.
 ///
 /// As in cargo, `--all-features` and `--no-default-features` apply only to the packages that the
 /// run selects. A pair passes further arguments to cargo: `("kv", ["--features", "hooks"])`. Its
@@ -46,13 +52,15 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 ///
 /// Pass the result to the option `program` or `exec`.
 ///
-/// The features of the run are read from the command line of cargo or nextest, whose `--config` is
-/// not passed on. If that process is not visible, only the features of the tested package are
-/// known, and in an archive they are not checked. Before cargo 1.91, the build compiles the
-/// dependencies a second time.
+/// The features of the run are read from the command line of cargo or nextest. If that process is
+/// not visible, only the features of the tested package are known, and in an archive they are not
+/// checked. The build may then compile dependencies a second time. It may also do so with further
+/// arguments, before cargo 1.91, and for a package outside the run that has examples or needs other
+/// features.
 ///
 /// # Errors
-/// Fails with the compiler's messages if the build fails. Where no build is possible, fails if the
+/// Fails with the compiler's messages if the build fails, or if it takes more than an hour. A
+/// `PEER_TIMETRAP_FACTOR` above 1 multiplies that limit. Where no build is possible, fails if the
 /// executable does not exist, or if there are arguments for cargo.
 ///
 /// ```test_harness,no_run
@@ -85,14 +93,17 @@ fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> 
             what,
         )
     };
-    let plan = BinBuild::of(name, args, runner_arguments()).ok_or_else(|| {
+    let runner = runner();
+    let plan = BinBuild::of(name, args, &runner).ok_or_else(|| {
         failed("this executable is not in a target directory of cargo".to_owned())
             .hint("pass the path of the program")
     })?;
     match plan.cargo() {
         Ok(cargo) => {
             let folder = plan.folder();
-            let built = once_for_run(&folder, key, || build(&cargo, plan.invocation()?, &folder));
+            let built = once_for_run(&folder, key, || {
+                obtain(plan.source()?, &cargo, &runner, &folder)
+            });
             built
                 .unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display())))
                 .map_err(failed)
@@ -114,14 +125,28 @@ fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> 
     }
 }
 
-/// Returns the arguments of the cargo or nextest that runs the tests. A wrapper script or rustdoc
-/// may stand in between.
-fn runner_arguments() -> Vec<String> {
-    let parent = |pid: &u32| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0);
-    let mut ancestors = std::iter::successors(Some(Run::own().pid), parent);
-    let runner = ancestors.find(|pid| is_runner(*pid));
-    let words = runner.map(processes::arguments).unwrap_or_default();
-    words
+/// Describes the cargo or nextest that runs the tests. A wrapper script or rustdoc may stand in
+/// between.
+fn runner() -> Runner {
+    let leader = Run::whole().pid;
+    let pid = lineage(leader).find(|pid| is_runner(*pid));
+    let rustdoc = lineage(Run::own().pid).find(|pid| runs_program(*pid, "rustdoc"));
+    let environment = pid.and_then(startup::environment).unwrap_or_else(|| {
+        let of_test =
+            startup::environment(leader).or_else(|| startup::environment(std::process::id()));
+        cargo::without_additions(of_test.unwrap_or_else(|| std::env::vars_os().collect()))
+    });
+    Runner {
+        arguments: pid.map(arguments).unwrap_or_default(),
+        environment,
+        directory: pid.and_then(startup::working_directory),
+        has_started_this: pid == Some(leader),
+        rustdoc: rustdoc.map(arguments).unwrap_or_default(),
+    }
+}
+
+fn arguments(pid: u32) -> Vec<String> {
+    processes::arguments(pid)
         .iter()
         .skip(1)
         .map(|word| String::from_utf8_lossy(word).into_owned())
@@ -141,11 +166,8 @@ fn once_for_run(
     });
     fs::create_dir_all(&records)?;
     // One lock for all builds, because they may write the same executable.
-    let (lock, record) = (
-        File::create(folder.join("lock"))?,
-        records.join(hash(&(run, key))),
-    );
-    rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
+    let _lock = Lock::take(File::create(folder.join("lock"))?, build::limit())?;
+    let record = records.join(hash(&(run, key)));
     let result = match (
         fs::read_to_string(&record),
         fs::read_to_string(failed(&record)),
@@ -170,10 +192,35 @@ fn once_for_run(
             result
         }
     };
-    // Closing the file would not release the lock while a forked child has a copy of the
-    // descriptor.
-    flock(&lock, FlockOperation::Unlock)?;
     Ok(result)
+}
+
+/// The exclusive lock of a file.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Lock {
+    fn take(file: File, limit: Duration) -> io::Result<Self> {
+        let (sender, receiver) = mpsc::channel();
+        threads::spawn("peer-build-lock", move || {
+            let locked = rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockExclusive));
+            // The send fails only after the deadline, and then releases the lock.
+            let _ = sender.send(locked.map(|()| Self(file)));
+        })?;
+        let locked = receiver.recv_timeout(limit).map_err(|_| {
+            let what = format!("the build of another test did not finish within {limit:?}");
+            io::Error::new(io::ErrorKind::TimedOut, what)
+        })?;
+        Ok(locked?)
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // Closing the file would not release the lock while a forked child has a copy of the
+        // descriptor. If this call fails, the lock ends with the last copy.
+        let _ = flock(&self.0, FlockOperation::Unlock);
+    }
 }
 
 fn hash(value: &impl Hash) -> String {
@@ -182,45 +229,77 @@ fn hash(value: &impl Hash) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// Runs cargo, and links the executable into a folder below `folder`.
-fn build(
-    cargo: &Path,
-    Invocation { args, directory }: Invocation,
-    folder: &Path,
-) -> Result<PathBuf, String> {
-    let folder = folder.join(hash(&args));
-    // The variables of the test's package would make cargo run some build scripts again, in this
-    // build and in the next.
-    let removed = std::env::vars_os()
-        .map(|(name, _)| name)
-        .filter(|name| cargo::is_of_package(name));
-    let removals = removed.flat_map(|name| ["-u".into(), name]);
-    let request = SpawnRequest {
-        current_dir: directory,
-        ..SpawnRequest::new(
-            "env",
-            removals
-                .chain([cargo.into()])
-                .chain(args)
-                .collect::<Vec<OsString>>(),
-        )
+/// Runs cargo if necessary, and keeps the executable in a folder below `folder`.
+fn obtain(source: Source, cargo: &Path, runner: &Runner, folder: &Path) -> Result<PathBuf, String> {
+    let (reusing, plain, directory) = match source {
+        Source::Run { program, flags } => return keep(&program, &folder.join(hash(&flags))),
+        Source::Build {
+            reusing,
+            plain,
+            directory,
+        } => (reusing, plain, directory),
     };
-    let messages = threads::block_on(build::output(request))?.text();
-    let built = cargo::executable_in(&messages).ok_or("cargo has reported no executable")?;
-    let (new, own) = (
-        folder.join("new"),
-        folder
-            .join("bin")
-            .join(built.file_name().unwrap_or_default()),
-    );
-    let link = || {
+    let build_with = |args: Vec<OsString>| {
+        let folder = folder.join(hash(&args));
+        let removed = std::env::vars_os().map(|(name, _)| (name, EnvValue::Remove));
+        let of_runner = runner.environment.iter().cloned();
+        let set = of_runner.map(|(name, value)| (name, EnvValue::Set(value)));
+        let request = SpawnRequest {
+            env: removed.chain(set).collect(),
+            current_dir: Some(directory.clone()),
+            ..SpawnRequest::new(cargo, args)
+        };
+        let messages = threads::block_on(build::output(request))?.text();
+        let built = cargo::executable_in(&messages).ok_or("cargo has reported no executable")?;
+        keep(&built, &folder)
+    };
+
+    let began = Instant::now();
+    match reusing.map(build_with) {
+        Some(result) if result.is_ok() || began.elapsed() >= build::limit() => result,
+        _ => build_with(plain),
+    }
+}
+
+/// Gives `built` a path below `folder`, which later builds of cargo do not replace.
+fn keep(built: &Path, folder: &Path) -> Result<PathBuf, String> {
+    let new = folder.join("new");
+    let own = folder
+        .join("bin")
+        .join(built.file_name().unwrap_or_default());
+    let create = || {
         fs::create_dir_all(folder.join("bin"))?;
         // A rename leaves both names in place if they are links to the same file.
         let _ = fs::remove_file(&new);
-        fs::hard_link(&built, &new).or_else(|_| fs::copy(&built, &new).map(drop))?;
+        // macOS sometimes kills a program that starts from a new hard link, so cargo copies there,
+        // too.
+        let is_linked = cfg!(linux_backend) && fs::hard_link(built, &new).is_ok();
+        if !is_linked {
+            fs::copy(built, &new)?;
+        }
         fs::rename(&new, &own)
     };
-    link()
-        .map(|()| own.clone())
-        .map_err(|error| format!("cannot create `{}`: {error}", own.display()))
+    create().map_err(|error| format!("cannot create `{}`: {error}", own.display()))?;
+    Ok(own)
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_base::util::name;
+
+    use super::*;
+
+    #[test]
+    fn the_wait_for_another_build_has_a_deadline() {
+        let path = std::env::temp_dir().join(name::random_name("peer-lock"));
+        let take = |limit| Lock::take(File::create(&path).unwrap(), limit);
+        let held = take(Duration::from_secs(60)).unwrap();
+        assert_eq!(
+            take(Duration::ZERO).unwrap_err().kind(),
+            io::ErrorKind::TimedOut
+        );
+        drop(held);
+        take(Duration::from_secs(60)).unwrap();
+        fs::remove_file(&path).unwrap();
+    }
 }

@@ -10,10 +10,12 @@ mod directories;
 mod private_layout;
 mod programs;
 mod query;
+mod runner;
 mod selection;
 pub mod test_target;
+mod workspace;
 
-pub(crate) use bin_build::{BinBuild, Invocation, executable_in, is_of_package};
+pub(crate) use bin_build::{BinBuild, Source, executable_in};
 pub(crate) use directories::Profile;
 #[cfg(hosts)]
 pub(crate) use directories::is_built;
@@ -21,3 +23,4 @@ pub use directories::{output_dir, workspace_root};
 pub use private_layout::has_name_of_test;
 pub(crate) use programs::{build_command, outdated, relocated};
 pub(crate) use query::workspace_binary;
+pub(crate) use runner::{Runner, without_additions};

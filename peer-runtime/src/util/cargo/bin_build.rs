@@ -5,12 +5,16 @@ use std::env;
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
+use peer_base::util::setting;
 use rustix::fs::{Access, access};
 use serde::Deserialize;
 
 use super::directories::{ARCHIVE, Profile, path_in};
 use super::programs::NOT_BUILT;
+use super::runner::Runner;
 use super::selection::Selection;
+use super::workspace::Workspace;
+use super::{private_layout, test_target};
 
 /// How to get one binary.
 #[derive(Debug)]
@@ -18,27 +22,39 @@ pub(crate) struct BinBuild<'a> {
     name: &'a Path,
     /// The caller's arguments for cargo.
     extra: &'a [OsString],
-    /// The arguments of the cargo or nextest that runs the tests. Empty if there is none.
-    runner: Vec<String>,
-    built: Profile<'static>,
-    output: Profile<'static>,
+    runner: &'a Runner,
+    built: Profile<'a>,
+    output: Profile<'a>,
 }
 
-/// The arguments and the working directory of cargo.
-pub(crate) struct Invocation {
-    pub(crate) args: Vec<OsString>,
-    pub(crate) directory: Option<PathBuf>,
+/// Where the executable comes from.
+pub(crate) enum Source {
+    /// The runner has built this file with these flags.
+    Run {
+        program: PathBuf,
+        flags: Vec<String>,
+    },
+    /// Cargo must build it.
+    Build {
+        /// The arguments with which cargo reuses most of the run. That build also needs the
+        /// dev-dependencies and perhaps an example, so its failure says nothing about the binary.
+        reusing: Option<Vec<OsString>>,
+        /// The arguments that build only the binary.
+        plain: Vec<OsString>,
+        directory: PathBuf,
+    },
 }
 
 impl<'a> BinBuild<'a> {
-    /// Returns `None` if this executable is not inside a cargo directory.
-    pub(crate) fn of(name: &'a Path, extra: &'a [OsString], runner: Vec<String>) -> Option<Self> {
+    /// Returns `None` if this executable is no doctest, and is not inside a cargo directory.
+    pub(crate) fn of(name: &'a Path, extra: &'a [OsString], runner: &'a Runner) -> Option<Self> {
+        let built = Profile::own().or_else(|| runner.profile_of_doctest())?;
         Some(Self {
             name,
             extra,
             runner,
-            built: Profile::own()?,
-            output: Profile::own_output()?,
+            built,
+            output: Profile::own_output().unwrap_or(built),
         })
     }
 
@@ -80,13 +96,13 @@ impl<'a> BinBuild<'a> {
     /// build.
     pub(crate) fn use_prebuilt(&self) -> PathBuf {
         let program = self.output.0.join(self.name);
-        let is_of_run = ["CARGO", "NEXTEST"]
-            .iter()
-            .any(|it| path_in(&format!("{it}_BIN_EXE_{}", self.name.display())).is_some());
-        let run = if is_of_run || self.runner.is_empty() {
+        let run = if self.announced().is_some() || self.runner.arguments.is_empty() {
             None
         } else {
-            Selection::of_run(&self.runner)
+            Selection::of_run(
+                self.runner,
+                &setting::text("CARGO_PKG_NAME").unwrap_or_default(),
+            )
         };
         NOT_BUILT.lock().insert(
             program.clone(),
@@ -96,37 +112,59 @@ impl<'a> BinBuild<'a> {
         program
     }
 
+    /// Returns the path that the runner names for the binary. Older runners name none.
+    fn announced(&self) -> Option<PathBuf> {
+        ["CARGO", "NEXTEST"]
+            .iter()
+            .find_map(|it| path_in(&format!("{it}_BIN_EXE_{}", self.name.display())))
+    }
+
     /// Fails if the run has flags for features, and cargo does not say what they mean for the
     /// binary.
-    pub(crate) fn invocation(&self) -> Result<Invocation, String> {
-        let chosen = Selection::parse(
-            &self
-                .extra
-                .iter()
-                .map(|word| word.to_string_lossy())
-                .collect::<Vec<_>>(),
-        );
-        let directory = package_directory();
-        let mut flags =
+    pub(crate) fn source(&self) -> Result<Source, String> {
+        let name = self.name.to_string_lossy();
+        let package = package_directory()
+            .or_else(|| env::current_dir().ok())
+            .unwrap_or_default();
+        let workspace = Workspace::read(self.runner, &package);
+        let tested = match &workspace {
+            Some(workspace) => workspace.tested.clone(),
+            None => setting::text("CARGO_PKG_NAME").unwrap_or_default(),
+        };
+        let run = Selection::of_run(self.runner, &tested);
+        if let Some(run) = &run
+            && let Some(workspace) = &workspace
+            && let Some(program) = self.built_by_runner(run, workspace)
+        {
+            let flags = [&run.packages[..], &run.features, &run.settings].concat();
+            return Ok(Source::Run { program, flags });
+        }
+
+        let extra = Vec::from_iter(self.extra.iter().map(|word| word.to_string_lossy()));
+        let chosen = Selection::parse(&extra);
+        let mut plain =
             Vec::from_iter(chosen.packages.is_empty().then(|| "--workspace".to_owned()));
+        if chosen.manifest.is_none() {
+            plain.push(format!(
+                "--manifest-path={}",
+                package.join("Cargo.toml").display()
+            ));
+        }
+        let mut reusing = None;
         if chosen.features.is_empty()
             && chosen.manifest.is_none()
-            && directory.is_some()
-            && let Some(run) = Selection::of_run(&self.runner)
+            && let Some(run) = &run
         {
             // Even without flags, a dev-dependency may enable features.
-            if let Some((selected, start)) =
-                run.for_binary(&self.name.to_string_lossy(), &chosen.packages)
+            if let Some(resolved) = workspace.as_ref().and_then(|it| it.resolve(run))
+                && let Some(flags) = resolved.plain_flags(&name, &chosen.packages)
             {
-                flags = selected;
-                // The working directory stays, because the caller's arguments may have relative
-                // paths.
-                flags.push(format!(
-                    "--manifest-path={}",
-                    start.join("Cargo.toml").display()
-                ));
+                plain = flags;
+                if self.extra.is_empty() {
+                    reusing = resolved.reusing_flags(&name);
+                }
             } else if !run.features.is_empty() {
-                let flags = [run.packages, run.features].concat().join(" ");
+                let flags = [&run.packages[..], &run.features].concat().join(" ");
                 return Err(format!(
                     "`cargo tree {flags}` does not show the features of this run; name those of \
                      the binary: `({:?}, [\"--features\", \"..\"])`",
@@ -134,24 +172,54 @@ impl<'a> BinBuild<'a> {
                 ));
             }
         }
-        Ok(Invocation {
-            args: self.arguments(&flags),
-            directory,
+
+        let run = run.unwrap_or_default();
+        // The caller's paths are relative to the tested package.
+        let has_paths = chosen.manifest.is_some() || !chosen.settings.is_empty();
+        Ok(Source::Build {
+            reusing: reusing.map(|flags| self.arguments(&flags, &run)),
+            plain: self.arguments(&plain, &run),
+            directory: run.directory.filter(|_| !has_paths).unwrap_or(package),
         })
     }
 
-    fn arguments(&self, selection: &[String]) -> Vec<OsString> {
+    /// Returns the executable if the runner has certainly built it for this run. Asking cargo would
+    /// compile a package again whose build script is never fresh.
+    fn built_by_runner(&self, run: &Selection, workspace: &Workspace<'_>) -> Option<PathBuf> {
+        let is_built = self.extra.is_empty()
+            && self.runner.has_started_this
+            && run.is_of_runner
+            && workspace.builds_with_test(self.name.to_str()?);
+        if !is_built {
+            return None;
+        }
+        let program = self.output.0.join(self.name).canonicalize().ok()?;
+        if let Some(announced) = self.announced()
+            && announced.canonicalize().ok()? != program
+        {
+            return None;
+        }
+
+        // Another cargo may have replaced the file since the run began.
+        let features = private_layout::original(&program, self.built.0)
+            .and_then(|file| private_layout::fingerprint(&file, self.built.0, &workspace.tested))
+            .and_then(|fingerprint| test_target::features(&fingerprint));
+        let is_replaced =
+            features.is_some() && features != test_target::own_features(&workspace.tested);
+        (!is_replaced).then_some(program)
+    }
+
+    fn arguments(&self, selection: &[String], run: &Selection) -> Vec<OsString> {
         let mut flags = vec!["build", "--message-format=json-render-diagnostics"];
-        flags.extend(selection.iter().map(String::as_str));
-        // The profiles `dev` and `test` share the directory `debug`.
-        flags.extend([
-            "--profile",
-            if self.built.name() == "debug" {
-                "test"
-            } else {
-                self.built.name()
-            },
-        ]);
+        flags.extend(selection.iter().chain(&run.settings).map(String::as_str));
+        // Two profiles share each of the directories `debug` and `release`.
+        let profile = match (self.built.name(), run.profile.as_deref()) {
+            ("debug", Some("dev")) => "dev",
+            ("debug", _) => "test",
+            ("release", Some("bench")) => "bench",
+            (directory, _) => directory,
+        };
+        flags.extend(["--profile", profile]);
         flags.extend(
             self.built
                 .platform()
@@ -191,34 +259,23 @@ fn package_directory() -> Option<PathBuf> {
     path_in("CARGO_MANIFEST_DIR").filter(|package| package.join("Cargo.toml").exists())
 }
 
-/// Whether cargo sets this variable to describe the package of a test.
-pub(crate) fn is_of_package(variable: &OsStr) -> bool {
-    let prefixes = [
-        "CARGO_PKG_",
-        "CARGO_MANIFEST_",
-        "CARGO_BIN_",
-        "CARGO_CRATE_",
-        "CARGO_PRIMARY_",
-    ];
-    variable == "OUT_DIR"
-        || prefixes
-            .iter()
-            .any(|prefix| variable.as_encoded_bytes().starts_with(prefix.as_bytes()))
-}
-
-/// Returns the last executable in the JSON messages of `cargo build`.
+/// Returns the last executable of a binary target in the JSON messages of `cargo build`.
 pub(crate) fn executable_in(messages: &str) -> Option<PathBuf> {
     #[derive(Deserialize)]
     struct Message {
+        target: Option<Target>,
         executable: Option<String>,
+    }
+    #[derive(Deserialize)]
+    struct Target {
+        kind: Vec<String>,
     }
     messages.lines().rev().find_map(|line| {
         let mut unescaped = vec![0; line.len()];
-        serde_json_core::from_str_escaped::<Message>(line, &mut unescaped)
-            .ok()?
-            .0
-            .executable
-            .map(PathBuf::from)
+        let (message, _) =
+            serde_json_core::from_str_escaped::<Message>(line, &mut unescaped).ok()?;
+        let is_binary = message.target.is_none_or(|target| target.kind == ["bin"]);
+        message.executable.filter(|_| is_binary).map(PathBuf::from)
     })
 }
 
@@ -234,13 +291,12 @@ mod tests {
             let build = BinBuild {
                 name: "kv".as_ref(),
                 extra: &extra,
-                runner: Vec::new(),
+                runner: &Runner::default(),
                 built,
                 output,
             };
-            build.arguments(&Vec::from_iter(
-                extra.is_empty().then(|| "--workspace".to_owned()),
-            ))[2..]
+            let selection = Vec::from_iter(extra.is_empty().then(|| "--workspace".to_owned()));
+            build.arguments(&selection, &Selection::default())[2..]
                 .join(" ".as_ref())
                 .into_string()
                 .unwrap()
@@ -262,6 +318,7 @@ mod tests {
         let messages = r#"ut":"cut off"}
 {"reason":"compiler-artifact","target":{"kind":["lib"]},"executable":null,"fresh":true}
 {"reason":"compiler-artifact","target":{"kind":["bin"]},"executable":"/a \"b\"/debug/kv","fresh":true}
+{"reason":"compiler-artifact","target":{"kind":["example"]},"executable":"/debug/examples/kv"}
 {"reason":"build-finished","success":true}"#;
         assert_eq!(executable_in(messages), Some("/a \"b\"/debug/kv".into()));
         assert_eq!(

@@ -16,7 +16,7 @@ use super::private_layout;
 pub(super) const ARCHIVE: &str = "nextest/binaries-metadata.json";
 
 /// The library path variable, to which cargo and nextest add the profile directory of the run.
-const LIBRARY_PATH: &str = if cfg!(target_os = "macos") {
+pub(super) const LIBRARY_PATH: &str = if cfg!(target_os = "macos") {
     "DYLD_FALLBACK_LIBRARY_PATH"
 } else {
     "LD_LIBRARY_PATH"

@@ -77,16 +77,15 @@ pub fn has_name_of_test() -> bool {
     hash_of_test(&own).is_some() || own.ends_with("rust_out")
 }
 
-/// Reads the fingerprint of a test executable, which is the only record of its features. A nextest
-/// archive has none.
+/// Reads the fingerprint of an executable that the compiler has written, which is the only record
+/// of its features. A nextest archive has none.
 pub(super) fn fingerprint(executable: &Path, profile: &Path, package: &str) -> Option<Vec<u8>> {
-    let old = profile.join(format!(
-        ".fingerprint/{package}-{}",
-        hash_of_test(executable)?
-    ));
+    let old =
+        hash_of_test(executable).map(|hash| profile.join(format!(".fingerprint/{package}-{hash}")));
     let new = executable.parent()?.with_file_name("fingerprint");
-    let mut files = [old, new]
+    let mut files = old
         .into_iter()
+        .chain([new])
         .flat_map(std::fs::read_dir)
         .flatten()
         .flatten()

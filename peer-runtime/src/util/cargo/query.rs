@@ -12,10 +12,12 @@ use serde::Deserialize;
 use super::directories::path_in;
 
 /// How long a command may take if a report or an error waits for it.
-pub(super) const FOR_REPORT: Duration = Duration::from_secs(10);
+const FOR_REPORT: Duration = Duration::from_secs(10);
 
 /// How long a command may take before a build. It may have to wait for the lock of another cargo.
 pub(super) const FOR_BUILD: Duration = Duration::from_secs(600);
+
+pub(super) const METADATA: [&str; 4] = ["metadata", "--no-deps", "--offline", "--format-version=1"];
 
 #[derive(Deserialize)]
 pub(super) struct Package {
@@ -28,13 +30,21 @@ pub(super) struct Target {
     pub(super) kind: Vec<String>,
     pub(super) name: String,
     pub(super) src_path: String,
+    #[serde(default, rename = "required-features")]
+    pub(super) required_features: Vec<String>,
 }
 
 impl Package {
-    pub(super) fn has_binary(&self, name: &str) -> bool {
+    pub(super) fn binary(&self, name: &str) -> Option<&Target> {
         self.targets
             .iter()
-            .any(|target| target.name == name && target.kind == ["bin"])
+            .find(|target| target.name == name && target.kind == ["bin"])
+    }
+
+    pub(super) fn examples(&self) -> impl Iterator<Item = &Target> {
+        self.targets
+            .iter()
+            .filter(|target| target.kind == ["example"])
     }
 }
 
@@ -55,34 +65,31 @@ pub(super) fn members(json: &[u8]) -> Option<Vec<Package>> {
 /// Returns the file name of `program` if a binary of the workspace has that name. This runs cargo,
 /// so it is only for failures.
 pub(crate) fn workspace_binary(program: &str) -> Option<&str> {
-    static MEMBERS: LazyLock<Option<Vec<Package>>> =
-        LazyLock::new(|| members(&metadata(FOR_REPORT)?));
+    static MEMBERS: LazyLock<Option<Vec<Package>>> = LazyLock::new(|| members(&metadata()?));
     let name = Path::new(program).file_name()?.to_str()?;
     MEMBERS
         .as_ref()?
         .iter()
-        .any(|member| member.has_binary(name))
+        .any(|member| member.binary(name).is_some())
         .then_some(name)
 }
 
 /// Runs `cargo metadata` for the package that is being tested.
-pub(super) fn metadata(limit: Duration) -> Option<Vec<u8>> {
-    let args = ["metadata", "--no-deps", "--offline", "--format-version=1"];
-    output(args, &path_in("CARGO_MANIFEST_DIR")?, limit).map(String::into_bytes)
+pub(super) fn metadata() -> Option<Vec<u8>> {
+    let mut cargo = cargo(&path_in("CARGO_MANIFEST_DIR")?);
+    output(cargo.args(METADATA), FOR_REPORT).map(String::into_bytes)
+}
+
+pub(super) fn cargo(directory: &Path) -> Command {
+    let mut cargo = Command::new(path_in("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.current_dir(directory);
+    cargo
 }
 
 /// Returns the standard output of cargo, which is empty if the command fails.
-pub(super) fn output<'a>(
-    args: impl IntoIterator<Item = &'a str>,
-    directory: &Path,
-    limit: Duration,
-) -> Option<String> {
-    let mut cargo = Command::new(path_in("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo
-        .args(args)
-        .env("CARGO_TERM_COLOR", "never")
-        .current_dir(directory);
+pub(super) fn output(cargo: &mut Command, limit: Duration) -> Option<String> {
     let mut cargo = cargo
+        .env("CARGO_TERM_COLOR", "never")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
@@ -96,7 +103,11 @@ pub(super) fn output<'a>(
         let _ = sender.send(output.read_to_string(&mut text).map(|_| text));
     });
     let text = receiver.recv_timeout(limit);
-    // Both calls fail only if the test has already reaped the process.
-    let _ = (text.is_err().then(|| cargo.kill()), cargo.wait());
+    // A wrapper of cargo may close its output and stay. The process is signalled only while it is
+    // our child, since the test may have reaped it. Both calls fail only in that case.
+    if matches!(cargo.try_wait(), Ok(None)) {
+        let _ = cargo.kill();
+        let _ = cargo.wait();
+    }
     text.ok()?.ok()
 }

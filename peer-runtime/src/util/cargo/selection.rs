@@ -5,29 +5,47 @@
 //! `cargo tree` then says what those flags mean for each member of the workspace.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use peer_base::util::setting;
 
-use super::directories::{path_in, workspace_root};
+use super::directories::path_in;
 use super::query::{self, FOR_BUILD, Package};
+use super::runner::Runner;
 use super::test_target;
 
 /// The longest chain of aliases that is expanded.
 const ALIAS_DEPTH: usize = 16;
 
-/// The flags of a command line that select packages and features. Each is one word in its long
-/// form.
+/// The flags of a command line that decide what cargo compiles. Each is one word in its long form.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Selection {
     pub(super) packages: Vec<String>,
     pub(super) features: Vec<String>,
     pub(super) manifest: Option<PathBuf>,
+    /// The flags `--config` and `-Z`.
+    pub(super) settings: Vec<String>,
+    /// The cargo profile, if the command names one.
+    pub(super) profile: Option<String>,
+    /// The working directory of the command, if it is known.
+    pub(super) directory: Option<PathBuf>,
+    /// Whether the flags are those of the command that has built the tests.
+    pub(super) is_of_runner: bool,
 }
 
 impl Selection {
     pub(super) fn parse(words: &[impl AsRef<str>]) -> Self {
         let mut found = Self::default();
+        let command = subcommand(words).map(|at| words[at].as_ref());
+        if command == Some("bench") {
+            found.profile = Some("bench".to_owned());
+        }
+        // The flag `--profile` of nextest names one of its own profiles.
+        let profile_flag = if command == Some("nextest") {
+            "cargo-profile"
+        } else {
+            "profile"
+        };
         let mut words = words
             .iter()
             .map(AsRef::as_ref)
@@ -44,70 +62,50 @@ impl Selection {
                 "F" | "features" => found.features.push(format!("--features={}", value())),
                 "all-features" | "no-default-features" => found.features.push(word.to_owned()),
                 "manifest-path" => found.manifest = Some(value().into()),
+                "config" => found.settings.push(format!("--config={}", value())),
+                "Z" => found.settings.push(format!("-Z{}", value())),
+                _ if flag == profile_flag => found.profile = Some(value().to_owned()),
                 _ => {}
             }
         }
         found
     }
 
-    /// Returns the selection of this run. `runner` has the arguments of cargo or nextest. If they
-    /// do not describe the build, only the features of this executable's own package are known.
-    pub(super) fn of_run(runner: &[String]) -> Option<Self> {
-        let of_executable = || {
-            let package = setting::text("CARGO_PKG_NAME")?;
-            Some(
-                [
-                    test_target::own_features(&package)?,
-                    vec![format!("--package={package}")],
-                ]
-                .concat(),
-            )
+    /// Returns the selection of this run. If the runner's arguments do not describe the build, only
+    /// the features of the package `tested` are known.
+    pub(super) fn of_run(runner: &Runner, tested: &str) -> Option<Self> {
+        let Some(words) = expanded(runner.arguments.clone(), |name| alias(name, runner)) else {
+            let mut words = test_target::own_features(tested)?;
+            words.push(format!("--package={tested}"));
+            return Some(Self::parse(&words));
         };
-        let words = expanded(runner.to_vec(), alias).or_else(of_executable)?;
-        Some(Self::parse(&words))
-    }
 
-    /// Returns the flags that build `binary` with the features of this run, and the directory in
-    /// which they apply. `chosen` has the caller's own flags for packages. Returns `None` if cargo
-    /// does not answer.
-    pub(super) fn for_binary(
-        &self,
-        binary: &str,
-        chosen: &[String],
-    ) -> Option<(Vec<String>, PathBuf)> {
-        let (tested, package) = (
-            setting::text("CARGO_PKG_NAME")?,
-            path_in("CARGO_MANIFEST_DIR")?,
-        );
-        let members = query::members(&query::metadata(FOR_BUILD)?)?;
-        // Without flags for packages, cargo selects by its directory. That was in the tested
-        // package, or else the root.
-        let start = path_in("PWD")
-            .unwrap_or_default()
-            .join(self.manifest.as_deref().unwrap_or(Path::new("")));
-        let is_in_package = start.is_absolute()
-            && start
-                .canonicalize()
-                .is_ok_and(|start| start.starts_with(&package));
-        let mut directories = [workspace_root()?, package];
-        directories.rotate_left(is_in_package.into());
-        directories.into_iter().find_map(|directory| {
-            let tree = ["tree", "--offline", "--prefix=depth", "--format=|{f}|{p}"].into_iter();
-            let flags = self
-                .packages
-                .iter()
-                .chain(&self.features)
-                .map(String::as_str);
-            let tree = query::output(tree.chain(flags), &directory, FOR_BUILD)?;
-            Some((
-                self.flags(&members_in(&tree, &members, binary), &tested, chosen)?,
-                directory,
-            ))
-        })
+        let mut run = Self::parse(&words);
+        run.is_of_runner = true;
+        run.directory = runner
+            .directory
+            .clone()
+            .or_else(|| path_in("PWD"))
+            .filter(|it| it.is_dir());
+        // A build with the caller's arguments may have another working directory.
+        for flag in &mut run.settings {
+            if let Some(value) = flag.strip_prefix("--config=")
+                && let Some(directory) = &run.directory
+                && directory.join(value).is_file()
+            {
+                *flag = format!("--config={}", directory.join(value).display());
+            }
+        }
+        Some(run)
     }
 
     /// Returns `None` if `used` does not describe a run of the package `tested`.
-    fn flags(&self, used: &[Used<'_>], tested: &str, chosen: &[String]) -> Option<Vec<String>> {
+    pub(super) fn flags(
+        &self,
+        used: &[Used<'_>],
+        tested: &str,
+        chosen: &[String],
+    ) -> Option<Vec<String>> {
         used.iter().find(|it| it.is_selected && it.name == tested)?;
         let is_selected = used.iter().any(|it| it.is_selected && it.has_binary);
         let others = used.iter().filter(|it| it.name != tested);
@@ -136,30 +134,37 @@ impl Selection {
         };
         // `cargo build` ignores dev-dependencies, so the features that pass through them must be
         // named.
-        let features = members.iter().flat_map(|it| {
-            let features = it
-                .features
-                .split_terminator(',')
-                .filter(|feature| *feature != "default");
-            features.map(|feature| format!("--features={}/{feature}", it.name))
-        });
-        flags.extend(features.collect::<BTreeSet<_>>());
+        flags.extend(named_features(members));
         Some(flags)
     }
 }
 
+/// Returns a flag for each feature of these members.
+pub(super) fn named_features<'a>(
+    members: impl IntoIterator<Item = &'a Used<'a>>,
+) -> BTreeSet<String> {
+    let flags = members.into_iter().flat_map(|it| {
+        let features = it
+            .features
+            .split_terminator(',')
+            .filter(|feature| *feature != "default");
+        features.map(|feature| format!("--features={}/{feature}", it.name))
+    });
+    flags.collect()
+}
+
 /// A member of the workspace that the run builds.
-struct Used<'a> {
-    name: &'a str,
+pub(super) struct Used<'a> {
+    pub(super) name: &'a str,
     /// The enabled features, separated by commas.
-    features: &'a str,
+    pub(super) features: &'a str,
     /// False if the member is only a dependency.
-    is_selected: bool,
-    has_binary: bool,
+    pub(super) is_selected: bool,
+    pub(super) has_binary: bool,
 }
 
 /// Reads the lines of `cargo tree`, which have the form `DEPTH|FEATURES|NAME VERSION (PATH)`.
-fn members_in<'a>(tree: &'a str, members: &[Package], binary: &str) -> Vec<Used<'a>> {
+pub(super) fn members_in<'a>(tree: &'a str, members: &[Package], binary: &str) -> Vec<Used<'a>> {
     let read = |line: &'a str| {
         let mut fields = line.split(['|', ' ']);
         let (depth, features, name) = (fields.next()?, fields.next()?, fields.next()?);
@@ -170,7 +175,7 @@ fn members_in<'a>(tree: &'a str, members: &[Package], binary: &str) -> Vec<Used<
             name,
             features,
             is_selected: depth == "0",
-            has_binary: member.has_binary(binary),
+            has_binary: member.binary(binary).is_some(),
         })
     };
     tree.lines().filter_map(read).collect()
@@ -195,14 +200,18 @@ fn split_flag(word: &str) -> Option<(&str, Option<&str>)> {
     ))
 }
 
+/// Returns the index of the subcommand in the arguments of cargo.
+fn subcommand(words: &[impl AsRef<str>]) -> Option<usize> {
+    let is_value =
+        |at: usize| at > 0 && ["--color", "--config", "-C", "-Z"].contains(&words[at - 1].as_ref());
+    (0..words.len()).find(|at| !words[*at].as_ref().starts_with(['-', '+']) && !is_value(*at))
+}
+
 /// Expands the aliases in the arguments of cargo. Returns `None` unless the command has built the
 /// tests.
 fn expanded(mut words: Vec<String>, alias: impl Fn(&str) -> Option<String>) -> Option<Vec<String>> {
     for _ in 0..ALIAS_DEPTH {
-        let is_value =
-            |at: usize| at > 0 && ["--color", "--config", "-C", "-Z"].contains(&&*words[at - 1]);
-        let at =
-            (0..words.len()).find(|at| !words[*at].starts_with(['-', '+']) && !is_value(*at))?;
+        let at = subcommand(&words)?;
         if ["test", "bench", "nextest"].contains(&&*words[at]) {
             return (!words
                 .iter()
@@ -215,13 +224,17 @@ fn expanded(mut words: Vec<String>, alias: impl Fn(&str) -> Option<String>) -> O
     None
 }
 
-fn alias(name: &str) -> Option<String> {
+fn alias(name: &str, runner: &Runner) -> Option<String> {
     setting::text(&format!(
         "CARGO_ALIAS_{}",
         name.to_uppercase().replace('-', "_")
     ))
     .or_else(|| {
-        let list = query::output(["--list"], &path_in("CARGO_MANIFEST_DIR")?, FOR_BUILD)?;
+        let directory = runner
+            .directory
+            .clone()
+            .or_else(|| path_in("CARGO_MANIFEST_DIR"))?;
+        let list = query::output(runner.cargo(&directory).arg("--list"), FOR_BUILD)?;
         let mut aliases = list.lines().filter_map(|line| line.split_once(" alias: "));
         Some(
             aliases
@@ -245,12 +258,15 @@ mod tests {
         let expected = Selection {
             packages: words("--package=kv"),
             features: words("--features=a"),
-            manifest: None,
+            settings: words("--config=a=1 -Zb"),
+            profile: Some("ci".to_owned()),
+            ..Selection::default()
         };
         for line in [
-            "test -p kv -F a filter -- --all-features",
-            "test -rpkv -qF=a --profile ci",
-            "nextest run --package=kv --features a -Epackage(x) -P ci",
+            "--config a=1 -Z b test --profile=ci -p kv -F a filter -- --all-features",
+            "test -rpkv -qF=a --profile ci --config=a=1 -Zb",
+            "nextest run --package=kv --features a -Epackage(x) -P ci --cargo-profile ci \
+             --profile other --config a=1 --config-file c -Zb",
         ] {
             assert_eq!(Selection::parse(&words(line)), expected, "{line}");
         }

@@ -56,12 +56,7 @@ fn find(package: String) -> Built {
         .and_then(|id| of_binary_id(&id, &name))
         .or_else(|| {
             let sources = programs::sources(&own).unwrap_or_default();
-            of_metadata(
-                &query::metadata(query::FOR_REPORT)?,
-                &package,
-                &name,
-                sources.first(),
-            )
+            of_metadata(&query::metadata()?, &package, &name, sources.first())
         });
     if target.as_ref().is_some_and(Vec::is_empty) {
         return Built::Otherwise;

@@ -1,0 +1,134 @@
+# Writes the workspace of rebuilds.rs into the working directory.
+#
+# Both servers, `shop` and `kv`, print the edition of `common`. The dev-dependency `probe` enables a
+# feature of `common`, so a build without dev-dependencies compiles that package a second time.
+find . -mindepth 1 -maxdepth 1 ! -name target -exec rm -rf {} +
+cp "$SOURCE/../Cargo.lock" .
+mkdir -p .cargo shop/.cargo shop/examples tools
+cat > Cargo.toml <<END
+workspace = { members = ["common", "e2e", "kv", "probe", "shop"], resolver = "3" }
+profile.dev = { debug = false, incremental = false }
+END
+cat > .cargo/config.toml <<END
+build.rustc-wrapper = "tools/count"
+env.OF_CONFIG = "root"
+END
+echo 'env.OF_CONFIG = "shop"' > shop/.cargo/config.toml
+echo 'env.OF_FLAG = "file"' > flag.toml
+
+cat > tools/count <<END
+#!/bin/sh
+case "\$*" in
+*--print*) ;;
+*--test*) echo "\$CARGO_PKG_NAME test \$3 \$5" >> "$PWD/compiled" ;;
+*--crate-name*) echo "\$CARGO_PKG_NAME \$3 \$5" >> "$PWD/compiled" ;;
+esac
+exec "\$@"
+END
+printf '#!/bin/sh\nOF_RUNNER=1 "$@"\nexit $?\n' > tools/runner
+# The test becomes an orphan before it starts, so that cargo is not among its ancestors.
+cat > tools/detach <<'END'
+#!/bin/sh
+rm -f go status
+mkfifo go status
+( (read _ < go; "$@"; echo $? > status) & )
+echo > go
+exit "$(cat status)"
+END
+chmod +x tools/*
+cp "$REAL_CARGO" tools/.cargo-wrapped
+ln tools/.cargo-wrapped tools/cargo-1
+ln -s "$(command -v cargo-nextest)" tools/.cargo-nextest-wrapped
+
+package() {
+    mkdir -p "$1/src" "$1/tests"
+    { echo "package = { name = '$1', edition = '2024' }"; cat; } > "$1/Cargo.toml"
+}
+
+package common <<END
+features = { testing = [], mock = [] }
+END
+cat > common/src/lib.rs <<'END'
+pub const EDITION: &str = if cfg!(feature = "mock") { "mock" } else { include_str!("../../edition") };
+END
+cat > common/build.rs <<'END'
+fn main() {
+    let watched = "GIT_SHA OF_CONFIG OF_FLAG OF_TEST OF_RUNNER OF_USER OUT_DIR CARGO_PKG_NAME \
+                   CARGO_MANIFEST_DIR LD_LIBRARY_PATH NEXTEST_RUN_ID NEVER_FRESH";
+    for name in watched.split(' ') {
+        println!("cargo:rerun-if-env-changed={name}");
+    }
+    if std::env::var_os("NEVER_FRESH").is_some() {
+        println!("cargo:rerun-if-changed=missing");
+    }
+}
+END
+
+package probe <<END
+dependencies.common = { path = "../common", features = ["testing"] }
+dependencies.peer = { path = "$SOURCE/../../..", default-features = false, features = ["test"] }
+END
+cat > probe/src/lib.rs <<'END'
+use std::io::Write;
+use std::os::unix::fs::MetadataExt;
+use std::process::Command;
+
+pub fn check() {
+    unsafe {
+        std::env::set_var("OF_TEST", "1");
+        std::env::remove_var("OF_USER");
+    }
+    if let Ok(script) = std::env::var("MEANWHILE") {
+        assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
+    }
+    let server = peer::cargo_bin(std::env::var("SERVER").unwrap()).unwrap();
+    assert_eq!(Command::new(&server).output().unwrap().stdout, common::EDITION.as_bytes());
+    if std::env::var_os("PEER_BUILD_PORTABLE").is_some() {
+        assert_eq!(server.metadata().unwrap().nlink(), 1);
+    }
+}
+
+pub fn share() {
+    peer::block_on(shared()).unwrap();
+}
+
+#[peer::shared]
+async fn shared() -> peer::Result<()> {
+    let mut calls = std::fs::File::options().append(true).open("../calls")?;
+    Ok(writeln!(calls, "call")?)
+}
+END
+
+package shop <<END
+features = { admin = [], mock = ["common/mock"] }
+bin = [{ name = "admin", path = "src/admin.rs", required-features = ["admin"] }]
+dependencies.common.path = "../common"
+dev-dependencies.probe.path = "../probe"
+END
+cat > shop/build.rs <<'END'
+fn main() {
+    println!("cargo:rerun-if-env-changed=GIT_SHA");
+    println!("cargo:rustc-env=GIT_SHA=abc");
+}
+END
+echo 'fn main() {}' > shop/examples/demo.rs
+printf '//! ```\n//! probe::check();\n//! ```\n' > shop/src/lib.rs
+
+package kv <<END
+dependencies.common.path = "../common"
+END
+package e2e <<END
+dev-dependencies.probe.path = "../probe"
+END
+
+for file in shop/src/main.rs shop/src/admin.rs kv/src/main.rs; do
+    echo 'fn main() { print!("{}", common::EDITION) }' > $file
+done
+for file in shop/src/lib.rs shop/tests/own.rs e2e/tests/other.rs; do
+    echo '#[test] fn check() { probe::check() }' >> $file
+done
+for file in e2e/tests/one.rs e2e/tests/two.rs; do
+    echo '#[test] fn share() { probe::share() }' > $file
+done
+touch edition
+cargo build -p probe
