@@ -1,9 +1,14 @@
 //! Finds the installed programs of a server.
+//!
+//! A version manager, such as asdf or mise, puts shims into `PATH`. A shim selects its program by
+//! the working directory, so it must run in the directory of the tested package.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
 
 use super::blocking;
 use super::error::{Error, Result};
@@ -34,6 +39,24 @@ pub(super) struct Product {
     pub(super) bin_variable: &'static str,
     /// Patterns for [`expand`].
     pub(super) places: &'static [&'static str],
+    /// Returns a way to run the program that a shim selects in a package's directory.
+    pub(super) resolve_shim: fn(shim: &Path, package: &Path) -> Option<Program>,
+}
+
+/// A program that works in any directory, and its first arguments.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Program {
+    pub(super) path: PathBuf,
+    pub(super) args: Vec<PathBuf>,
+}
+
+impl From<PathBuf> for Program {
+    fn from(path: PathBuf) -> Self {
+        Self {
+            path,
+            args: Vec::new(),
+        }
+    }
 }
 
 impl Product {
@@ -74,17 +97,22 @@ impl Product {
         &self,
         programs: Vec<PathBuf>,
         versions: Versions,
+        package: &Path,
         help: &str,
-    ) -> Result<(PathBuf, u32)> {
+    ) -> Result<(Program, u32)> {
         let mut others = String::new();
-        for program in programs {
-            let problem =
-                match ask(blocking::tethered(&program), "--version").map(|text| major(&text)) {
-                    Ok(Some(major)) if versions.contains(major) => return Ok((program, major)),
-                    Ok(Some(major)) => format!("has version {major}"),
-                    Ok(None) => "prints no version".to_owned(),
-                    Err(error) => format!("does not work: {error}"),
-                };
+        for program in &programs {
+            let problem = match version_in(package, program).map(|text| (major(&text), text)) {
+                Ok((Some(major), text)) if versions.contains(major) => {
+                    match self.independent(program, &text, &programs, package) {
+                        Some(program) => return Ok((program, major)),
+                        None => "is a shim, and the program behind it was not found".to_owned(),
+                    }
+                }
+                Ok((Some(major), _)) => format!("has version {major}"),
+                Ok((None, _)) => "prints no version".to_owned(),
+                Err(error) => format!("does not work: {error}"),
+            };
             others += &format!("\n`{}` {problem}", program.display());
         }
         let Self {
@@ -100,12 +128,53 @@ impl Product {
              programs"
         )))
     }
+
+    /// Returns a program that has the same `version` everywhere as `program` has in `package`.
+    fn independent(
+        &self,
+        program: &Path,
+        version: &str,
+        others: &[PathBuf],
+        package: &Path,
+    ) -> Option<Program> {
+        let has_version =
+            |path: &Path| version_in(Path::new("/"), path).is_ok_and(|text| text == version);
+        if has_version(program) {
+            return Some(program.to_owned().into());
+        }
+        (self.resolve_shim)(program, package).or_else(|| {
+            let same = others.iter().find(|other| has_version(other))?;
+            Some(same.clone().into())
+        })
+    }
+}
+
+/// Returns the directory of the tested package, or else one that this user can enter. Shared
+/// functions take it as an argument, because each package of a run may select another version.
+pub(super) fn package_directory() -> PathBuf {
+    variable("CARGO_MANIFEST_DIR")
+        .into_iter()
+        .chain(std::env::current_dir())
+        .find(|directory| directory.to_str().is_some() && directory.join(".").is_dir())
+        .unwrap_or_else(|| "/".into())
+}
+
+pub(super) fn version_in(directory: &Path, program: &Path) -> Result<String> {
+    ask_in(directory, blocking::tethered(program), "--version")
 }
 
 /// Returns the output of a tethered command with one more argument. It blocks, so only shared
 /// functions call it.
-pub(super) fn ask(mut command: Command, argument: &str) -> Result<String> {
-    command.arg(argument).current_dir("/").env("LC_ALL", "C");
+pub(super) fn ask(command: Command, argument: &str) -> Result<String> {
+    ask_in(Path::new("/"), command, argument)
+}
+
+/// Like [`ask`], with a working directory.
+pub(super) fn ask_in(directory: &Path, mut command: Command, argument: &str) -> Result<String> {
+    command
+        .arg(argument)
+        .current_dir(directory)
+        .env("LC_ALL", "C");
     let output = crate::block_on(blocking::output(
         command,
         Vec::new(),

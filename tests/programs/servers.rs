@@ -7,6 +7,7 @@ mod faults;
 mod machines;
 mod redis;
 mod reports;
+mod shims;
 mod storms;
 
 use std::path::PathBuf;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::servers::blocking::tethered;
 use crate::servers::error::Error;
-use crate::servers::programs::{Product, ask};
+use crate::servers::programs::{Product, Program, ask, ask_in, package_directory, version_in};
 use crate::servers::versions::Versions;
 use crate::{EnvValue, StartOptions};
 
@@ -30,6 +30,7 @@ const POSTGRES: Product = Product {
         "/home/linuxbrew/.linuxbrew/opt/libpq*/bin",
         "/Applications/Postgres.app/Contents/Versions/*/bin",
     ],
+    resolve_shim,
 };
 
 /// The arguments of `unshare` with which root looks like `nobody`, and still owns its files.
@@ -74,15 +75,30 @@ pub(super) fn ignored_variables() -> impl Iterator<Item = OsString> {
         .filter(|name| name.as_encoded_bytes().starts_with(b"PG"))
 }
 
-#[crate::shared(crate = "crate")]
+/// Asks the shim of `pg_config` for the directory of the real programs.
+fn resolve_shim(shim: &Path, package: &Path) -> Option<Program> {
+    let pg_config = tethered(shim.with_file_name("pg_config"));
+    let directory = ask_in(package, pg_config, "--bindir").ok()?;
+    let program = Path::new(&directory).join(shim.file_name()?);
+    let is_same = version_in(package, &program).ok()? == version_in(package, shim).ok()?;
+    is_same.then(|| program.into())
+}
+
 pub(super) async fn find_postgres(versions: Versions) -> Result<Installation, Error> {
+    find_postgres_for(package_directory(), versions).await
+}
+
+#[crate::shared(crate = "crate")]
+async fn find_postgres_for(package: PathBuf, versions: Versions) -> Result<Installation, Error> {
     let mut programs = POSTGRES.programs(&["postgres"]);
     programs.retain(|postgres| {
         ["initdb", "psql"]
             .iter()
             .all(|name| postgres.with_file_name(name).is_file())
     });
-    let (postgres, version) = POSTGRES.choose(programs, versions, &how_to_install(versions))?;
+    let (program, version) =
+        POSTGRES.choose(programs, versions, &package, &how_to_install(versions))?;
+    let postgres = program.path;
     let directory = postgres.with_file_name("");
     let installation = Installation {
         directory,
@@ -128,12 +144,12 @@ pub(super) fn find_psql() -> Result<PathBuf, Error> {
     });
     let help =
         "run `apt-get install postgresql-client`, `dnf install postgresql` or `brew install libpq`";
-    Ok(Product {
+    let product = Product {
         name: "`psql`",
         ..POSTGRES
-    }
-    .choose(programs, Versions::default(), help)?
-    .0)
+    };
+    let (psql, _) = product.choose(programs, Versions::default(), &package_directory(), help)?;
+    Ok(psql.path)
 }
 
 fn id(flag: &str, user: &str) -> Result<u32, Error> {

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::handles::{RedisDatabase, RedisServer};
@@ -13,7 +13,7 @@ use super::lease::{Lease, URL};
 use crate::servers::error::Error;
 use crate::servers::hold::Hold;
 use crate::servers::launch::{Edits, launch};
-use crate::servers::programs::Product;
+use crate::servers::programs::{Product, Program, package_directory};
 use crate::servers::settings::{Settings, refuse_for_existing};
 use crate::servers::url::Url;
 use crate::servers::versions::Versions;
@@ -27,6 +27,7 @@ const REDIS: Product = Product {
         "/usr/local/opt/redis*/bin",
         "/home/linuxbrew/.linuxbrew/opt/redis*/bin",
     ],
+    resolve_shim,
 };
 
 /// Begins to describe a Redis or Valkey [database](Redis::database) or [server](Redis::start).
@@ -46,6 +47,20 @@ pub fn redis() -> Redis {
 ///
 /// `PEER_REDIS_BIN` names the directory with `redis-server` or `valkey-server`. Without it, they
 /// are searched in `PATH`, and in the usual places of Linux, Homebrew and conda.
+///
+/// # Who can reach it
+/// The server listens on 127.0.0.1, and on its address in the test's network. By default, it has no
+/// password, so every user and process of this machine can read its keys and run any command. Set
+/// `requirepass` to keep them out. `url()` then begins with `redis://default:PASSWORD@`, or with
+/// `redis://:PASSWORD@` before Redis 6, and `command` logs in.
+///
+/// ```no_run
+/// # async fn test() -> peer::Result {
+/// let password = std::env::var("REDIS_PASSWORD")?;
+/// let redis = peer::servers::redis().setting("requirepass", password);
+/// let cache = redis.database().await?; // or `start()`
+/// # Ok(()) }
+/// ```
 ///
 /// # An existing server
 /// If `PEER_REDIS_URL` is set and not empty, [`database`](Self::database) leases a numbered
@@ -137,7 +152,7 @@ impl Redis {
 
     async fn launch(mut self, base: StartOptions, defaults: &str) -> Result<(Peer, Url), Error> {
         self.settings.check(objection)?;
-        let program = find_redis(self.versions).await?;
+        let (program, version) = find_redis(package_directory(), self.versions).await?;
         let (port, password) = (
             self.settings.take_port()?,
             self.settings.take("requirepass").unwrap_or_default(),
@@ -163,7 +178,8 @@ impl Redis {
             .map_err(|error| Error::file("write", &file, &error))?;
         let files = vec![file];
         let options = |ip: Option<Ipv4Addr>| {
-            let mut options = base.clone().program(&program).files(&files).args([
+            let command = (&program.path, &program.args);
+            let mut options = base.clone().program(command).files(&files).args([
                 "redis.conf",
                 "--bind",
                 "127.0.0.1",
@@ -178,6 +194,10 @@ impl Redis {
         };
         let peer = launch("redis", port, &self.edits, &options).await?;
         let mut url = Url::new("redis", peer.addr(port)).with_database("0");
+        // `redis-cli` takes `:PASSWORD@` for a user with an empty name. Redis 5 has no users.
+        if !password.is_empty() && version >= 6 {
+            url.user = "default".to_owned();
+        }
         url.password = password;
         Ok((peer, url))
     }
@@ -196,8 +216,19 @@ fn objection(name: &str, value: &str) -> Option<&'static str> {
     }
 }
 
+/// Redis has no tool that names its directory. So a shell starts the shim in the package, and the
+/// server then returns to its own directory. The server's first argument is its configuration file.
+fn resolve_shim(shim: &Path, package: &Path) -> Option<Program> {
+    let script =
+        r#"own=$PWD file=$PWD/$2; cd "$1" && shift 2 && exec "$0" "$file" "$@" --dir "$own""#;
+    Some(Program {
+        path: "/bin/sh".into(),
+        args: vec!["-c".into(), script.into(), shim.into(), package.into()],
+    })
+}
+
 #[crate::shared(crate = "crate")]
-async fn find_redis(versions: Versions) -> Result<PathBuf, Error> {
+async fn find_redis(package: PathBuf, versions: Versions) -> Result<(Program, u32), Error> {
     let conda = versions
         .newest()
         .map(|major| format!("={major}"))
@@ -206,11 +237,6 @@ async fn find_redis(versions: Versions) -> Result<PathBuf, Error> {
         "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \
          `conda install -c conda-forge redis-server{conda}`"
     );
-    Ok(REDIS
-        .choose(
-            REDIS.programs(&["redis-server", "valkey-server"]),
-            versions,
-            &help,
-        )?
-        .0)
+    let programs = REDIS.programs(&["redis-server", "valkey-server"]);
+    REDIS.choose(programs, versions, &package, &help)
 }

@@ -37,7 +37,8 @@ impl RedisDatabase {
         }
     }
 
-    /// Returns the URL for a client, such as `redis://127.0.0.1:20000/0`.
+    /// Returns the URL for a client, such as `redis://127.0.0.1:20000/0`. It includes the
+    /// server's [password](super::Redis#who-can-reach-it), if there is one.
     pub fn url(&self) -> &str {
         &self.url
     }

@@ -74,7 +74,8 @@ async fn runs_take_turns_with_the_only_free_database() -> peer::Result {
     server.command(["MOVE", "foreign", "2"]).await?;
     let start = |()| {
         let mut tests = driven!("driven");
-        tests.env("PEER_REDIS_URL", server.url().replace("/0", "/4/"));
+        let without_user = server.url().replace("default:", ":");
+        tests.env("PEER_REDIS_URL", without_user.replace("/0", "/4/"));
         std::thread::spawn(move || whole_run(&mut tests))
     };
     // Database 1 is still free, but 3 is higher.
@@ -124,5 +125,35 @@ async fn settings_repeat_and_stay_out_of_the_arguments() -> peer::Result {
         arguments.contains("--bind") && !arguments.contains("hush"),
         "{arguments}"
     );
+    Ok(())
+}
+
+const PASSWORD: &str = "made up/@";
+
+#[peer::shared]
+async fn shared_with_password() -> peer::Result<peer::servers::RedisDatabase> {
+    Ok(redis().setting("requirepass", PASSWORD).database().await?)
+}
+
+#[peer_test]
+async fn only_a_password_keeps_other_clients_out() -> peer::Result {
+    let ping = |url: &str| {
+        let mut client = std::process::Command::new(installed("redis-cli", "redis-tools"));
+        support::run(client.args(["-u", url, "PING"]))
+    };
+    let open = redis().database().await?;
+    assert_eq!(open.url(), format!("redis://127.0.0.1:{}/0", open.port()));
+    ping(open.url()).says(&["PONG"]);
+
+    let builder = redis().setting("requirepass", PASSWORD);
+    let database = builder.clone().database().await?;
+    let server = builder.start().await?;
+    let shared = shared_with_password().await?;
+    assert_eq!(shared.command(["PING"]).await?, "PONG");
+    for url in [database.url(), server.url(), shared.url()] {
+        let (_, address) = url.split_once('@').unwrap();
+        ping(&format!("redis://{address}")).says(&["NOAUTH"]);
+        ping(url).says(&["PONG"]);
+    }
     Ok(())
 }
