@@ -59,7 +59,8 @@ async fn run(request: SpawnRequest, limit: Duration) -> Result<Tail, String> {
         None => {
             process.kill();
             Err(format!(
-                "it did not finish within {limit:?} (PEER_TIMETRAP_FACTOR multiplies this limit)\n{}",
+                "it did not finish within {limit:?} (PEER_TIMETRAP_FACTOR multiplies this \
+                 limit)\n{}",
                 words.lines(LINES)
             ))
         }
