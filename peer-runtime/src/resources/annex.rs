@@ -21,7 +21,7 @@ use rand::rngs::SysRng;
 use rustix::fs::{Access, FlockOperation, flock};
 use rustix::process::geteuid;
 
-use super::priv_dir_name::DIRECTORY;
+use super::priv_dir_name::{DIRECTORY, ignores_modes};
 use crate::os::{directory, foreign_tree, secure_dir};
 
 const PREFIX: &str = "peer-tmp-";
@@ -174,6 +174,7 @@ fn base() -> PathBuf {
             && rustix::fs::access(path, Access::WRITE_OK).is_ok()
             // Only the peers of root can have another user.
             && (!geteuid().is_root() || path.ancestors().all(is_open))
+            && !ignores_modes(path)
     };
     std::env::temp_dir()
         .canonicalize()

@@ -8,16 +8,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use peer_base::text::truncate;
 use peer_base::util::name;
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use rustix::fs::Access;
 
-use crate::os::secure_dir;
+use crate::os::{IS_LINUX_BACKEND, secure_dir};
 use crate::util::cargo;
 
 /// Maximum length in bytes of the part of a directory name that identifies the owner.
 const LONGEST: usize = 64;
-/// Maximum length in bytes of a directory path. A Unix socket path has at most 107 bytes, so this
-/// leaves 20 bytes for the socket's file name.
-pub(super) const DIRECTORY: usize = 86;
+/// Maximum length in bytes of a directory path. A Unix socket path has at most 107 bytes on Linux
+/// and 103 on macOS, so this leaves 20 bytes for the socket's file name.
+pub(super) const DIRECTORY: usize = if IS_LINUX_BACKEND { 86 } else { 82 };
 /// Number of bytes that a [`shortened`] link adds to a path.
 const LINK: usize = 7;
 /// Number of bytes that a scope's directory adds to the base path, apart from the owner's name:
@@ -29,8 +32,8 @@ const NUMBERS: usize = 14;
 pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let room = |base: &Path| (DIRECTORY - LINK - NUMBERS).saturating_sub(base.as_os_str().len());
-    let others = [temporary(), "/tmp".into()]
-        .into_iter()
+    let others = std::iter::once_with(temporary)
+        .chain(["/tmp".into()])
         .filter_map(writable);
     let short = std::iter::once(base().to_owned())
         .chain(others)
@@ -111,14 +114,34 @@ pub fn base() -> &'static Path {
     BASE.get_or_init(|| {
         cargo::output_dir()
             .and_then(|target| writable(target.join("tmp")))
+            .filter(|folder| !ignores_modes(folder))
             .unwrap_or_else(temporary)
     })
 }
 
 fn temporary() -> PathBuf {
     let temporary = std::env::temp_dir();
+    if ignores_modes(&temporary) {
+        return "/tmp".into();
+    }
     // `absolute` fails if the path is relative and there is no working directory.
     std::path::absolute(&temporary).unwrap_or(temporary)
+}
+
+/// Whether a new directory in `folder` turns out not to be private, as on a Windows drive in WSL.
+/// PostgreSQL and ssh refuse such a directory.
+pub(super) fn ignores_modes(folder: &Path) -> bool {
+    let probe = folder.join(format!(
+        ".peer-probe-{:x}",
+        UnwrapErr(SysRng).random::<u64>()
+    ));
+    if secure_dir::create(&probe).is_err() {
+        return false;
+    }
+    let is_private = secure_dir::is_secure(&probe);
+    // An empty directory that stays does no harm.
+    let _ = fs::remove_dir(&probe);
+    !is_private
 }
 
 /// Returns `folder` if it is writable. Creates the directory if it is missing, as cargo does.
