@@ -5,9 +5,9 @@
 //! them. Both build on the modules `unix`, `processes`, `procfs` and `image`. Only `processes` and
 //! `image` contain macOS-specific files.
 //!
-//! Linux can run the whole portable back end, except the files named `macos.rs`, here and in
-//! `peer-runtime`. Those call libSystem directly, so that they link without Apple's SDK. They are
-//! based on the source code of XNU and dyld.
+//! Linux can run the whole portable back end, except the files named `macos.rs`, here, in
+//! `peer-keeper` and in `peer-runtime`. Those call libSystem directly, so that they link without
+//! Apple's SDK. They are based on the source code of XNU and dyld.
 #![allow(
     unsafe_code,
     reason = "this is the one place for it; each block says why it is sound"

@@ -77,6 +77,8 @@ pub struct Spawn {
     /// Whether the spawn fails if the process cannot enter its working directory. This is true if
     /// the user chose the directory.
     pub directory_matters: bool,
+    /// Whether the standard error is a pipe that the origin has created for this process alone.
+    pub has_own_stderr: bool,
     /// Whether this is a guard process. A guard creates an external resource, such as a container,
     /// and removes it on SIGTERM. The keeper waits for its guards before it exits.
     pub is_guard: bool,

@@ -223,6 +223,11 @@ pub fn shared_memory() -> io::Result<String> {
     text(Path::new("/proc/sysvipc/shm"))
 }
 
+/// Reads the table of System V semaphore sets.
+pub fn semaphores() -> io::Result<String> {
+    text(Path::new("/proc/sysvipc/sem"))
+}
+
 /// Reads a kernel parameter, such as `kernel/core_pattern`.
 pub fn sysctl(name: &str) -> io::Result<String> {
     Ok(text(format!("/proc/sys/{name}").as_ref())?

@@ -111,7 +111,7 @@ impl Supervisor {
 
     /// Tells the origin about the segments that descendants have created since the last call.
     fn look_for_segments(&mut self) {
-        for (child, segment) in self.leftovers.new_segments() {
+        for (child, segment) in self.leftovers.new_segments(&mut self.inherited) {
             if let Some(tag) = self
                 .tags
                 .get(&child)
@@ -126,7 +126,7 @@ impl Supervisor {
     pub(super) fn spawn(&mut self, spawn: &Spawn, descriptors: Descriptors) -> io::Result<()> {
         // An older segment must be known before the new process can get the pid of its creator.
         self.look_for_segments();
-        let spawned = match descriptors {
+        let spawned = match &descriptors {
             Some(descriptors) => spawn::hold_name(spawn).and_then(|name| {
                 Ok((
                     name,
@@ -135,7 +135,7 @@ impl Supervisor {
                         self.nice,
                         self.interceptor,
                         spawn,
-                        &descriptors,
+                        descriptors,
                     )?,
                 ))
             }),
@@ -155,7 +155,9 @@ impl Supervisor {
             };
             self.children.insert(spawn.tag, child);
             self.tags.insert(pid, spawn.tag);
-            self.inherited.track(pid, spawn.tag);
+            let stderr = descriptors.map(|[.., stderr]| stderr);
+            self.inherited
+                .track(pid, spawn.tag, stderr.filter(|_| spawn.has_own_stderr));
             pid
         });
         self.socket.send(&FromKeeper::Spawned {
@@ -173,8 +175,9 @@ impl Supervisor {
     }
 
     pub(super) fn kill(&mut self, tag: ProcessTag) {
-        self.look_for_segments();
         if let Some(pid) = self.running(tag) {
+            self.inherited.record_before_kill(pid);
+            self.look_for_segments();
             kill_group(pid);
             signal(pid, Signal::KILL);
         }
@@ -191,6 +194,7 @@ impl Supervisor {
         let Some((child, which)) = self.running(tag).zip(Signal::from_named_raw(number)) else {
             return;
         };
+        self.inherited.record();
         self.look_for_segments();
         // The node may be a descendant of the child, if a wrapper command such as `strace` started
         // it.
@@ -211,6 +215,7 @@ impl Supervisor {
     /// Reaps children that have ended, and continues unfinished kills and pauses. Returns how long
     /// the caller may wait before the next call.
     pub(super) fn poll_children(&mut self) -> io::Result<Duration> {
+        self.inherited.record_every(BETWEEN_LOOKS);
         self.look_for_segments();
         self.socket.flush()?;
         // Drain the signal descriptor and ignore its content, since `waitid` reports which child

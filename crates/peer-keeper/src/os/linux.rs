@@ -6,7 +6,6 @@ mod hold;
 mod leases;
 mod namespaces;
 mod orphans;
-mod shared_memory;
 mod signals;
 mod user;
 
@@ -15,8 +14,8 @@ pub use handle::ProcessHandle;
 pub use leases::NameLease;
 pub(crate) use orphans::Orphans;
 pub use orphans::{has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};
-pub(crate) use shared_memory::{remove_segment, segment_table};
 pub(crate) use signals::{SignalFd, block_signals, close_from};
+pub(crate) use user::acting_as;
 
 /// Children do not inherit descriptors that are received with this flag.
 pub(crate) const RECEIVE_PRIVATELY: rustix::net::RecvFlags = rustix::net::RecvFlags::CMSG_CLOEXEC;

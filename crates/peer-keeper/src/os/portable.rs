@@ -12,11 +12,7 @@ pub(crate) use orphans::Orphans;
 pub use orphans::{has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};
 pub(crate) use spawn::{RECEIVE_PRIVATELY, SignalFd, block_signals, close_from, spawn};
 
-/// POSIX cannot list segments.
-pub(crate) fn segment_table() -> String {
-    String::new()
-}
-
-pub(crate) fn remove_segment(_: i32, _: u32) -> std::io::Result<()> {
+/// POSIX cannot change the user of one thread.
+pub(crate) fn acting_as(_: u32, _: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
     Err(std::io::ErrorKind::Unsupported.into())
 }

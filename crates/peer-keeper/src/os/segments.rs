@@ -1,108 +1,59 @@
 //! System V shared memory segments. They outlive their processes, so a killed server leaves its
 //! segments behind.
+//!
+//! POSIX cannot list them, so each kernel has its own submodule with the same functions.
 
-use std::time::{Duration, SystemTime};
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(target_os = "macos")]
+mod macos;
+mod removal;
+mod rows;
+
+use std::time::Duration;
 
 use peer_base::util::timeouts::{Deadline, LOOK_AGAIN};
-use serde::{Deserialize, Serialize};
 
-use crate::os;
 use crate::os::processes::Seen;
-
-/// The kernel records whole seconds, and reads them from a clock that lags slightly.
-const RESOLUTION: Duration = Duration::from_secs(2);
+#[cfg(target_os = "linux")]
+pub(crate) use linux::Table;
+#[cfg(target_os = "linux")]
+use linux::semaphore_sets;
+#[cfg(target_os = "macos")]
+pub(crate) use macos::Table;
+#[cfg(target_os = "macos")]
+use macos::semaphore_sets;
+pub use rows::{Listed, Segment};
 
 /// How long a removal waits for attached segments. A program that is reading the command line of a
 /// process, such as `ps`, keeps the segments of that process attached, even after the process has
 /// been reaped.
 const DETACHED: Duration = Duration::from_millis(500);
 
-/// The attributes of a segment that never change. They tell it from a later segment with the same
-/// id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Segment {
-    id: i32,
-    size: u64,
-    /// The process that created the segment. It may be gone, and another process may have its pid.
-    pub pid: u32,
-    uid: u32,
-}
-
-/// A row of the kernel's table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Listed {
-    pub segment: Segment,
-    is_attached: bool,
-    /// When the segment was created, or its permissions were changed.
-    changed: SystemTime,
-}
-
-impl Listed {
-    /// Whether the segment was created by the process that has had the pid `pid` since `started`.
-    pub fn is_of(&self, pid: u32, started: SystemTime) -> bool {
-        self.segment.pid == pid && started < self.changed + RESOLUTION
-    }
-}
-
 pub fn list() -> Vec<Listed> {
-    parse(&os::segment_table())
-}
-
-pub(crate) fn parse(table: &str) -> Vec<Listed> {
-    let row = |line: &str| {
-        let words: Vec<_> = line.split_ascii_whitespace().collect();
-        let [
-            _,
-            id,
-            _,
-            size,
-            pid,
-            _,
-            attached,
-            _,
-            _,
-            uid,
-            _,
-            _,
-            _,
-            changed,
-            ..,
-        ] = words[..]
-        else {
-            return None;
-        };
-        let segment = Segment {
-            id: id.parse().ok()?,
-            size: size.parse().ok()?,
-            pid: pid.parse().ok()?,
-            uid: uid.parse().ok()?,
-        };
-        let changed =
-            SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(changed.parse().ok()?))?;
-        Some(Listed {
-            segment,
-            is_attached: attached != "0",
-            changed,
-        })
-    };
-    table.lines().skip(1).filter_map(row).collect()
+    Table::read().unwrap_or_default().rows()
 }
 
 /// Removes those of `segments` that still exist, and that no process keeps attached. It may wait
 /// briefly for a segment whose creator is gone.
 pub fn remove_unattached(segments: &[Segment]) {
-    if !segments.is_empty() {
-        let abandoned = Vec::from_iter(
-            segments
-                .iter()
-                .copied()
-                .filter(|segment| Seen::read(segment.pid).is_none()),
-        );
-        let table = when_detached(&abandoned, Deadline::after(DETACHED), list);
-        // Ignore errors: the segment may just have been removed, or a set-user-ID program may have
-        // created it.
-        removable(&table, segments)
-            .for_each(|segment| drop(os::remove_segment(segment.id, segment.uid)));
+    if segments.is_empty() {
+        return;
+    }
+    let is_abandoned = |segment: &Segment| Seen::read(segment.pid).is_none_or(|it| it.has_ended());
+    let abandoned = Vec::from_iter(segments.iter().copied().filter(is_abandoned));
+    let table = when_detached(&abandoned, Deadline::after(DETACHED), list);
+    let sets = semaphore_sets();
+
+    // Ignore errors: the object may just have been removed, or a set-user-ID program may have
+    // created it.
+    for row in removable(&table, segments) {
+        if is_abandoned(&row.segment) {
+            for set in &sets {
+                let _ = removal::remove_if_signed(set, &row);
+            }
+        }
+        let _ = removal::remove_segment(row.segment);
     }
 }
 
@@ -129,15 +80,19 @@ fn when_detached(
     }
 }
 
-fn removable(table: &[Listed], own: &[Segment]) -> impl Iterator<Item = Segment> {
+fn removable(table: &[Listed], own: &[Segment]) -> impl Iterator<Item = Listed> {
     table
         .iter()
         .filter(|row| !row.is_attached && own.contains(&row.segment))
-        .map(|row| row.segment)
+        .copied()
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
+    use std::time::SystemTime;
+
+    use super::linux::parse;
     use super::*;
 
     const TABLE: &str =
@@ -154,7 +109,12 @@ mod tests {
             pid: 41,
             uid: 3,
         });
-        assert_eq!(removable(&parse(TABLE), &own).collect::<Vec<_>>(), own[..1]);
+        assert_eq!(
+            removable(&parse(TABLE), &own)
+                .map(|row| row.segment)
+                .collect::<Vec<_>>(),
+            own[..1]
+        );
     }
 
     #[test]

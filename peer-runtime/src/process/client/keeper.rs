@@ -25,6 +25,7 @@ use super::handle::Process;
 use super::keeper_socket::{KeeperSocket, Outgoing};
 use super::request::spawn_error;
 use crate::os::process_tag::{self, ProcessTag};
+use crate::os::processes::Seen;
 use crate::os::tree::{Roots, Search, SubtreeKill};
 use crate::os::{self, loader, processes, segments};
 use crate::process::spawn_problem::shortage;
@@ -315,6 +316,12 @@ impl Keeper {
             .filter(|it| !it.has_ended())
             .map(|it| it.pid)
             .collect();
+        // Only Linux ends the peers with their keeper. Elsewhere, they may have lost their tags.
+        let alive: Vec<Seen> = unkept
+            .iter()
+            .filter(|_| !os::IS_LINUX_BACKEND)
+            .filter_map(|pid| Seen::read(*pid))
+            .collect();
         for process in &running {
             process.lost(Reason::KeeperLost);
         }
@@ -324,7 +331,8 @@ impl Keeper {
             let _ = keeper.wait();
             let search = Search::default();
             SubtreeKill::new(None).finish(|| {
-                let found = search.below(&roots);
+                let mut found = search.below(&roots);
+                found.extend(search.below(&Roots::Pids(current_pids(&alive))));
                 claim_segments(&running, &unkept);
                 found
             });
@@ -337,6 +345,15 @@ impl Keeper {
         // slow. If the thread cannot be started, the waiting callers time out.
         drop(threads::spawn("peer-sweeper", sweep));
     }
+}
+
+/// Returns the pids that still belong to these processes.
+fn current_pids(processes: &[Seen]) -> Vec<u32> {
+    processes
+        .iter()
+        .filter(|seen| Seen::read(seen.pid).is_some_and(|now| now.started == seen.started))
+        .map(|seen| seen.pid)
+        .collect()
 }
 
 /// Finds the segments that a lost keeper has not reported. `unkept` has the pids of the processes

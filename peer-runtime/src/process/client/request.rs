@@ -141,6 +141,7 @@ impl SpawnRequest {
             umask: processes::own_umask(),
             open_files: os::open_files::chosen(),
             directory_matters: self.current_dir.is_some(),
+            has_own_stderr: self.output != Output::Inherited,
             is_guard: false,
             is_held: false,
             namespaces: self.namespaces.clone(),

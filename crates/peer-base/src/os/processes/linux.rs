@@ -248,6 +248,15 @@ pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
     (!matches!(before, Some((true, 0, _))) && before == layout()).then_some(variables)
 }
 
+/// Identifies the pipe that a process has open as the descriptor `fd`. Once that pipe is closed
+/// everywhere, another one may get its number.
+#[cfg(not(linux_backend))]
+pub fn pipe(pid: u32, fd: std::os::fd::RawFd) -> Option<u64> {
+    let link = Proc::Id(pid).descriptor(fd).read_link().ok()?;
+    let inode = link.to_str()?.strip_prefix("pipe:[")?.strip_suffix(']')?;
+    inode.parse().ok()
+}
+
 /// A path to the file that a process runs.
 pub fn executable(pid: u32) -> PathBuf {
     Proc::Id(pid).path("exe")

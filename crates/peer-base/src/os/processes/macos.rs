@@ -180,6 +180,35 @@ fn arguments_and_environment(pid: u32) -> Option<(Strings, Strings)> {
     ))
 }
 
+/// `struct pipe_fdinfo` of `sys/proc_info.h`.
+#[repr(C)]
+#[derive(Default)]
+struct PipeInfo {
+    file: [u64; 3],
+    stat: [u64; 17],
+    /// A hash of the kernel's address for this end of the pipe.
+    handle: u64,
+    peer_handle: u64,
+    status: [c_int; 2],
+}
+
+pub fn pipe(pid: u32, fd: c_int) -> Option<u64> {
+    const PROC_PIDFDPIPEINFO: c_int = 6;
+    let mut info = PipeInfo::default();
+    let size = size_of::<PipeInfo>() as c_int;
+    // SAFETY: the kernel writes at most `size` bytes, and any bytes are valid for the struct.
+    let read = unsafe {
+        libc::proc_pidfdinfo(
+            pid.cast_signed(),
+            fd,
+            PROC_PIDFDPIPEINFO,
+            (&raw mut info).cast(),
+            size,
+        )
+    };
+    (read == size && info.handle != 0).then_some(info.handle)
+}
+
 pub fn executable(pid: u32) -> PathBuf {
     let mut path = vec![0_u8; libc::PROC_PIDPATHINFO_MAXSIZE as usize];
     // SAFETY: `proc_pidpath` receives the size of the buffer. It returns the length of the path,

@@ -7,46 +7,43 @@
 //! has been reaped. So the keeper looks for new segments before it signals or reaps a process, and
 //! now and then in between.
 //!
-//! A segment is not removed in three cases: the back end is the portable one, the keeper and the
-//! origin are killed together, or the child that created it exits within a second.
+//! A segment is not removed in two cases: the keeper and the origin are killed together, or the
+//! child that created it exits within a second.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::os::processes::{self, Seen};
-use crate::os::segments::{self, Listed, Segment};
-use crate::os::{self, directory, secure_dir};
+use crate::os::segments::{self, Listed, Segment, Table};
+use crate::os::{Orphans, directory, secure_dir};
 
-/// How often an idle keeper looks for segments, because it does not see the end of a process that
-/// its parent reaps.
+/// How often an idle keeper looks for segments and descendants, because it does not see the end of
+/// a process that its parent reaps.
 pub(super) const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Leftovers {
     pub(super) directories: HashSet<PathBuf>,
     /// The kernel's table at the last look.
-    table: String,
+    table: Table,
     /// Whether a descendant has created each segment. That is decided once, so a reused pid cannot
     /// change it.
     is_own: HashMap<Segment, bool>,
 }
 
 impl Leftovers {
-    /// Returns the segments that descendants have created since the last call, each with the child
-    /// of the keeper from which its creator descends.
-    pub(super) fn new_segments(&mut self) -> Vec<(u32, Segment)> {
-        let (table, mut new) = (os::segment_table(), Vec::new());
-        // Without its heading, the table could not be read.
-        if table != self.table && !table.is_empty() {
+    /// Returns the segments that descendants have created since the last call, each with a process
+    /// whose tag the keeper knows: the creator, or one of its ancestors.
+    pub(super) fn new_segments(&mut self, orphans: &mut Orphans) -> Vec<(u32, Segment)> {
+        let mut new = Vec::new();
+        if let Some(table) = Table::read().filter(|table| *table != self.table) {
             let known = std::mem::take(&mut self.is_own);
-            for row in segments::parse(&table) {
-                // The search fails if an ancestor exits meanwhile, so it gets a second try.
-                let claim = || child_above(&row).or_else(|| child_above(&row));
+            for row in table.rows() {
                 let child = if known.contains_key(&row.segment) {
                     None
                 } else {
-                    claim()
+                    claim(&row, orphans)
                 };
                 new.extend(child.map(|child| (child, row.segment)));
                 self.is_own.insert(
@@ -75,13 +72,22 @@ impl Leftovers {
     }
 }
 
-/// Returns the child of this process that is the creator of a segment, or its ancestor.
-fn child_above(row: &Listed) -> Option<u32> {
+/// If a descendant has created the segment, returns a process that has the creator's tag.
+fn claim(row: &Listed, orphans: &mut Orphans) -> Option<u32> {
     let creator = row.segment.pid;
+    // The search fails if an ancestor exits meanwhile, so it gets a second try.
+    let tagged = child_above(creator)
+        .or_else(|| child_above(creator))
+        .or_else(|| orphans.has_strayed(creator).then_some(creator))?;
+    row.is_of(creator, processes::start_time(creator))
+        .then_some(tagged)
+}
+
+/// Returns the child of this process that is the process `pid`, or its ancestor.
+fn child_above(pid: u32) -> Option<u32> {
     let parent =
         |child: &Seen| Seen::read(child.parent).filter(|parent| parent.started <= child.started);
-    let child = std::iter::successors(Seen::read(creator), parent)
-        .find(|seen| seen.parent == std::process::id())?;
-    row.is_of(creator, processes::start_time(creator))
-        .then_some(child.pid)
+    std::iter::successors(Seen::read(pid), parent)
+        .find(|seen| seen.parent == std::process::id())
+        .map(|child| child.pid)
 }

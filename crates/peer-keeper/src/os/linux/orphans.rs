@@ -3,6 +3,8 @@
 
 use std::collections::{HashMap, HashSet};
 use std::io;
+use std::os::fd::OwnedFd;
+use std::time::Duration;
 
 use rustix::process::{Resource, getpid, getrlimit, set_child_subreaper};
 
@@ -29,7 +31,22 @@ impl Orphans {
 
     /// Registers a new peer. Does nothing in this back end, since the kernel tracks the
     /// descendants.
-    pub(crate) fn track(&mut self, _: u32, _: ProcessTag) {}
+    pub(crate) fn track(&mut self, _: u32, _: ProcessTag, _stderr: Option<OwnedFd>) {}
+
+    /// Records the current descendants of all peers, so that they are found after their parents
+    /// have ended. This back end needs no record.
+    pub(crate) fn record(&mut self) {}
+
+    /// Like [`record`](Self::record), unless the last record is younger than this.
+    pub(crate) fn record_every(&mut self, _: Duration) {}
+
+    /// Like [`record`](Self::record), for a peer whose process group is about to be killed.
+    pub(crate) fn record_before_kill(&mut self, _: u32) {}
+
+    /// Whether a process that is not below the keeper descends from a peer nevertheless.
+    pub(crate) fn has_strayed(&mut self, _: u32) -> bool {
+        false
+    }
 
     /// Notes that a peer and all its descendants are gone.
     pub(crate) fn untrack(&mut self, _: ProcessTag) {}

@@ -57,7 +57,7 @@ pub(super) fn staying_dumpable<T>(change: impl FnOnce() -> T) -> T {
 }
 
 /// Runs `work` on this thread with the effective user `uid`.
-pub(super) fn acting_as(uid: u32, work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+pub(crate) fn acting_as(uid: u32, work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     let (own, on_parent_death) = (
         rustix::process::geteuid(),
         rustix::process::parent_process_death_signal()?,

@@ -1,12 +1,21 @@
-//! Finds the descendants of peers by scanning all processes. A descendant is either in the peer's
-//! session, or has the peer's tag in its environment. The scan is needed because this back end has
-//! no child subreaper.
+//! Finds the descendants of peers by scanning all processes, because this back end has no child
+//! subreaper. Each of these facts shows that a process descends from a peer:
 //!
-//! A descendant survives if it leaves the peer's session and also loses the variable `PEER_TAGS`,
-//! which macOS hides in some system programs. A program that forks all the time may survive, too.
-//! So do all programs if the origin and the keeper are killed together.
+//! - It is in the peer's session.
+//! - It has the peer's tag in the variable `PEER_TAGS`.
+//! - Its parent, or the leader of its session, descends from the peer.
+//! - It leads a session, and its standard error is the pipe that was created for the peer.
+//!
+//! The children of PostgreSQL start sessions and overwrite their environment, and macOS hides the
+//! environment of some system programs. So the keeper records the parents before it signals a peer,
+//! and now and then in between. After a crash, only the pipe identifies a younger child.
+//!
+//! A descendant survives if it loses all these marks between two scans, as some daemons do. A
+//! program that forks all the time may survive, too. So do all programs if the origin and the
+//! keeper are killed together.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
@@ -28,11 +37,32 @@ const LISTINGS: usize = 50;
 pub(crate) struct Orphans {
     /// The keeper's start time. An older process cannot be a descendant of the keeper.
     since: u64,
-    /// Each peer's pid and start time, by tag. The pid is also the id of the peer's session.
-    peers: HashMap<ProcessTag, (u32, Option<u64>)>,
+    peers: HashMap<ProcessTag, TrackedPeer>,
+    last_search: Instant,
     /// The processes that the latest search found, with their tags. A process keeps the tag with
     /// which it was first found.
     known: BTreeMap<u32, (Seen, Option<ProcessTag>)>,
+}
+
+struct TrackedPeer {
+    /// It is also the id of the peer's session.
+    pid: u32,
+    started: Option<u64>,
+    /// `None` if the peer shares the standard error of its origin.
+    stderr: Option<Pipe>,
+}
+
+struct Pipe {
+    id: u64,
+    /// While the pipe is open, the kernel gives its id to no other one.
+    _held: OwnedFd,
+}
+
+impl Pipe {
+    fn hold(pipe: OwnedFd) -> Option<Self> {
+        let id = processes::pipe(std::process::id(), pipe.as_raw_fd())?;
+        Some(Self { id, _held: pipe })
+    }
 }
 
 impl Orphans {
@@ -42,13 +72,44 @@ impl Orphans {
         Ok(Self {
             since: own.started,
             peers: HashMap::new(),
+            last_search: Instant::now(),
             known: BTreeMap::new(),
         })
     }
 
-    pub(crate) fn track(&mut self, pid: u32, tag: ProcessTag) {
-        self.peers
-            .insert(tag, (pid, Seen::read(pid).map(|peer| peer.started)));
+    pub(crate) fn track(&mut self, pid: u32, tag: ProcessTag, stderr: Option<OwnedFd>) {
+        let peer = TrackedPeer {
+            pid,
+            started: Seen::read(pid).map(|peer| peer.started),
+            stderr: stderr.and_then(Pipe::hold),
+        };
+        self.peers.insert(tag, peer);
+    }
+
+    pub(crate) fn record(&mut self) {
+        if !self.peers.is_empty() {
+            self.search();
+        }
+    }
+
+    pub(crate) fn record_every(&mut self, interval: Duration) {
+        if self.last_search.elapsed() >= interval {
+            self.record();
+        }
+    }
+
+    pub(crate) fn record_before_kill(&mut self, peer: u32) {
+        // A stopped process starts no child that the record would miss. The group may be empty.
+        let _ = processes::pid(peer).map(|group| kill_process_group(group, Signal::STOP));
+        self.record();
+    }
+
+    pub(crate) fn has_strayed(&mut self, pid: u32) -> bool {
+        if self.peers.is_empty() || Seen::read(pid).is_none_or(|seen| seen.started < self.since) {
+            return false;
+        }
+        self.search();
+        self.tag(pid).is_some()
     }
 
     pub(crate) fn untrack(&mut self, tag: ProcessTag) {
@@ -105,22 +166,72 @@ impl Orphans {
                 self.known.insert(seen.pid, (seen, tag));
             }
         }
+        self.inherit_tags();
+        self.last_search = Instant::now();
+    }
+
+    /// Passes the tags on from parents to their children, and from leaders to their sessions.
+    fn inherit_tags(&mut self) {
+        loop {
+            let heirs: Vec<_> = self
+                .known
+                .values()
+                .filter(|(_, tag)| tag.is_none())
+                .filter_map(|(seen, _)| Some((*seen, self.tag_of_ancestor(seen)?)))
+                .collect();
+            if heirs.is_empty() {
+                return;
+            }
+            for (seen, tag) in heirs {
+                self.known.insert(seen.pid, (seen, Some(tag)));
+            }
+        }
+    }
+
+    fn tag_of_ancestor(&self, seen: &Seen) -> Option<ProcessTag> {
+        [seen.parent, seen.session].iter().find_map(|pid| {
+            let (ancestor, tag) = self.known.get(pid)?;
+            // A younger process has only reused the ancestor's pid.
+            tag.filter(|_| ancestor.started <= seen.started)
+        })
     }
 
     fn identify(&self, seen: &Seen) -> Option<ProcessTag> {
+        self.tag_of_session(seen)
+            .or_else(|| self.tag_of_environment(seen))
+            .or_else(|| self.tag_of_stderr(seen))
+    }
+
+    fn tag_of_session(&self, seen: &Seen) -> Option<ProcessTag> {
         // A matching session id is not enough. Once the peer's session is empty, an unrelated
         // process may get the same pid and start a session with the same id.
-        let is_reused =
-            |pid, started| Seen::read(pid).is_some_and(|now| Some(now.started) != started);
-        let peer = self
-            .peers
-            .iter()
-            .find(|(_, (pid, started))| *pid == seen.session && !is_reused(*pid, *started));
-        peer.map(|(tag, _)| *tag).or_else(|| {
-            tags(seen.pid)
-                .into_iter()
-                .find(|tag| self.peers.contains_key(tag))
+        let is_reused = |peer: &TrackedPeer| {
+            Seen::read(peer.pid).is_some_and(|now| Some(now.started) != peer.started)
+        };
+        self.find_peer(|peer| peer.pid == seen.session && !is_reused(peer))
+    }
+
+    fn tag_of_environment(&self, seen: &Seen) -> Option<ProcessTag> {
+        tags(seen.pid)
+            .into_iter()
+            .find(|tag| self.peers.contains_key(tag))
+    }
+
+    fn tag_of_stderr(&self, seen: &Seen) -> Option<ProcessTag> {
+        // A peer can send its pipe to a foreign server, whose session must not be killed.
+        if seen.session != seen.pid {
+            return None;
+        }
+        let id = processes::pipe(seen.pid, libc::STDERR_FILENO)?;
+        self.find_peer(|peer| {
+            peer.stderr.as_ref().is_some_and(|pipe| pipe.id == id)
+                && peer.started.is_some_and(|started| started <= seen.started)
         })
+    }
+
+    fn find_peer(&self, matches: impl Fn(&TrackedPeer) -> bool) -> Option<ProcessTag> {
+        let (tag, _) = self.peers.iter().find(|(_, peer)| matches(peer))?;
+        Some(*tag)
     }
 }
 
