@@ -2,6 +2,9 @@
 //!
 //! The commands are no peers: they would crowd the test's report, and some run after its scope has
 //! ended.
+//!
+//! Their standard streams are sockets, which `shutdown` ends for all copies. A pipe ends only with
+//! its last copy, and on macOS, any process that another thread spawns can inherit one.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -10,12 +13,28 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output};
+use std::sync::mpsc::{self, Receiver};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use super::error::{Error, Result};
+
+/// Runs the script in its arguments with only the standard streams. Other shells than bash, which
+/// is the `sh` of macOS, may not accept descriptors above 9.
+const CLOSE_INHERITED: &str = r#"closes=
+for fd in /dev/fd/[3-9] ${BASH_VERSION:+/dev/fd/[1-9][0-9]*}; do
+    case ${fd##*/} in *[!0-9]*) ;; *) closes="$closes ${fd##*/}>&-" ;; esac
+done
+eval 'exec /bin/sh -c "$@"' "$closes""#;
+
+/// Runs a program beside a subshell, which kills their process group when standard error ends.
+const RUN_TETHERED: &str = r#"{ read _; kill -9 0; } <&2 &
+"$0" "$@"; code=$?; exec 2>&-; kill -9 $!; wait; exit $code"#;
+
+/// The arguments of the shell that precede the program.
+const WRAPPER: [&str; 4] = ["-c", CLOSE_INHERITED, "sh", RUN_TETHERED];
 
 fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     // The box lets the compiler generate the code of a thread only once.
@@ -37,10 +56,10 @@ pub(super) async fn unblocked<T: Send + 'static>(
         .map_err(|_| Error::new("a thread of `peer::servers` has panicked"))?
 }
 
-/// Our side of the standard error of a [`tethered`] command. Its drop kills the command.
-struct Tether(UnixStream);
+/// One side of a socket. After its drop, the other side reads the end, even if there are copies.
+struct HangUp(UnixStream);
 
-impl Drop for Tether {
+impl Drop for HangUp {
     fn drop(&mut self) {
         // May fail if the command has ended.
         let _ = self.0.shutdown(Shutdown::Write);
@@ -50,68 +69,80 @@ impl Drop for Tether {
 /// Returns a command for [`output`] that ends with this process, even after SIGKILL. Its standard
 /// error is a socket, and a subshell kills its process group when the other side closes.
 pub(super) fn tethered(program: impl AsRef<OsStr>) -> Command {
-    let script = r#"{ read _; kill -9 0; } <&2 & "$0" "$@"; code=$?; exec 2>&-; kill -9 $!; wait; exit $code"#;
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", script]).arg(program).process_group(0);
+    command.args(WRAPPER).arg(program).process_group(0);
     command
 }
 
 /// Runs a [`tethered`] command to its end. Kills it after `limit`, or if the future is dropped.
-pub(super) async fn output(
-    mut command: Command,
-    input: Vec<u8>,
-    limit: Duration,
-) -> Result<Output> {
-    let program = PathBuf::from(command.get_args().nth(2).unwrap_or_default());
+pub(super) async fn output(command: Command, input: Vec<u8>, limit: Duration) -> Result<Output> {
+    let program = PathBuf::from(command.get_args().nth(WRAPPER.len()).unwrap_or_default());
     let failed = move |error| Error::file("run", &program, &error);
     let (ours, theirs) = UnixStream::pair().map_err(&failed)?;
-    let _cancel = Tether(ours.try_clone().map_err(&failed)?);
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(OwnedFd::from(theirs));
-    unblocked(move || run(command, Tether(ours), input, limit).map_err(&failed)).await
+    let _tether = HangUp(ours.try_clone().map_err(&failed)?);
+    let stderr = read_all(ours).map_err(&failed)?;
+    let theirs = HangUp(theirs);
+
+    unblocked(move || {
+        let output = in_background(move || run(command, input, theirs, &stderr));
+        let too_late = |_| {
+            Err(io::Error::other(format!(
+                "it did not finish within {limit:?}"
+            )))
+        };
+        output
+            .and_then(|output| output.recv_timeout(limit).unwrap_or_else(too_late))
+            .map_err(&failed)
+    })
+    .await
 }
 
-fn run(
-    mut command: Command,
-    tether: Tether,
-    input: Vec<u8>,
-    limit: Duration,
-) -> io::Result<Output> {
-    tether.0.set_read_timeout(Some(limit))?;
-    let mut child = command.spawn()?;
-    // It still has the child's side of the socket.
-    drop(command);
-    let (mut stdin, (sender, stderr)) = (
-        child.stdin.take().expect("it is a pipe"),
-        oneshot::channel(),
-    );
-    // If the command stops reading, its exit status tells why.
-    spawn(move || drop(stdin.write_all(&input)))?;
-    spawn(move || drop(sender.send(watch(tether, limit))))?;
-    let output = child.wait_with_output()?;
-    Ok(Output {
-        stderr: crate::block_on(stderr).map_err(|_| io::ErrorKind::BrokenPipe)??,
-        ..output
+/// The result of a thread.
+type Pending<T> = Receiver<io::Result<T>>;
+
+fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<Pending<T>> {
+    let (sender, result) = mpsc::channel();
+    // The send fails if the caller has stopped waiting.
+    spawn(move || drop(sender.send(work())))?;
+    Ok(result)
+}
+
+fn read_all(mut stream: UnixStream) -> io::Result<Pending<Vec<u8>>> {
+    in_background(move || {
+        let mut bytes = Vec::new();
+        stream.read_to_end(&mut bytes).map(|_| bytes)
     })
 }
 
-/// Reads standard error until it ends or the time is up.
-fn watch(mut tether: Tether, limit: Duration) -> io::Result<Vec<u8>> {
-    let (begin, mut bytes, mut buffer) = (Instant::now(), Vec::new(), [0; 4096]);
-    while begin.elapsed() < limit {
-        match tether.0.read(&mut buffer) {
-            Ok(0) => return Ok(bytes),
-            Ok(length) => bytes.extend_from_slice(&buffer[..length]),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-            Err(error) => return Err(error),
-        }
-    }
-    Err(io::Error::other(format!(
-        "it did not finish within {limit:?}"
-    )))
+/// Runs the command, and collects what it has written before its exit.
+fn run(
+    mut command: Command,
+    input: Vec<u8>,
+    their_stderr: HangUp,
+    stderr: &Pending<Vec<u8>>,
+) -> io::Result<Output> {
+    let (stdin, their_stdin) = UnixStream::pair()?;
+    let _ends_writer = HangUp(stdin.try_clone()?);
+    // If the command stops reading, its exit status tells why.
+    spawn(move || drop(HangUp(stdin).0.write_all(&input)))?;
+
+    let (stdout, their_stdout) = UnixStream::pair()?;
+    let their_stdout = HangUp(their_stdout);
+    let stdout = read_all(stdout)?;
+
+    let status = command
+        .stdin(OwnedFd::from(their_stdin))
+        .stdout(OwnedFd::from(their_stdout.0.try_clone()?))
+        .stderr(OwnedFd::from(their_stderr.0.try_clone()?))
+        .status()?;
+    drop((their_stdout, their_stderr));
+    Ok(Output {
+        status,
+        stdout: stdout.recv().map_err(io::Error::other)??,
+        stderr: stderr.recv().map_err(io::Error::other)??,
+    })
 }
 
 #[cfg(test)]
@@ -126,6 +157,27 @@ mod tests {
             Duration::from_secs(60),
         ));
         assert_eq!(ran.unwrap().stdout.len(), 1 << 20);
+    }
+
+    #[test]
+    fn a_copy_of_the_output_does_not_delay_the_result() {
+        // The background job keeps both output streams until the tether ends.
+        let mut shell = tethered("sh");
+        shell.args(["-c", "cat <&2 & echo done"]);
+        let ran = crate::block_on(output(shell, Vec::new(), Duration::from_secs(60)));
+        assert_eq!(ran.unwrap().stdout, b"done\n");
+    }
+
+    #[test]
+    fn a_command_inherits_only_three_descriptors() {
+        for (shell, fd) in [("sh", 7), ("bash", 7), ("bash", 10), ("bash", 123)] {
+            let status = Command::new(shell)
+                .args(["-c", &format!(r#"exec "$0" "$@" {fd}</dev/null"#), shell])
+                .args(["-c", CLOSE_INHERITED, "sh"])
+                .arg(format!("[ -e /dev/fd/1 ] && [ ! -e /dev/fd/{fd} ]"))
+                .status();
+            assert!(status.unwrap().success(), "{shell}, {fd}");
+        }
     }
 
     #[test]

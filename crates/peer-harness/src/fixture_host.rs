@@ -43,6 +43,7 @@ pub(crate) fn serve_if_asked(start: &os::Start, args: &[OsString]) {
     else {
         return;
     };
+    os::close_inherited(start);
     start.run_later_constructors();
     os::ignore_sigpipe();
     Run::join(own, whole);
