@@ -5,7 +5,7 @@
 //! executable again as the host. That happens under every runner, so that a suite behaves the same
 //! under all of them. The host watches the runner's process, and has its own keeper. The two kinds
 //! of hosts differ in their end: an end hook needs a test that reports its failure, while the
-//! servers of a function are just killed after the run.
+//! servers of a function stop after the run, without a verdict.
 
 mod evidence;
 mod function;

@@ -1,7 +1,8 @@
 //! The host of one call of a shared function.
 //!
 //! Each test judges the incidents of the servers when it ends. A crash also fails every later user,
-//! so no retry hides it. The end of the run kills the servers, which leaves nothing to judge.
+//! so no retry hides it. After the run, the servers stop by their `shutdown`. The run has its
+//! verdict by then, so nothing judges that stop.
 
 use std::io;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -10,6 +11,7 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, threads};
 use peer_report::facts::line::Line;
 use peer_runtime::process::client;
@@ -24,14 +26,17 @@ use crate::declare::{Arguments, SharedFunction};
 use crate::event::Note;
 use crate::outcome::Remote;
 use crate::report;
-use crate::run::shared::uses;
 use crate::run::shared::wire::{self, Checked, Opened, Reach, Request};
+use crate::run::shared::{roster, uses};
 use crate::run::{self, Cancel, GroupScope};
 
 /// How many lines of output a test process gets for the tests that have no report.
 const LAST_LINES: usize = 1_000;
 
-/// How long a host may outlive its run.
+/// How long all servers of a host may take to stop, whatever their `shutdown` allows.
+const STOP: Duration = Duration::from_secs(60);
+
+/// How long a host may take to clean up after that stop.
 const CLEANUP: Duration = Duration::from_secs(60);
 
 struct FunctionHost {
@@ -53,6 +58,7 @@ pub(super) fn serve(
     listener: UnixListener,
     wait_for_run: impl FnOnce(),
 ) -> io::Result<()> {
+    roster::enter_as_host();
     let worker = GroupScope::new(
         &format!("shared::{}", function.name),
         None,
@@ -78,16 +84,22 @@ pub(super) fn serve(
         }
     })?;
     wait_for_run();
+    roster::wait_for_turn();
+    // Until the stop, a peer that is down has ended by itself.
+    let has_only_prepared = host.has_only_prepared();
+    host.stop_peers();
+
     let (ending, ended) = mpsc::channel::<()>();
     threads::spawn("peer-end", move || {
         let _ending = ending;
-        host.end();
+        host.end(has_only_prepared);
     })?;
     // The wait ends with that thread. If a cleanup hangs, the keeper still ends all peers.
     let _ = ended.recv_timeout(CLEANUP);
     // Otherwise a later run removes the socket.
     let _ = socket.as_pathname().map(std::fs::remove_file);
-    // The exit handler of the harness would report the kills.
+    roster::leave();
+    // The exit handler of the harness would judge the stop.
     hosts::leave_all();
     client::end_keeper();
     os::exit_now(0)
@@ -149,6 +161,7 @@ impl FunctionHost {
                 Ok(value) => Opened::Ready(value, Policy::default()),
                 Err(problem) => Opened::Refused(Box::new(problem.into())),
             };
+            roster::function_returned();
             self.scope.make_directory_disposable();
             // The panic of a task belongs to no test, so it is printed, as are all later ones.
             let printed =
@@ -219,11 +232,18 @@ impl FunctionHost {
                 .is_empty()
     }
 
-    /// Kills all peers, also if the function is still running. The directories stay only for a user
-    /// that has failed.
-    fn end(&self) {
+    /// Stops all peers by their `shutdown`, in the reverse order of their starts.
+    fn stop_peers(&self) {
+        let scopes = [&self.scope, scope::root()];
+        let stop = Scope::end(&scopes, Occasion::RunEnded);
+        io_thread::handle().block_on(io_thread::within(Deadline::after(STOP), stop));
+    }
+
+    /// Kills the peers that are left, also if the function is still running. The directories stay
+    /// only for a user that has failed.
+    fn end(&self, has_only_prepared: bool) {
         let has_passed = !self.has_failed_user.load(Ordering::SeqCst);
-        let removes = has_passed || self.has_only_prepared();
+        let removes = has_passed || has_only_prepared;
         let scopes = [&self.scope, scope::root()];
         io_thread::handle().block_on(async {
             for peer in scopes.into_iter().flat_map(Scope::handles) {

@@ -3,6 +3,7 @@
 
 mod client;
 pub(crate) mod files;
+pub(crate) mod roster;
 pub(crate) mod uses;
 pub(crate) mod wire;
 

@@ -2,6 +2,8 @@
 
 #[path = "runs/../support/functions.rs"]
 mod helpers;
+#[path = "support/stops.rs"]
+mod stops;
 mod support;
 
 use peer::prelude::*;

@@ -21,8 +21,8 @@ use peer_runtime::scope::Scope;
 use rustix::fs::{FlockOperation, flock};
 use serde::de::DeserializeOwned;
 
-use super::files;
 use super::wire::{self, Address, Checked, Closed, Closing, Opened, Reach, Request};
+use super::{files, roster};
 use crate::outcome::Remote;
 use crate::run::cancel::Cancel;
 
@@ -224,6 +224,9 @@ fn connect(
 ) -> io::Result<(UnixStream, Option<Child>)> {
     let directory = user_dir::for_sockets();
     user_dir::open(&directory)?;
+    if !is_hook {
+        roster::enter_as_caller();
+    }
     if let Ok(stream) = UnixStream::connect(socket) {
         return Ok((stream, None));
     }

@@ -33,6 +33,11 @@ pub(crate) fn of_call(id: &str, arguments: &Arguments) -> PathBuf {
     in_run(Run::whole(), (id, arguments))
 }
 
+/// The file that lists the hosts of this run's shared functions, and their callers.
+pub(super) fn roster() -> PathBuf {
+    in_run(Run::whole(), "roster")
+}
+
 /// The socket of the host that runs the hook `init` for this run.
 pub(crate) fn socket(init: &str) -> PathBuf {
     path(init, None)
@@ -63,12 +68,24 @@ pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
 /// Removes the files of runs that have ended. Until then, the socket of a killed host tells the
 /// run's tests of the loss.
 pub(super) fn remove_stale(directory: &Path) {
-    for socket in Run::stale_files(directory, PREFIX) {
-        if UnixStream::connect(&socket)
-            .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-        {
-            // A socket that cannot be removed does no harm.
-            let _ = fs::remove_file(socket);
+    let is_served = |path: &Path| {
+        // For a regular file, the error of `connect` differs between Linux and macOS.
+        !path.is_file()
+            && !UnixStream::connect(path)
+                .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+    };
+    // The hosts of an ended run need its roster until they have stopped their servers.
+    let (served, unserved): (Vec<_>, Vec<_>) =
+        Run::stale_files(directory, PREFIX).partition(|path| is_served(path));
+    for path in unserved {
+        if !served.iter().any(|socket| run_of(socket) == run_of(&path)) {
+            // A file that cannot be removed does no harm.
+            let _ = fs::remove_file(path);
         }
     }
+}
+
+/// The part of a file's name that all files of its run have in common.
+fn run_of(path: &Path) -> Option<&str> {
+    Some(path.file_name()?.to_str()?.rsplit_once('-')?.0)
 }

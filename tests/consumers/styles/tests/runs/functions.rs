@@ -273,3 +273,52 @@ fn a_killed_run_leaves_no_process_and_no_directory() {
         }
     }
 }
+
+#[test]
+fn servers_stop_in_reverse_order_however_the_run_ends() {
+    // The shell around the run may end within the half second for which a test outlives its runner.
+    peer::allow(peer::Warning::Leak);
+    for (runner, target) in [
+        (Runner::Libtest, "stops"),
+        (Runner::Libtest, "functions_main"),
+        (Runner::Nextest, "stops"),
+    ] {
+        let runs = [None, Some("TERM"), Some("KILL")].map(|signal| {
+            let mode = signal.map_or("", |_| "test_hangs");
+            let run = Run::of_targets(runner, &[target], &["stops"], mode);
+            run.recorded("test");
+            if let Some(signal) = signal {
+                send(signal, run.pid());
+            }
+            (signal, run)
+        });
+        for (signal, run) in runs {
+            println!("{runner:?}, {target}, {signal:?}");
+            for line in run.record() {
+                if let Some(pid) = line.strip_prefix("start ") {
+                    block_on(eventually(LONG, async || has_ended(pid.parse().unwrap()))).unwrap();
+                }
+            }
+
+            let ran = run.finish();
+            let stops = ran
+                .record
+                .iter()
+                .filter_map(|line| line.strip_prefix("stop "));
+            assert_eq!(
+                Vec::from_iter(stops),
+                [
+                    "hook", "proxy", "deaf", "service", "crashing", "paused", "database"
+                ],
+                "{}",
+                ran.text
+            );
+            assert_eq!(ran.has_passed, signal.is_none(), "{}", ran.text);
+            assert!(
+                signal.is_some() || !ran.text.contains("[peer]"),
+                "{}",
+                ran.text
+            );
+        }
+    }
+}

@@ -19,9 +19,10 @@ pub enum Runner {
 
 pub const RUNNERS: [Runner; 2] = [Runner::Libtest, Runner::Nextest];
 
-const TARGETS: [&str; 8] = [
+const TARGETS: [&str; 9] = [
     "functions",
     "functions_main",
+    "stops",
     "selected",
     "failures",
     "own_runner",

@@ -1,0 +1,5 @@
+//! The stop of shared servers under libtest.
+
+#[path = "support/stops.rs"]
+mod stops;
+mod support;
