@@ -59,6 +59,15 @@ install_servers() {
     command -v postgres >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || from_debian postgresql
 }
 
+# What the tests of leftovers in tests/consumers/platforms call, besides the servers.
+install_census() {
+    local missing=()
+    command -v curl >/dev/null || missing+=(curl)
+    command -v ps >/dev/null || missing+=(procps)
+    command -v psql >/dev/null || missing+=(postgresql-client)
+    from_debian "${missing[@]}"
+}
+
 # The programs that read our workflows, our JavaScript and our licenses.
 install_readers() {
     export PATH=$PATH:$cache/peer-readers/bin

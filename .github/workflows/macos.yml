@@ -11,7 +11,7 @@ permissions:
 jobs:
   suite:
     runs-on: macos-latest
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
       - run: rustup update stable
@@ -19,3 +19,13 @@ jobs:
         working-directory: tests/consumers/platforms
         env:
           KILLS: 100
+      - run: brew install postgresql@17 redis
+      # The service of the README calls `psql`, which this formula does not link.
+      - run: echo "$(brew --prefix postgresql@17)/bin" >>"$GITHUB_PATH"
+      # Runs the README's test with a database, and counts processes, segments and semaphores after each run.
+      - run: cargo test --locked --features servers --test leftovers
+        working-directory: tests/consumers/platforms
+        env:
+          RUNS: 50
+          INTERRUPTS: 20
+          RESTARTS: 20

@@ -1,4 +1,4 @@
-//! The first test of the README.
+//! The cluster test of the README.
 
 use peer::prelude::*;
 

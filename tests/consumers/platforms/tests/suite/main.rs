@@ -9,4 +9,5 @@ mod child;
 mod first;
 mod nodes;
 mod reports;
+mod resources;
 mod teardown;

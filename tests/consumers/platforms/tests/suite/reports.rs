@@ -102,6 +102,27 @@ fn on_a_thread() -> peer::Result {
     Ok(())
 }
 
+#[test]
+fn a_foreign_error_fails_a_plain_test_and_with_glibc_leaves_a_bundle() -> peer::Result {
+    let output = child::command("reports::returning_a_foreign_error")
+        .env("PEER_DUMP_DIR", priv_dir()?)
+        .output()?;
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    assert!(
+        !output.status.success() && text.contains("a wrong total"),
+        "{text}"
+    );
+    assert_eq!(text.contains("/index.html"), !is_portable(), "{text}");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "fails for another test"]
+async fn returning_a_foreign_error() -> Result<(), Box<dyn std::error::Error>> {
+    ct_peer!().await?;
+    Err("a wrong total".into())
+}
+
 #[remote]
 fn give_up() {
     panic!("no space left"); // the panic

@@ -7,6 +7,7 @@
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
@@ -15,7 +16,7 @@ use peer::prelude::*;
 use crate::child;
 
 /// What a node starts: whether it leaves the session, clears its environment, and loses its parent.
-/// A process that does the first two can escape the portable back end.
+/// A process that does all three can escape the portable back end.
 const DESCENDANTS: [(&str, [bool; 3]); 3] = [
     ("child", [false, false, false]),
     ("daemon", [true, false, true]),
@@ -129,6 +130,52 @@ fn start_descendants() -> peer::Result {
             .env("NAME", name)
             .stdout(Stdio::null())
             .spawn()?;
+    }
+    Ok(())
+}
+
+/// Starts a child like those of PostgreSQL, which has neither the session nor the environment of
+/// its parent.
+#[remote]
+fn start_worker(socket: PathBuf, keeps_stderr: bool) -> peer::Result {
+    let mut command = child::command("teardown::descendant");
+    command
+        .env_clear()
+        .env("SOCKET", socket)
+        .env("NAME", "worker")
+        .stdout(Stdio::null());
+    if !keeps_stderr {
+        command.stderr(Stdio::null());
+    }
+    // SAFETY: `setsid` is async-signal-safe.
+    unsafe {
+        command.pre_exec(|| {
+            libc::setsid();
+            Ok(())
+        });
+    }
+    command.spawn()?;
+    Ok(())
+}
+
+#[peer_test(timetrap = "3m")]
+async fn a_child_with_its_own_session_ends_with_its_parent() -> peer::Result {
+    peer::allow(peer::Warning::Leak);
+    let socket = priv_dir()?.join("s");
+    let listener = UnixListener::bind(&socket)?;
+    for end in ["kill", "signal", "crash"] {
+        let node = ct_peer!({ crashes: peer::Crashes::Ignore }).await?;
+        node.call(start_worker, (socket.clone(), end == "crash"))
+            .await?;
+        let (lifeline, _) = listener.accept()?;
+        match end {
+            "kill" => node.kill().await?,
+            "signal" => node.signal(peer::Signal::Term)?,
+            // SAFETY: the call takes numbers.
+            _ => _ = unsafe { libc::kill(node.os_pid().unwrap().cast_signed(), libc::SIGKILL) },
+        }
+        node.gone().await;
+        await_end(lifeline).map_err(|error| format!("{end}: {error}"))?;
     }
     Ok(())
 }
