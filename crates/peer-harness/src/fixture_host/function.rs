@@ -98,7 +98,6 @@ pub(super) fn serve(
     let _ = ended.recv_timeout(CLEANUP);
     // Otherwise a later run removes the socket.
     let _ = socket.as_pathname().map(std::fs::remove_file);
-    roster::leave();
     // The exit handler of the harness would judge the stop.
     hosts::leave_all();
     client::end_keeper();

@@ -68,24 +68,14 @@ pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
 /// Removes the files of runs that have ended. Until then, the socket of a killed host tells the
 /// run's tests of the loss.
 pub(super) fn remove_stale(directory: &Path) {
-    let is_served = |path: &Path| {
+    for path in Run::stale_files(directory, PREFIX) {
         // For a regular file, the error of `connect` differs between Linux and macOS.
-        !path.is_file()
-            && !UnixStream::connect(path)
+        if path.is_file()
+            || UnixStream::connect(&path)
                 .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-    };
-    // The hosts of an ended run need its roster until they have stopped their servers.
-    let (served, unserved): (Vec<_>, Vec<_>) =
-        Run::stale_files(directory, PREFIX).partition(|path| is_served(path));
-    for path in unserved {
-        if !served.iter().any(|socket| run_of(socket) == run_of(&path)) {
+        {
             // A file that cannot be removed does no harm.
             let _ = fs::remove_file(path);
         }
     }
-}
-
-/// The part of a file's name that all files of its run have in common.
-fn run_of(path: &Path) -> Option<&str> {
-    Some(path.file_name()?.to_str()?.rsplit_once('-')?.0)
 }

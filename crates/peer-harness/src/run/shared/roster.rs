@@ -12,10 +12,11 @@
 
 use std::collections::HashSet;
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{Read, Seek, Write};
 use std::sync::Once;
 use std::time::Duration;
 
+use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_runtime::os::ProcessHandle;
 use peer_runtime::os::processes::Seen;
@@ -38,25 +39,32 @@ struct Entry {
     stage: Stage,
 }
 
+/// A host keeps the roster open, because any process may remove it once the run has ended.
+static OF_HOST: Mutex<Option<File>> = Mutex::new(None);
+
 /// A process enters the roster once. So a host does not become a caller by a nested call.
 static ENTERED: Once = Once::new();
 
 pub(super) fn enter_as_caller() {
-    ENTERED.call_once(|| append(Stage::Caller));
+    ENTERED.call_once(|| drop(enter(Stage::Caller)));
 }
 
 pub(crate) fn enter_as_host() {
-    ENTERED.call_once(|| append(Stage::Running));
+    ENTERED.call_once(|| *OF_HOST.lock() = enter(Stage::Running));
 }
 
 /// Call it before any caller gets the result.
 pub(crate) fn function_returned() {
-    append(Stage::Returned);
+    if let Some(file) = &*OF_HOST.lock() {
+        append(file, Stage::Returned);
+    }
 }
 
 /// Waits until no process is left that may need the servers of this host.
 pub(crate) fn wait_for_turn() {
     wait_for(&at_stage(&read(), Stage::Caller));
+    // Another host may have removed the file.
+    let _ = fs::remove_file(files::roster());
 
     let entries = read();
     let returned = at_stage(&entries, Stage::Returned);
@@ -69,35 +77,36 @@ pub(crate) fn wait_for_turn() {
     }
 }
 
-/// Removes the roster, unless another host may still read it.
-pub(crate) fn leave() {
-    let is_reader = |entry: &Entry| !entry.is_own() && entry.open().is_some();
-    if !at_stage(&read(), Stage::Returned)
-        .into_iter()
-        .any(is_reader)
-    {
-        // Otherwise a later run removes the file.
-        let _ = fs::remove_file(files::roster());
-    }
+/// Returns the open roster. Without it, all servers still stop, but in any order.
+fn enter(stage: Stage) -> Option<File> {
+    let file = File::options()
+        .create(true)
+        .read(true)
+        .append(true)
+        .open(files::roster())
+        .ok()?;
+    append(&file, stage);
+    Some(file)
 }
 
-fn append(stage: Stage) {
+fn append(mut file: &File, stage: Stage) {
     let Some(own) = Seen::read(std::process::id()) else {
         return;
     };
     // A single write keeps the lines of different processes apart.
     let line = format!("{} {} {}\n", own.pid, own.started, stage as usize);
-    let file = File::options()
-        .create(true)
-        .append(true)
-        .open(files::roster());
-    // Without the entry, all servers still stop, but in any order.
-    let _ = file.and_then(|mut file| file.write_all(line.as_bytes()));
+    // After an error, only the order of the stops is lost.
+    let _ = file.write_all(line.as_bytes());
 }
 
 /// Returns the last entry of each process, newest first.
 fn read() -> Vec<Entry> {
-    let text = fs::read_to_string(files::roster()).unwrap_or_default();
+    let mut text = String::new();
+    if let Some(file) = &mut *OF_HOST.lock() {
+        // After an error, this host waits for no process.
+        let _ = file.rewind().and_then(|()| file.read_to_string(&mut text));
+    }
+
     let mut known = HashSet::new();
     text.lines()
         .rev()

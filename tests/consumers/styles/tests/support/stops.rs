@@ -9,7 +9,7 @@ use crate::support::record;
 async fn start(name: &str, work: f32, reaction: &str) -> Peer {
     let script = format!(
         r#"trap 'sleep {work}; echo stop {name} >>"$STYLES_RECORD"; {reaction}' TERM
-        echo ready; while :; do read _; done"#
+        echo ready; while :; do sleep 0.05; done"#
     );
     let started = ct_peer!({ program: "sh", args: ["-c", script], ready: Ready::Line("ready") });
     let server = started.await.unwrap();
@@ -19,8 +19,8 @@ async fn start(name: &str, work: f32, reaction: &str) -> Peer {
 
 #[peer::shared]
 async fn database() -> u32 {
-    let server = start("database", 0.0, "exit").await;
-    start("paused", 0.0, "exit").await.pause().await.unwrap();
+    let server = start("database", 0.0, "exit 0").await;
+    start("paused", 0.0, "exit 0").await.pause().await.unwrap();
     server.os_pid().unwrap()
 }
 
@@ -28,14 +28,14 @@ async fn database() -> u32 {
 async fn service() -> u32 {
     database().await;
     start("crashing", 0.0, "ulimit -c 0; kill -SEGV $$").await;
-    start("service", 0.1, "exit").await.os_pid().unwrap()
+    start("service", 0.1, "exit 0").await.os_pid().unwrap()
 }
 
 /// Only its argument ties this function to the others.
 #[peer::shared]
 async fn proxy(_service: u32) {
     start("deaf", 0.0, ":").await;
-    start("proxy", 0.2, "exit").await;
+    start("proxy", 0.2, "exit 0").await;
 }
 
 #[peer_group]
@@ -45,7 +45,7 @@ mod with_a_hook {
     #[init_per_group(shared)]
     async fn begin() {
         proxy(service().await).await;
-        start("hook", 0.3, "exit").await;
+        start("hook", 0.3, "exit 0").await;
     }
 
     #[peer_test]
