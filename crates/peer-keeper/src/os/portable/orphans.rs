@@ -48,8 +48,18 @@ struct TrackedPeer {
     /// It is also the id of the peer's session.
     pid: u32,
     started: Option<u64>,
-    /// `None` if the peer shares the standard error of its origin.
+    /// `None` if the peer shares the standard error of its origin, or has closed its own.
     stderr: Option<Pipe>,
+}
+
+impl TrackedPeer {
+    /// Lets the origin see the end of a pipe that the running peer has closed.
+    fn release_closed_stderr(&mut self) {
+        self.stderr.take_if(|pipe| {
+            processes::pipe(self.pid, libc::STDERR_FILENO) != Some(pipe.id)
+                && !processes::is_exiting(self.pid)
+        });
+    }
 }
 
 struct Pipe {
@@ -167,6 +177,9 @@ impl Orphans {
             }
         }
         self.inherit_tags();
+        for peer in self.peers.values_mut() {
+            peer.release_closed_stderr();
+        }
         self.last_search = Instant::now();
     }
 
