@@ -97,7 +97,7 @@ fn it_is_removed_after_a_test_that_passes() {
         assert_named(&directory, test, &reported_once(&ran, "pid"));
         let tmp = Path::new(env!("CARGO_TARGET_TMPDIR"));
         assert!(
-            directory.parent() == Some(tmp) || tmp.as_os_str().len() > 64,
+            directory.parent() == Some(tmp) || tmp.as_os_str().len() > LONG_PATH,
             "{}",
             directory.display()
         );
@@ -271,6 +271,12 @@ fn own_name() -> String {
     peer::node::name()
 }
 
+/// The portable back end allows for macOS, whose socket paths are four bytes shorter.
+const LONG_PATH: usize = match option_env!("PEER_BUILD_PORTABLE") {
+    Some(_) => 60,
+    None => 64,
+};
+
 /// The name of the test may be cut only if the path is long.
 fn assert_named(directory: &Path, test: &str, pid: &str) {
     let (path, _) = directory
@@ -283,7 +289,7 @@ fn assert_named(directory: &Path, test: &str, pid: &str) {
         directory.parent().unwrap().display()
     );
     assert!(
-        whole == path || whole.starts_with(path) && path.len() >= 64,
+        whole == path || whole.starts_with(path) && path.len() >= LONG_PATH,
         "{path}"
     );
 }
