@@ -22,7 +22,11 @@ impl Settings {
 
     /// Keeps the order of the calls, and the earlier values of this name.
     pub(super) fn push(&mut self, name: &str, value: String) {
-        self.0.push((name.to_ascii_lowercase(), value));
+        let name = name.to_ascii_lowercase();
+        for password in redis_passwords(&name, &value) {
+            crate::secrets::add_password(password);
+        }
+        self.0.push((name, value));
     }
 
     /// Removes all values of this name, and returns the last one.
@@ -61,6 +65,22 @@ impl Settings {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns the passwords in a line of `redis.conf`.
+fn redis_passwords<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
+    let unquoted = |text: &'a str| text.trim_matches(['"', '\'']);
+    match name {
+        "requirepass" => vec![value],
+        "masterauth" | "primaryauth" | "tls-key-file-pass" | "tls-client-key-file-pass" => {
+            vec![unquoted(value)]
+        }
+        "user" => value
+            .split(' ')
+            .filter_map(|rule| unquoted(rule).strip_prefix('>'))
+            .collect(),
+        _ => Vec::new(),
     }
 }
 

@@ -142,6 +142,7 @@ async fn careless_service() -> peer::Result {
     let existing = postgres().database().await?;
     let own = postgres().setting("fsync", "off").start().await?;
     let cache = peer::servers::redis().setting("requirepass", variable("CACHE"));
+    let cache = cache.setting("user", format!("app on >{}", variable("ACL")));
     let _cache = cache.database().await?;
     std::fs::write(variable("OWN"), own.password())?;
 
@@ -169,6 +170,7 @@ async fn no_password_of_a_server_reaches_a_bundle() -> peer::Result {
     tests
         .env("PEER_POSTGRES_URL", url)
         .env("OWN", &own)
+        .env("ACL", "QzXj-app")
         .env("CACHE", "QzXj\"é");
 
     let output = whole_run(&mut tests).failed().text();
