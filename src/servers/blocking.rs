@@ -3,11 +3,11 @@
 //! The commands are no peers: they would crowd the test's report, and some run after its scope has
 //! ended.
 //!
-//! Their standard streams are sockets, which `shutdown` ends for all copies. A pipe ends only with
-//! its last copy, and on macOS, any process that another thread spawns can inherit one.
+//! On macOS, any process that another thread spawns can inherit a copy of their standard streams.
+//! So no wait depends on the last copy being closed.
 
 use std::ffi::OsStr;
-use std::io::{self, Read, Write};
+use std::io::{self, PipeReader, Read, Write};
 use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -17,6 +17,7 @@ use std::process::{Command, Output};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, poll};
 use tokio::sync::oneshot;
 
 use super::error::{Error, Result};
@@ -116,6 +117,24 @@ fn read_all(mut stream: UnixStream) -> io::Result<Pending<Vec<u8>>> {
     })
 }
 
+/// Reads `pipe` until it ends, or is empty after the other side of `exit` has hung up.
+fn read_until_exit(mut pipe: PipeReader, exit: &UnixStream) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut buffer = [0; 8 << 10];
+    loop {
+        let mut events = [
+            PollFd::new(exit, PollFlags::IN),
+            PollFd::new(&pipe, PollFlags::IN),
+        ];
+        rustix::io::retry_on_intr(|| poll(&mut events, None))?;
+        if rustix::io::ioctl_fionread(&pipe)? == 0 {
+            return Ok(bytes);
+        }
+        let length = pipe.read(&mut buffer)?;
+        bytes.extend_from_slice(&buffer[..length]);
+    }
+}
+
 /// Runs the command, and collects what it has written before its exit.
 fn run(
     mut command: Command,
@@ -128,16 +147,21 @@ fn run(
     // If the command stops reading, its exit status tells why.
     spawn(move || drop(HangUp(stdin).0.write_all(&input)))?;
 
-    let (stdout, their_stdout) = UnixStream::pair()?;
-    let their_stdout = HangUp(their_stdout);
-    let stdout = read_all(stdout)?;
+    // Unlike a socket, a pipe can be opened as `/dev/stdout`.
+    let (stdout, their_stdout) = io::pipe()?;
+    let (exit, running) = UnixStream::pair()?;
+    let running = HangUp(running);
+    let stdout = in_background(move || read_until_exit(stdout, &exit))?;
 
-    let status = command
+    let mut child = command
         .stdin(OwnedFd::from(their_stdin))
-        .stdout(OwnedFd::from(their_stdout.0.try_clone()?))
+        .stdout(their_stdout)
         .stderr(OwnedFd::from(their_stderr.0.try_clone()?))
-        .status()?;
-    drop((their_stdout, their_stderr));
+        .spawn()?;
+    // It still has the child's descriptors.
+    drop(command);
+    let status = child.wait()?;
+    drop((running, their_stderr));
     Ok(Output {
         status,
         stdout: stdout.recv().map_err(io::Error::other)??,
@@ -163,7 +187,7 @@ mod tests {
     fn a_copy_of_the_output_does_not_delay_the_result() {
         // The background job keeps both output streams until the tether ends.
         let mut shell = tethered("sh");
-        shell.args(["-c", "cat <&2 & echo done"]);
+        shell.args(["-c", "cat <&2 & echo done >/dev/stdout"]);
         let ran = crate::block_on(output(shell, Vec::new(), Duration::from_secs(60)));
         assert_eq!(ran.unwrap().stdout, b"done\n");
     }
