@@ -11,11 +11,9 @@ pub(crate) use peer_base::os::*;
 
 mod children;
 pub mod directory;
-mod inherited;
 pub mod process_tag;
 pub use children::{Credentials, Exit, Interception, Interceptor, Step};
 pub(crate) use children::{SpawnPlan, next_ended};
-pub use inherited::close_inherited;
 
 #[cfg(linux_backend)]
 mod linux;

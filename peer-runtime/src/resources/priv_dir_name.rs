@@ -114,15 +114,17 @@ pub fn base() -> &'static Path {
     BASE.get_or_init(|| {
         cargo::output_dir()
             .and_then(|target| writable(target.join("tmp")))
-            .filter(|folder| !ignores_modes(folder))
+            .filter(|folder| !ignores_modes(folder) || writable(temporary()).is_none())
             .unwrap_or_else(temporary)
     })
 }
 
 fn temporary() -> PathBuf {
     let temporary = std::env::temp_dir();
-    if ignores_modes(&temporary) {
-        return "/tmp".into();
+    if ignores_modes(&temporary)
+        && let Some(default) = writable("/tmp".into())
+    {
+        return default;
     }
     // `absolute` fails if the path is relative and there is no working directory.
     std::path::absolute(&temporary).unwrap_or(temporary)

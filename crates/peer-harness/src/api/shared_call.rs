@@ -65,7 +65,7 @@ fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result
     );
     let address = Address {
         name: function.name.to_owned(),
-        socket: files::of_call(&id, &arguments),
+        socket: files::of_call(function, &arguments),
         is_hook: false,
     };
     let open = || {

@@ -33,12 +33,6 @@ use crate::run::{self, Cancel, GroupScope};
 /// How many lines of output a test process gets for the tests that have no report.
 const LAST_LINES: usize = 1_000;
 
-/// How long all servers of a host may take to stop, whatever their `shutdown` allows.
-const STOP: Duration = Duration::from_secs(60);
-
-/// How long a host may take to clean up after that stop.
-const CLEANUP: Duration = Duration::from_secs(60);
-
 struct FunctionHost {
     function: &'static SharedFunction,
     limit: Duration,
@@ -95,7 +89,7 @@ pub(super) fn serve(
         host.end(has_only_prepared);
     })?;
     // The wait ends with that thread. If a cleanup hangs, the keeper still ends all peers.
-    let _ = ended.recv_timeout(CLEANUP);
+    let _ = ended.recv_timeout(roster::CLEANUP);
     // Otherwise a later run removes the socket.
     let _ = socket.as_pathname().map(std::fs::remove_file);
     // The exit handler of the harness would judge the stop.
@@ -152,6 +146,7 @@ impl FunctionHost {
     fn open(&self, test: &str, arguments: Arguments) -> (Opened, &Reach) {
         let first = FIRST_CALLER.get_or_init(|| test.to_owned());
         let (opened, reach) = self.result.get_or_init(|| {
+            roster::wait_for_ended_runs(self.function);
             let opened = match self
                 .worker
                 .lock()
@@ -235,7 +230,7 @@ impl FunctionHost {
     fn stop_peers(&self) {
         let scopes = [&self.scope, scope::root()];
         let stop = Scope::end(&scopes, Occasion::RunEnded);
-        io_thread::handle().block_on(io_thread::within(Deadline::after(STOP), stop));
+        io_thread::handle().block_on(io_thread::within(Deadline::after(roster::STOP), stop));
     }
 
     /// Kills the peers that are left, also if the function is still running. The directories stay

@@ -19,3 +19,7 @@ pub(crate) use user::acting_as;
 
 /// Children do not inherit descriptors that are received with this flag.
 pub(crate) const RECEIVE_PRIVATELY: rustix::net::RecvFlags = rustix::net::RecvFlags::CMSG_CLOEXEC;
+
+/// Closes the descriptors that this process has inherited by accident. There are none on Linux,
+/// where a descriptor has its close-on-exec flag from the start.
+pub fn close_inherited(_: &peer_base::os::Start) {}

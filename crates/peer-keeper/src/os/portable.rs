@@ -2,11 +2,13 @@
 //! documented on their counterparts in the `linux` module.
 
 mod handle;
+mod inherited;
 mod leases;
 mod orphans;
 mod spawn;
 
 pub use handle::ProcessHandle;
+pub use inherited::close_inherited;
 pub use leases::NameLease;
 pub(crate) use orphans::Orphans;
 pub use orphans::{has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};

@@ -1,18 +1,17 @@
 //! The files through which the processes of a run find a host, and remember its failures.
 
-use std::hash::Hash;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use peer_base::util::name;
-use peer_node::api::codec;
 use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
 
-use super::wire::Failures;
+use super::wire::{self, Failures};
 use crate::context::runner;
-use crate::declare::Arguments;
+use crate::declare::{Arguments, SharedFunction};
 
 /// The beginning of the names of the files. The pid of the run follows it.
 const PREFIX: &str = "fixture-";
@@ -28,9 +27,28 @@ fn path(init: &str, test: Option<&str>) -> PathBuf {
     )
 }
 
-/// The socket of the host that runs the shared function `id` with these arguments.
-pub(crate) fn of_call(id: &str, arguments: &Arguments) -> PathBuf {
-    in_run(Run::whole(), (id, arguments))
+/// The socket of the host that runs `function` with these arguments.
+pub(crate) fn of_call(function: &SharedFunction, arguments: &Arguments) -> PathBuf {
+    let mut name = Run::whole().file_name(PREFIX, (function.id(), arguments));
+    // The path of a socket has no room for a longer name.
+    let ending = ending(function);
+    name.replace_range(name.len() - ending.len().., &ending);
+    user_dir::for_sockets().join(name)
+}
+
+/// The sockets that ended runs have left for `function`. Their hosts may still be stopping.
+pub(super) fn of_ended_runs(function: &SharedFunction) -> Vec<PathBuf> {
+    let ending = ending(function);
+    Run::stale_files(&user_dir::for_sockets(), PREFIX)
+        .filter(|path| path.to_string_lossy().ends_with(&ending))
+        .collect()
+}
+
+/// The end of the name of a function's sockets, which is the same in every run.
+fn ending(function: &SharedFunction) -> String {
+    let mut hasher = DefaultHasher::new();
+    function.name.hash(&mut hasher);
+    format!("{:04x}", hasher.finish() & 0xffff)
 }
 
 /// The file that lists the hosts of this run's shared functions, and their callers.
@@ -51,7 +69,7 @@ pub(crate) fn is_first_host(init: &str) -> bool {
 /// Keeps the failures that `test` reports for a fixture. Its retry would otherwise pass, and the
 /// run with it.
 pub(crate) fn keep_for_retry(init: &str, test: &str, failures: &Failures) -> io::Result<()> {
-    fs::write(path(init, Some(test)), codec::encoded(failures))
+    fs::write(path(init, Some(test)), wire::encode(failures)?)
 }
 
 /// Returns the failures that an earlier attempt of `test` has kept.
@@ -62,7 +80,7 @@ pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
         // Otherwise a later run removes the file.
         let _ = fs::remove_file(path);
     }
-    codec::from_postcard(&bytes).ok()
+    wire::decode(&bytes).ok()
 }
 
 /// Removes the files of runs that have ended. Until then, the socket of a killed host tells the

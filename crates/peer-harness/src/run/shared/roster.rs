@@ -13,6 +13,7 @@
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{Read, Seek, Write};
+use std::os::unix::net::UnixStream;
 use std::sync::Once;
 use std::time::Duration;
 
@@ -22,9 +23,16 @@ use peer_runtime::os::ProcessHandle;
 use peer_runtime::os::processes::Seen;
 
 use super::files;
+use crate::declare::SharedFunction;
+
+/// How long all servers of a host may take to stop, whatever their `shutdown` allows.
+pub(crate) const STOP: Duration = Duration::from_secs(60);
+
+/// How long a host may take to clean up after that stop.
+pub(crate) const CLEANUP: Duration = Duration::from_secs(60);
 
 /// How long a host waits for each step that precedes its own.
-const STEP: Duration = Duration::from_secs(30);
+const STEP: Duration = STOP.saturating_add(CLEANUP);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -51,6 +59,20 @@ pub(super) fn enter_as_caller() {
 
 pub(crate) fn enter_as_host() {
     ENTERED.call_once(|| *OF_HOST.lock() = enter(Stage::Running));
+}
+
+/// Waits until the hosts that ran `function` for ended runs have exited. Their servers may have a
+/// port, a name or a directory that the new ones need.
+pub(crate) fn wait_for_ended_runs(function: &SharedFunction) {
+    let deadline = Deadline::after(STOP);
+    for socket in files::of_ended_runs(function) {
+        // Without a request, a host keeps the connection until its exit. After an error, that host
+        // is gone or the time is up.
+        let _ = UnixStream::connect(socket).and_then(|mut stream| {
+            stream.set_read_timeout(Some(deadline.left()))?;
+            stream.read_to_end(&mut Vec::new())
+        });
+    }
 }
 
 /// Call it before any caller gets the result.

@@ -139,9 +139,7 @@ pub(crate) struct Closed {
 }
 
 pub(crate) fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Result<()> {
-    let mut bytes = Vec::new();
-    let message = (secrets::known().list(), message);
-    codec::to_postcard(&message, &mut bytes).map_err(io::Error::other)?;
+    let bytes = encode(message)?;
     stream.write_all(&[&(bytes.len() as u64).to_le_bytes()[..], &bytes].concat())
 }
 
@@ -151,8 +149,20 @@ pub(crate) fn receive<T: DeserializeOwned>(mut stream: &UnixStream) -> io::Resul
     stream
         .take(u64::from_le_bytes(length))
         .read_to_end(&mut bytes)?;
+    decode(&bytes)
+}
+
+pub(super) fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let message = (secrets::known().list(), message);
+    codec::to_postcard(&message, &mut bytes).map_err(io::Error::other)?;
+    Ok(bytes)
+}
+
+/// Also adds the secrets of the sender to those of this process.
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let (known, message): (Vec<Secret>, T) =
-        codec::from_postcard(&bytes).map_err(io::Error::other)?;
+        codec::from_postcard(bytes).map_err(io::Error::other)?;
     secrets::add(known);
     Ok(message)
 }

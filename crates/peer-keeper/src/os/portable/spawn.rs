@@ -74,7 +74,7 @@ pub(crate) fn close_from(_: &Start, first: u32) {
     }
 }
 
-fn open_descriptors() -> io::Result<Vec<RawFd>> {
+pub(super) fn open_descriptors() -> io::Result<Vec<RawFd>> {
     Ok(fs::read_dir("/dev/fd")?
         .filter_map(|fd| fd.ok()?.file_name().to_str()?.parse().ok())
         .collect())

@@ -10,4 +10,5 @@ mod first;
 mod nodes;
 mod reports;
 mod resources;
+mod shared;
 mod teardown;

@@ -24,11 +24,11 @@ fn host_has_stray_descriptor() -> bool {
 #[ignore = "runs for another test"]
 fn with_a_stray_descriptor() {
     assert!(has_stray_descriptor());
-    assert!(!host_has_stray_descriptor());
+    assert_eq!(host_has_stray_descriptor(), !is_portable());
 }
 
 #[test]
-fn a_host_inherits_only_three_descriptors() {
+fn a_portable_host_inherits_only_three_descriptors() {
     let mut command = child::command("resources::with_a_stray_descriptor");
     // SAFETY: `dup2` is async-signal-safe.
     unsafe {

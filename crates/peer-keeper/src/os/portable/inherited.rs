@@ -1,16 +1,14 @@
 //! Closes the descriptors that a helper process has inherited by accident.
 
-use std::os::fd::RawFd;
-
+use super::spawn::open_descriptors;
 use crate::os::Start;
-use crate::os::procfs::Proc;
 
 /// Closes all inherited descriptors except the standard streams.
 ///
 /// On macOS, a new pipe or socket gets its close-on-exec flag in a second step. A process that
 /// another thread spawns in between inherits it, and keeps its reader from seeing the end.
 pub fn close_inherited(_: &Start) {
-    for fd in open_descriptors() {
+    for fd in open_descriptors().unwrap_or_default() {
         // SAFETY: before `main`, no value owns an inherited descriptor. Those that Rust code has
         // opened in this process have the flag, and stay open.
         unsafe {
@@ -19,14 +17,4 @@ pub fn close_inherited(_: &Start) {
             }
         }
     }
-}
-
-fn open_descriptors() -> Vec<RawFd> {
-    if cfg!(target_os = "linux") {
-        return Proc::Own.descriptors().collect();
-    }
-    let entries = std::fs::read_dir("/dev/fd").into_iter().flatten().flatten();
-    entries
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-        .collect()
 }
