@@ -51,8 +51,9 @@ pub fn redis() -> Redis {
 /// # Who can reach it
 /// The server listens on 127.0.0.1, and on its address in the test's network. By default, it has no
 /// password, so every user and process of this machine can read its keys and run any command. Set
-/// `requirepass` to keep them out. `url()` then begins with `redis://default:PASSWORD@`, or with
-/// `redis://:PASSWORD@` before Redis 6, and `command` logs in.
+/// `requirepass` to keep them out. `url()` then begins with `redis://:PASSWORD@`, and `command`
+/// logs in. `redis-cli -u` takes that for a user with an empty name, so run
+/// `redis-cli -p PORT -a PASSWORD` instead.
 ///
 /// ```no_run
 /// # async fn test() -> peer::Result {
@@ -97,6 +98,9 @@ impl Redis {
     ///
     /// Settings that move the server's directory, its log or its addresses are refused. `port` and
     /// `requirepass` also change the URL.
+    ///
+    /// Give `include` an absolute path. The shim of a version manager starts in the directory of
+    /// the package, so Redis would look for a relative one there.
     pub fn setting(mut self, name: &str, value: impl Display) -> Self {
         self.settings.push(name, value.to_string());
         self
@@ -152,7 +156,7 @@ impl Redis {
 
     async fn launch(mut self, base: StartOptions, defaults: &str) -> Result<(Peer, Url), Error> {
         self.settings.check(objection)?;
-        let (program, version) = find_redis(package_directory(), self.versions).await?;
+        let program = find_redis(package_directory(), self.versions).await?;
         let (port, password) = (
             self.settings.take_port()?,
             self.settings.take("requirepass").unwrap_or_default(),
@@ -194,10 +198,6 @@ impl Redis {
         };
         let peer = launch("redis", port, &self.edits, &options).await?;
         let mut url = Url::new("redis", peer.addr(port)).with_database("0");
-        // `redis-cli` takes `:PASSWORD@` for a user with an empty name. Redis 5 has no users.
-        if !password.is_empty() && version >= 6 {
-            url.user = "default".to_owned();
-        }
         url.password = password;
         Ok((peer, url))
     }
@@ -228,7 +228,7 @@ fn resolve_shim(shim: &Path, package: &Path) -> Option<Program> {
 }
 
 #[crate::shared(crate = "crate")]
-async fn find_redis(package: PathBuf, versions: Versions) -> Result<(Program, u32), Error> {
+async fn find_redis(package: PathBuf, versions: Versions) -> Result<Program, Error> {
     let conda = versions
         .newest()
         .map(|major| format!("={major}"))
@@ -238,5 +238,6 @@ async fn find_redis(package: PathBuf, versions: Versions) -> Result<(Program, u3
          `conda install -c conda-forge redis-server{conda}`"
     );
     let programs = REDIS.programs(&["redis-server", "valkey-server"]);
-    REDIS.choose(programs, versions, &package, &help)
+    let (program, _) = REDIS.choose(programs, versions, &package, &help)?;
+    Ok(program)
 }

@@ -74,8 +74,7 @@ async fn runs_take_turns_with_the_only_free_database() -> peer::Result {
     server.command(["MOVE", "foreign", "2"]).await?;
     let start = |()| {
         let mut tests = driven!("driven");
-        let without_user = server.url().replace("default:", ":");
-        tests.env("PEER_REDIS_URL", without_user.replace("/0", "/4/"));
+        tests.env("PEER_REDIS_URL", server.url().replace("/0", "/4/"));
         std::thread::spawn(move || whole_run(&mut tests))
     };
     // Database 1 is still free, but 3 is higher.
@@ -137,13 +136,13 @@ async fn shared_with_password() -> peer::Result<peer::servers::RedisDatabase> {
 
 #[peer_test]
 async fn only_a_password_keeps_other_clients_out() -> peer::Result {
-    let ping = |url: &str| {
+    let ping = |url: &str, login: &[&str]| {
         let mut client = std::process::Command::new(installed("redis-cli", "redis-tools"));
-        support::run(client.args(["-u", url, "PING"]))
+        support::run(client.args(["-u", url]).args(login).arg("PING"))
     };
     let open = redis().database().await?;
     assert_eq!(open.url(), format!("redis://127.0.0.1:{}/0", open.port()));
-    ping(open.url()).says(&["PONG"]);
+    ping(open.url(), &[]).says(&["PONG"]);
 
     let builder = redis().setting("requirepass", PASSWORD);
     let database = builder.clone().database().await?;
@@ -152,8 +151,9 @@ async fn only_a_password_keeps_other_clients_out() -> peer::Result {
     assert_eq!(shared.command(["PING"]).await?, "PONG");
     for url in [database.url(), server.url(), shared.url()] {
         let (_, address) = url.split_once('@').unwrap();
-        ping(&format!("redis://{address}")).says(&["NOAUTH"]);
-        ping(url).says(&["PONG"]);
+        let without_password = format!("redis://{address}");
+        ping(&without_password, &[]).says(&["NOAUTH"]);
+        ping(&without_password, &["-a", PASSWORD]).says(&["PONG"]);
     }
     Ok(())
 }
