@@ -23,14 +23,29 @@ pub(crate) fn limit() -> Duration {
     setting::extended(Duration::from_secs(60 * 60))
 }
 
+/// A command that has ended before its deadline.
+#[derive(Debug)]
+pub(crate) struct Finished {
+    /// The end of its standard output.
+    pub(crate) output: Tail,
+    /// Its exit status and its error output, if it has failed.
+    pub(crate) failure: Option<String>,
+}
+
 /// Returns the end of the command's standard output. On failure, returns its error output.
 pub(crate) async fn output(request: SpawnRequest) -> Result<Tail, String> {
+    let Finished { output, failure } = finish(request).await?;
+    failure.map_or(Ok(output), Err)
+}
+
+/// Fails only if the command does not start, or does not end in time.
+pub(crate) async fn finish(request: SpawnRequest) -> Result<Finished, String> {
     io_thread::run(run(request, limit()))
         .await
         .ok_or("the I/O thread has finished")?
 }
 
-async fn run(request: SpawnRequest, limit: Duration) -> Result<Tail, String> {
+async fn run(request: SpawnRequest, limit: Duration) -> Result<Finished, String> {
     let spawned = client::spawn(request, None)
         .await
         .map_err(|error| error.to_string())?;
@@ -54,8 +69,14 @@ async fn run(request: SpawnRequest, limit: Duration) -> Result<Tail, String> {
         _ = deadline.passed() => None,
     };
     match reason {
-        Some(Reason::Exited(0)) => Ok(output),
-        Some(reason) => Err(format!("{reason}\n{}", words.lines(LINES))),
+        Some(Reason::Exited(0)) => Ok(Finished {
+            output,
+            failure: None,
+        }),
+        Some(reason) => Ok(Finished {
+            output,
+            failure: Some(format!("{reason}\n{}", words.lines(LINES))),
+        }),
         None => {
             process.kill();
             Err(format!(

@@ -11,7 +11,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
@@ -32,19 +32,21 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 /// Builds the binary target `name` of any member of the workspace, and returns the path of its
 /// executable.
 ///
-/// An integration test gets the binaries of its own package as cargo has just built them. In other
-/// cases, this function runs `cargo build`, with the profile, the platform and the features of the
-/// run. It does so once for each run, also under nextest. The build counts against the time limit
-/// of no test in the process, and does not replace the executables in `target/debug`.
+/// This function runs `cargo build`, with the profile, the platform and the features of the run. It
+/// does so once for each run, also under nextest. The build counts against the time limit of no
+/// test in the process, and does not replace the executables in `target/debug`. On Linux, an
+/// integration test usually needs no build for a binary of its own package, unless the binary has
+/// `required-features` or the call has arguments for cargo.
 ///
 /// The build has the environment, the working directory and the `--config` of cargo or nextest, so
 /// the variables that a test or a build script sets do not reach it. It reuses what the run has
-/// compiled, with the features that dev-dependencies enable. If the selected packages have
-/// examples, it builds one of them for that purpose.
+/// compiled, with the features that dev-dependencies enable. Cargo applies those only if it also
+/// builds examples, so the build may include some. An example that does not compile is ignored.
 ///
 /// As in cargo, `--all-features` and `--no-default-features` apply only to the packages that the
 /// run selects. A pair passes further arguments to cargo: `("kv", ["--features", "hooks"])`. Its
-/// flags for features replace those of the run.
+/// flags for features replace those of the run. With `--config` or `-Z`, the build has a directory
+/// of its own, in which it compiles the dependencies, too.
 ///
 /// In a nextest archive, without cargo, and if the target directory is not writable, it returns the
 /// executable that was built before. Starting that gives a [warning](crate::Warning::Outdated) if
@@ -52,11 +54,20 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 ///
 /// Pass the result to the option `program` or `exec`.
 ///
+/// # Limits
 /// The features of the run are read from the command line of cargo or nextest. If that process is
 /// not visible, only the features of the tested package are known, and in an archive they are not
-/// checked. The build may then compile dependencies a second time. It may also do so with further
-/// arguments, before cargo 1.91, and for a package outside the run that has examples or needs other
-/// features.
+/// checked.
+///
+/// The binary may lack the features that dev-dependencies enable if the call has arguments for
+/// cargo, or if its package is outside the run and would change the features of a dependency.
+///
+/// In all these cases, the build may compile dependencies a second time. It may also do so before
+/// cargo 1.91, with `panic = "abort"`, and if a build script is never fresh.
+///
+/// If another cargo replaces the binary of an integration test during the run, this function
+/// notices other features, dependencies and `RUSTFLAGS`. It may miss edited sources, another value
+/// for `env!`, and compiler settings that apply to the binary alone.
 ///
 /// # Errors
 /// Fails with the compiler's messages if the build fails, or if it takes more than an hour. A
@@ -102,7 +113,7 @@ fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> 
         Ok(cargo) => {
             let folder = plan.folder();
             let built = once_for_run(&folder, key, || {
-                obtain(plan.source()?, &cargo, &runner, &folder)
+                obtain(name, plan.source()?, &cargo, &runner, &folder)
             });
             built
                 .unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display())))
@@ -140,7 +151,7 @@ fn runner() -> Runner {
         arguments: pid.map(arguments).unwrap_or_default(),
         environment,
         directory: pid.and_then(startup::working_directory),
-        has_started_this: pid == Some(leader),
+        includes_this_process: pid == Some(leader),
         rustdoc: rustdoc.map(arguments).unwrap_or_default(),
     }
 }
@@ -230,34 +241,34 @@ fn hash(value: &impl Hash) -> String {
 }
 
 /// Runs cargo if necessary, and keeps the executable in a folder below `folder`.
-fn obtain(source: Source, cargo: &Path, runner: &Runner, folder: &Path) -> Result<PathBuf, String> {
-    let (reusing, plain, directory) = match source {
+fn obtain(
+    name: &Path,
+    source: Source,
+    cargo: &Path,
+    runner: &Runner,
+    folder: &Path,
+) -> Result<PathBuf, String> {
+    let (args, directory) = match source {
         Source::Run { program, flags } => return keep(&program, &folder.join(hash(&flags))),
-        Source::Build {
-            reusing,
-            plain,
-            directory,
-        } => (reusing, plain, directory),
+        Source::Build { args, directory } => (args, directory),
     };
-    let build_with = |args: Vec<OsString>| {
-        let folder = folder.join(hash(&args));
-        let removed = std::env::vars_os().map(|(name, _)| (name, EnvValue::Remove));
-        let of_runner = runner.environment.iter().cloned();
-        let set = of_runner.map(|(name, value)| (name, EnvValue::Set(value)));
-        let request = SpawnRequest {
-            env: removed.chain(set).collect(),
-            current_dir: Some(directory.clone()),
-            ..SpawnRequest::new(cargo, args)
-        };
-        let messages = threads::block_on(build::output(request))?.text();
-        let built = cargo::executable_in(&messages).ok_or("cargo has reported no executable")?;
-        keep(&built, &folder)
+    let folder = folder.join(hash(&args));
+    let removed = std::env::vars_os().map(|(name, _)| (name, EnvValue::Remove));
+    let of_runner = runner.environment.iter().cloned();
+    let set = of_runner.map(|(name, value)| (name, EnvValue::Set(value)));
+    let request = SpawnRequest {
+        env: removed.chain(set).collect(),
+        current_dir: Some(directory),
+        ..SpawnRequest::new(cargo, args)
     };
 
-    let began = Instant::now();
-    match reusing.map(build_with) {
-        Some(result) if result.is_ok() || began.elapsed() >= build::limit() => result,
-        _ => build_with(plain),
+    let build::Finished { output, failure } = threads::block_on(build::finish(request))?;
+    match (cargo::executable_in(&output.text()), failure) {
+        (Some(built), None) => keep(&built, &folder),
+        // Only another target has failed, such as an example.
+        (Some(built), Some(_)) if built.ends_with(name) => keep(&built, &folder),
+        (_, Some(failure)) => Err(failure),
+        (None, None) => Err("cargo has reported no executable".to_owned()),
     }
 }
 

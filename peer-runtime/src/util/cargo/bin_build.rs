@@ -3,6 +3,7 @@
 
 use std::env;
 use std::ffi::{OsStr, OsString};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 use peer_base::util::setting;
@@ -10,11 +11,11 @@ use rustix::fs::{Access, access};
 use serde::Deserialize;
 
 use super::directories::{ARCHIVE, Profile, path_in};
+use super::private_layout;
 use super::programs::NOT_BUILT;
 use super::runner::Runner;
 use super::selection::Selection;
 use super::workspace::Workspace;
-use super::{private_layout, test_target};
 
 /// How to get one binary.
 #[derive(Debug)]
@@ -36,11 +37,7 @@ pub(crate) enum Source {
     },
     /// Cargo must build it.
     Build {
-        /// The arguments with which cargo reuses most of the run. That build also needs the
-        /// dev-dependencies and perhaps an example, so its failure says nothing about the binary.
-        reusing: Option<Vec<OsString>>,
-        /// The arguments that build only the binary.
-        plain: Vec<OsString>,
+        args: Vec<OsString>,
         directory: PathBuf,
     },
 }
@@ -140,17 +137,15 @@ impl<'a> BinBuild<'a> {
             return Ok(Source::Run { program, flags });
         }
 
-        let extra = Vec::from_iter(self.extra.iter().map(|word| word.to_string_lossy()));
-        let chosen = Selection::parse(&extra);
-        let mut plain =
+        let chosen = self.chosen();
+        let mut selection =
             Vec::from_iter(chosen.packages.is_empty().then(|| "--workspace".to_owned()));
         if chosen.manifest.is_none() {
-            plain.push(format!(
+            selection.push(format!(
                 "--manifest-path={}",
                 package.join("Cargo.toml").display()
             ));
         }
-        let mut reusing = None;
         if chosen.features.is_empty()
             && chosen.manifest.is_none()
             && let Some(run) = &run
@@ -159,10 +154,11 @@ impl<'a> BinBuild<'a> {
             if let Some(resolved) = workspace.as_ref().and_then(|it| it.resolve(run))
                 && let Some(flags) = resolved.plain_flags(&name, &chosen.packages)
             {
-                plain = flags;
-                if self.extra.is_empty() {
-                    reusing = resolved.reusing_flags(&name);
-                }
+                selection = if self.extra.is_empty() {
+                    resolved.reusing_flags(&name).unwrap_or(flags)
+                } else {
+                    flags
+                };
             } else if !run.features.is_empty() {
                 let flags = [&run.packages[..], &run.features].concat().join(" ");
                 return Err(format!(
@@ -177,17 +173,22 @@ impl<'a> BinBuild<'a> {
         // The caller's paths are relative to the tested package.
         let has_paths = chosen.manifest.is_some() || !chosen.settings.is_empty();
         Ok(Source::Build {
-            reusing: reusing.map(|flags| self.arguments(&flags, &run)),
-            plain: self.arguments(&plain, &run),
+            args: self.arguments(&selection, &run),
             directory: run.directory.filter(|_| !has_paths).unwrap_or(package),
         })
     }
 
-    /// Returns the executable if the runner has certainly built it for this run. Asking cargo would
-    /// compile a package again whose build script is never fresh.
+    /// Reads the caller's arguments.
+    fn chosen(&self) -> Selection {
+        let extra = Vec::from_iter(self.extra.iter().map(|word| word.to_string_lossy()));
+        Selection::parse(&extra)
+    }
+
+    /// Returns the executable if the runner has built it for this run. Asking cargo would compile
+    /// a package again whose build script is never fresh.
     fn built_by_runner(&self, run: &Selection, workspace: &Workspace<'_>) -> Option<PathBuf> {
         let is_built = self.extra.is_empty()
-            && self.runner.has_started_this
+            && self.runner.includes_this_process
             && run.is_of_runner
             && workspace.builds_with_test(self.name.to_str()?);
         if !is_built {
@@ -201,12 +202,29 @@ impl<'a> BinBuild<'a> {
         }
 
         // Another cargo may have replaced the file since the run began.
-        let features = private_layout::original(&program, self.built.0)
-            .and_then(|file| private_layout::fingerprint(&file, self.built.0, &workspace.tested))
-            .and_then(|fingerprint| test_target::features(&fingerprint));
-        let is_replaced =
-            features.is_some() && features != test_target::own_features(&workspace.tested);
-        (!is_replaced).then_some(program)
+        private_layout::is_built_like_this_test(&program, self.built.0, &workspace.tested)?
+            .then_some(program)
+    }
+
+    /// Returns the target directory and the build directory.
+    fn directories(&self) -> (PathBuf, Option<PathBuf>) {
+        let settings = self.chosen().settings;
+        if settings.is_empty() {
+            // A separate target directory protects the run's executables, and the common build
+            // directory saves compiling the dependencies again.
+            return (
+                self.folder().join("target"),
+                self.built.root().map(Path::to_owned),
+            );
+        }
+
+        // Cargo would overwrite what it has compiled with other settings.
+        let mut hasher = DefaultHasher::new();
+        settings.hash(&mut hasher);
+        let own = self
+            .folder()
+            .join(format!("target-{:016x}", hasher.finish()));
+        (own.clone(), Some(own))
     }
 
     fn arguments(&self, selection: &[String], run: &Selection) -> Vec<OsString> {
@@ -226,18 +244,13 @@ impl<'a> BinBuild<'a> {
                 .into_iter()
                 .flat_map(|platform| ["--target", platform]),
         );
-        // A separate target directory protects the run's executables, and the common build
-        // directory saves compiling the dependencies again. Cargo ignores this setting before 1.91,
-        // and has no way to escape a brace in it.
-        let common = self
-            .built
-            .root()
+        let (target, build) = self.directories();
+        // Cargo ignores this setting before 1.91, and has no way to escape a brace in it.
+        let config = build
+            .as_deref()
             .and_then(Path::to_str)
-            .filter(|root| !root.contains(['{', '}', '\'']));
-        let (config, target) = (
-            common.map(|root| format!("build.build-dir='{root}'")),
-            self.folder().join("target"),
-        );
+            .filter(|build| !build.contains(['{', '}', '\'']))
+            .map(|build| format!("build.build-dir='{build}'"));
         flags.extend(config.iter().flat_map(|config| ["--config", config]));
         let paths = [
             OsStr::new("--target-dir"),

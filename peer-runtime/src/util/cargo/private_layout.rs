@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use peer_base::util::name;
+use serde::Deserialize;
 
 /// Whether `folder` has the hidden files of a profile directory. On NFS, cargo creates no lock
 /// file.
@@ -95,4 +96,38 @@ pub(super) fn fingerprint(executable: &Path, profile: &Path, package: &str) -> O
             .is_some_and(|extension| extension == "json")
     })?)
     .ok()
+}
+
+/// Whether `program` was compiled with the same compiler, flags, features and dependencies as this
+/// executable, which is an integration test of the same package. Returns `None` if the fingerprints
+/// are not found, as on macOS, where `program` is a copy.
+///
+/// The fingerprints do not show a change to the sources, or to a variable that `env!` reads. Their
+/// hash of the profile always differs between a binary and a test.
+pub(super) fn is_built_like_this_test(
+    program: &Path,
+    profile: &Path,
+    package: &str,
+) -> Option<bool> {
+    #[derive(Deserialize)]
+    struct Fingerprint<'a> {
+        rustc: u64,
+        rustflags: Vec<&'a str>,
+        config: u64,
+        features: &'a str,
+        /// The last field is a hash of the dependency's fingerprint, so it covers indirect ones.
+        deps: Vec<(u64, &'a str, bool, u64)>,
+    }
+
+    let binary = fingerprint(&original(program, profile)?, profile, package)?;
+    let test = fingerprint(&name::own_path(), profile, package)?;
+    let (binary, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&binary).ok()?;
+    let (test, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&test).ok()?;
+    Some(
+        binary.rustc == test.rustc
+            && binary.rustflags == test.rustflags
+            && binary.config == test.config
+            && binary.features == test.features
+            && binary.deps.iter().all(|it| test.deps.contains(it)),
+    )
 }

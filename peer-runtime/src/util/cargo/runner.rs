@@ -19,8 +19,9 @@ pub(crate) struct Runner {
     pub(crate) arguments: Vec<String>,
     pub(crate) environment: Vec<(OsString, OsString)>,
     pub(crate) directory: Option<PathBuf>,
-    /// False if another test stands between the runner and this executable.
-    pub(crate) has_started_this: bool,
+    /// Whether this process is a part of the runner's run. One that another test has started is a
+    /// part of it under nextest, but not under cargo.
+    pub(crate) includes_this_process: bool,
     /// The arguments of rustdoc, if this executable is a doctest.
     pub(crate) rustdoc: Vec<String>,
 }

@@ -209,7 +209,10 @@ fn subcommand(words: &[impl AsRef<str>]) -> Option<usize> {
 
 /// Expands the aliases in the arguments of cargo. Returns `None` unless the command has built the
 /// tests.
-fn expanded(mut words: Vec<String>, alias: impl Fn(&str) -> Option<String>) -> Option<Vec<String>> {
+fn expanded(
+    mut words: Vec<String>,
+    alias: impl Fn(&str) -> Option<Vec<String>>,
+) -> Option<Vec<String>> {
     for _ in 0..ALIAS_DEPTH {
         let at = subcommand(&words)?;
         if ["test", "bench", "nextest"].contains(&&*words[at]) {
@@ -219,30 +222,52 @@ fn expanded(mut words: Vec<String>, alias: impl Fn(&str) -> Option<String>) -> O
             .then_some(words);
         }
         let meaning = alias(&words[at])?;
-        words.splice(at..=at, meaning.split_whitespace().map(str::to_owned));
+        words.splice(at..=at, meaning);
     }
     None
 }
 
-fn alias(name: &str, runner: &Runner) -> Option<String> {
-    setting::text(&format!(
-        "CARGO_ALIAS_{}",
-        name.to_uppercase().replace('-', "_")
-    ))
-    .or_else(|| {
-        let directory = runner
-            .directory
-            .clone()
-            .or_else(|| path_in("CARGO_MANIFEST_DIR"))?;
-        let list = query::output(runner.cargo(&directory).arg("--list"), FOR_BUILD)?;
-        let mut aliases = list.lines().filter_map(|line| line.split_once(" alias: "));
-        Some(
-            aliases
-                .find(|(alias, _)| alias.trim() == name)?
-                .1
-                .to_owned(),
-        )
-    })
+fn alias(name: &str, runner: &Runner) -> Option<Vec<String>> {
+    let variable = format!("CARGO_ALIAS_{}", name.to_uppercase().replace('-', "_"));
+    if let Some(meaning) = setting::text(&variable) {
+        return Some(meaning.split_whitespace().map(str::to_owned).collect());
+    }
+
+    let directory = runner
+        .directory
+        .clone()
+        .or_else(|| path_in("CARGO_MANIFEST_DIR"))?;
+    let ask = |args: &[&str]| query::output(runner.cargo(&directory).args(args), FOR_BUILD);
+    let list = ask(&["--list"])?;
+    let mut aliases = list.lines().filter_map(|line| line.split_once(" alias: "));
+    let (_, meaning) = aliases.find(|(alias, _)| alias.trim() == name)?;
+    Some(split_alias(meaning, |value| {
+        ask(&["--config", value, "version"]).is_some_and(|version| !version.is_empty())
+    }))
+}
+
+/// `cargo --list` joins the words of an alias with spaces, and does not quote them. So a value of
+/// `--config` goes on until it is valid.
+fn split_alias(meaning: &str, is_valid_config: impl Fn(&str) -> bool) -> Vec<String> {
+    let mut words = Vec::new();
+    let mut pieces = meaning.split(' ');
+    while let Some(piece) = pieces.next() {
+        let Some(("config", attached)) = split_flag(piece) else {
+            words.push(piece.to_owned());
+            continue;
+        };
+        let mut value = attached
+            .or_else(|| pieces.next())
+            .unwrap_or_default()
+            .to_owned();
+        while !is_valid_config(&value)
+            && let Some(next) = pieces.next()
+        {
+            value = format!("{value} {next}");
+        }
+        words.push(format!("--config={value}"));
+    }
+    words
 }
 
 #[cfg(test)]
@@ -275,12 +300,7 @@ mod tests {
     #[test]
     fn aliases_are_expanded() {
         let aliases = [("all", "t --all-features"), ("t", "test"), ("loop", "loop")];
-        let alias = |name: &str| {
-            aliases
-                .iter()
-                .find(|it| it.0 == name)
-                .map(|it| it.1.to_owned())
-        };
+        let alias = |name: &str| aliases.iter().find(|it| it.0 == name).map(|it| words(it.1));
         assert_eq!(
             expanded(words("--config t -q all t"), alias),
             Some(words("--config t -q test --all-features t"))

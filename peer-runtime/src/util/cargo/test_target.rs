@@ -12,6 +12,7 @@ use peer_base::util::{name, setting};
 use serde::Deserialize;
 
 use super::directories::Profile;
+use super::query::{Package, Target};
 use super::{private_layout, programs, query};
 
 /// How this executable was built.
@@ -103,8 +104,7 @@ fn of_binary_id(id: &str, executable: &str) -> Option<Vec<String>> {
 }
 
 /// Returns the flags for the targets of `package` that the executable can belong to, or `None` if
-/// `json` is not the output of `cargo metadata`. A library and a binary often have the same name,
-/// and `root_source` tells them apart.
+/// `json` is not the output of `cargo metadata`.
 pub(crate) fn of_metadata(
     json: &[u8],
     package: &str,
@@ -112,6 +112,23 @@ pub(crate) fn of_metadata(
     root_source: Option<&PathBuf>,
 ) -> Option<Vec<String>> {
     let packages = query::members(json)?;
+    Some(
+        candidates(&packages, package, executable, root_source)
+            .iter()
+            .filter_map(|target| Some(target_flags(target.kind.first()?, &target.name)))
+            .flatten()
+            .collect(),
+    )
+}
+
+/// Returns the targets of `package` that the executable can belong to. A library and a binary often
+/// have the same name, and `root_source` tells them apart.
+pub(super) fn candidates<'a>(
+    packages: &'a [Package],
+    package: &str,
+    executable: &str,
+    root_source: Option<&PathBuf>,
+) -> Vec<&'a Target> {
     let targets = packages
         .iter()
         .filter(|it| it.name == package)
@@ -121,14 +138,7 @@ pub(crate) fn of_metadata(
         .partition(|target| {
             root_source.is_some_and(|source| Path::new(&target.src_path).ends_with(source))
         });
-    let targets = if exact.is_empty() { named } else { exact };
-    Some(
-        targets
-            .iter()
-            .filter_map(|target| Some(target_flags(target.kind.first()?, &target.name)))
-            .flatten()
-            .collect(),
-    )
+    if exact.is_empty() { named } else { exact }
 }
 
 /// Returns the flags that select the features of this executable, which is a test of `package`.

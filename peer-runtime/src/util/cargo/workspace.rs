@@ -5,7 +5,7 @@
 //! also selects examples. A test target would have the same effect, but cargo might compile that
 //! with a `CARGO_BIN_EXE_` path into our target directory, and keep it for later runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use peer_base::util::{name, setting};
@@ -58,14 +58,15 @@ impl<'a> Workspace<'a> {
             Some(member.name.clone())
         })?;
         let executable = name::of_program(&own);
-        let target =
-            test_target::of_metadata(json.as_bytes(), &tested, &executable, sources.first())?;
+        let targets = test_target::candidates(&members, &tested, &executable, sources.first());
+        let is_integration_test =
+            matches!(targets[..], [target] if target.kind == ["test"] || target.kind == ["bench"]);
         Some(Self {
             runner,
             package: package.to_owned(),
             members,
             tested,
-            is_integration_test: target.len() == 2 && matches!(&*target[0], "--test" | "--bench"),
+            is_integration_test,
         })
     }
 
@@ -137,13 +138,23 @@ impl Resolved<'_> {
     }
 
     /// Returns the flags that give every package of the run the features that it has there, or
-    /// `None` if `binary` needs others.
+    /// `None` if the plain flags already do that for `binary`, or if it needs others.
     pub(super) fn reusing_flags(&self, binary: &str) -> Option<Vec<String>> {
         let (owner, _) = self.workspace.owner(binary)?;
+        let mut plain = self.plain_flags(binary, &[])?;
+        plain.push("--edges=no-dev".to_owned());
+        let plain = self.workspace.tree(self.run, &plain).unwrap_or_default();
+        let needed = needed_by(&owner.name, &plain);
+        let of_run = variants_in(&self.tree);
+        if let Some(needed) = &needed
+            && of_same_packages(needed, &of_run) == of_same_packages(&of_run, needed)
+        {
+            return None;
+        }
+
         let mut selected = self.used(binary);
         selected.retain(|it| it.is_selected);
 
-        let examples = self.example_flag(&selected, owner)?;
         let mut flags = vec![self.manifest.clone()];
         if selected.iter().any(|it| it.has_binary) {
             flags.extend_from_slice(&self.run.packages);
@@ -152,62 +163,114 @@ impl Resolved<'_> {
             let names = selected.iter().map(|it| it.name).chain([&*owner.name]);
             flags.extend(names.map(|name| format!("--package={name}")));
             flags.extend(named_features(&selected));
-            if !self.keeps_features(&flags, binary)? {
+            if !self.keeps_features(&flags, binary, needed.as_ref())? {
                 return None;
             }
         }
-        flags.push(examples);
+        flags.push(self.example_flag(&selected, owner));
+        // A broken example must not stop the build of the binary.
+        flags.push("--keep-going".to_owned());
         Some(flags)
     }
 
     /// Returns a flag that selects examples, but as few as possible.
-    fn example_flag(&self, selected: &[Used<'_>], owner: &Package) -> Option<String> {
+    fn example_flag(&self, selected: &[Used<'_>], owner: &Package) -> String {
         let mut packages = Vec::from_iter(&self.workspace.members);
         packages.retain(|member| selected.iter().any(|it| it.name == member.name));
-        let has_examples = |package: &Package| package.examples().next().is_some();
-        if !has_examples(owner) && !packages.iter().copied().any(has_examples) {
-            return Some("--examples".to_owned());
-        }
-        // An example links the dev-dependencies, which must not be compiled only for that.
-        if !self.run.is_of_runner {
-            return None;
-        }
+        // An example links the dev-dependencies, so prefer those that the run has compiled.
         packages.sort_by_key(|member| member.name != self.workspace.tested);
-        let mut examples = packages.into_iter().flat_map(Package::examples);
-        let example = examples.find(|example| example.required_features.is_empty())?;
-        Some(format!("--example={}", example.name))
+        packages.push(owner);
+
+        // Cargo refuses the name of an example whose required features are off, in any of these
+        // packages. `--examples` skips such an example.
+        let (free, gated): (Vec<_>, Vec<_>) = packages
+            .into_iter()
+            .flat_map(Package::examples)
+            .partition(|example| example.required_features.is_empty());
+        let example = free
+            .iter()
+            .find(|example| gated.iter().all(|it| it.name != example.name));
+        match example {
+            Some(example) => format!("--example={}", example.name),
+            None => "--examples".to_owned(),
+        }
     }
 
     /// Whether `flags`, which add the package of `binary` to the run, leave each package of the run
-    /// as it is, and each other member as it is without dev-dependencies.
-    fn keeps_features(&self, flags: &[String], binary: &str) -> Option<bool> {
+    /// as it is, and each other package of the binary as it is in `plain`.
+    fn keeps_features(
+        &self,
+        flags: &[String],
+        binary: &str,
+        plain: Option<&Variants<'_>>,
+    ) -> Option<bool> {
         let extended = self.workspace.tree(self.run, flags)?;
-        let (before, after) = (packages_in(&self.tree), packages_in(&extended));
+        let (before, after) = (variants_in(&self.tree), variants_in(&extended));
         if !before.is_subset(&after) {
             return Some(false);
         }
+        // The run then has all packages of the binary.
         if self.used(binary).iter().any(|it| it.has_binary) {
             return Some(true);
         }
 
-        let mut plain = self.plain_flags(binary, &[])?;
-        plain.push("--edges=no-dev".to_owned());
-        let plain = self.workspace.tree(self.run, &plain)?;
-        let mut known = members_in(&plain, &self.workspace.members, binary);
-        known.extend(self.used(binary));
-        let is_known = |new: &Used<'_>| {
-            known
-                .iter()
-                .any(|it| it.name == new.name && it.features == new.features)
-        };
-        let members = members_in(&extended, &self.workspace.members, binary);
-        Some(members.iter().all(is_known))
+        let plain = plain?;
+        let needed = of_same_packages(&after, plain);
+        Some(needed.difference(&before).all(|it| plain.contains(it)))
     }
 }
 
-/// Returns `FEATURES|PACKAGE` for each line of `cargo tree`.
-fn packages_in(tree: &str) -> BTreeSet<&str> {
-    tree.lines()
-        .filter_map(|line| Some(line.split_once('|')?.1.trim_end_matches(" (*)")))
-        .collect()
+/// A package with its features. A build can have a second variant for build scripts and macros.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Variant<'a> {
+    /// The name, the version and the source, separated by spaces.
+    package: &'a str,
+    features: &'a str,
+}
+
+type Variants<'a> = BTreeSet<Variant<'a>>;
+
+/// Returns the depth and the variant of each line of `cargo tree`.
+fn lines_of(tree: &str) -> impl Iterator<Item = (usize, Variant<'_>)> {
+    tree.lines().filter_map(|line| {
+        let (depth, rest) = line.trim_end_matches(" (*)").split_once('|')?;
+        let (features, package) = rest.split_once('|')?;
+        Some((depth.parse().ok()?, Variant { package, features }))
+    })
+}
+
+fn variants_in(tree: &str) -> Variants<'_> {
+    lines_of(tree).map(|(_, variant)| variant).collect()
+}
+
+/// Returns `member` and all that it depends on, or `None` if it is not a root of the tree.
+fn needed_by<'a>(member: &str, tree: &'a str) -> Option<Variants<'a>> {
+    // Cargo lists the dependencies of a package only once, perhaps below another root.
+    let mut dependencies = BTreeMap::<_, Vec<_>>::new();
+    let mut path = Vec::new();
+    for (depth, variant) in lines_of(tree) {
+        path.truncate(depth);
+        if let Some(parent) = path.last() {
+            dependencies.entry(*parent).or_default().push(variant);
+        }
+        path.push(variant);
+    }
+
+    let (_, root) = lines_of(tree)
+        .find(|(depth, it)| *depth == 0 && it.package.split(' ').next() == Some(member))?;
+    let mut needed = Variants::new();
+    let mut pending = vec![root];
+    while let Some(variant) = pending.pop() {
+        needed.insert(variant);
+        pending.extend(dependencies.remove(&variant).unwrap_or_default());
+    }
+    Some(needed)
+}
+
+/// Returns those of `variants` whose package is in `others`, with any features.
+fn of_same_packages<'a>(variants: &Variants<'a>, others: &Variants<'_>) -> Variants<'a> {
+    let packages = BTreeSet::from_iter(others.iter().map(|it| it.package));
+    let mut same = variants.clone();
+    same.retain(|it| packages.contains(it.package));
+    same
 }

@@ -14,6 +14,7 @@ const RUNS: &[&str] = &[
     "cargo test -p shop --lib",
     "cargo test -p shop --doc",
     "cd shop; cargo test --lib",
+    "cargo it -p shop --lib",
     "cargo test -p shop --lib --config flag.toml",
     "cargo test -p shop --lib --profile dev --config profile.test.package.common.opt-level=1",
     r#"cargo test -p shop --lib --config "target.'cfg(unix)'.runner='tools/runner'""#,
@@ -27,7 +28,7 @@ const RUNS: &[&str] = &[
     "tools/.cargo-nextest-wrapped nextest run -p shop --lib",
 ];
 
-/// In these runs, the test cannot see cargo. They reuse the run only in a package without examples.
+/// In these runs, the test cannot see cargo.
 const RUNS_WITHOUT_RUNNER: &[&str] = &[
     r#"cd shop; cargo test --test own --config "target.'cfg(unix)'.runner='../tools/detach'""#,
     "tools/detach $(cargo test -p shop --test own --no-run 2>&1 | grep -o 'target/[^)]*')",
@@ -94,9 +95,25 @@ fn an_edit_is_compiled_once(command: &str) -> Result {
 
 fn nothing_is_compiled_twice(command: &str) -> Result {
     an_edit_is_compiled_once(command)?;
+    nothing_is_compiled(command)
+}
+
+fn nothing_is_compiled(command: &str) -> Result {
     match &*compilations(command)? {
         "" => Ok(()),
         compiled => Err(format!("the second run has compiled:\n{compiled}")),
+    }
+}
+
+fn the_dev_dependency_is_compiled_once(command: &str) -> Result {
+    let compiled = compilations(&format!("{EDIT}; {command}"))?;
+    match compiled
+        .lines()
+        .filter(|it| it.starts_with("probe "))
+        .count()
+    {
+        1 => Ok(()),
+        _ => Err(format!("an edit has compiled:\n{compiled}")),
     }
 }
 
@@ -131,7 +148,7 @@ fn the_server_is_fresh_and_compiled_once() {
         }
     };
 
-    for command in RUNS {
+    for command in RUNS.iter().chain(RUNS_WITHOUT_RUNNER) {
         expect(nothing_is_compiled_twice, *command);
     }
     for runner in [
@@ -150,27 +167,47 @@ fn the_server_is_fresh_and_compiled_once() {
         the_build_is_refused,
         "SERVER=admin cargo test -p shop --test own",
     );
-    expect(
-        the_server_is_right,
+    for command in [
         "MEANWHILE='cargo build --features mock' cargo test -p shop --test own",
+        "MEANWHILE='cargo build --features common/mock' cargo test -p shop --test own",
+        "MEANWHILE='RUSTFLAGS=--cfg=mock cargo build -F common/testing' \
+         cargo test -p shop --test own",
+        // A copy, as cargo makes on macOS, does not lead to its fingerprint.
+        "MEANWHILE='cargo build -F mock && cd ../target/debug && cp shop new && mv new shop' \
+         cargo test -p shop --test own",
+    ] {
+        expect(the_server_is_right, command);
+    }
+    expect(
+        the_dev_dependency_is_compiled_once,
+        "SERVER=solo CARGO_PROFILE_DEV_PANIC=abort cargo test -p solo --lib",
     );
+
+    let configured = r#"export ARGS="--config env.OF_USER.value='2' --config env.OF_USER.force=true"
+        SERVER=kv EXPECTED=2 ANY_CLOCK=1 cargo test -p e2e --test other"#;
+    expect(the_server_is_right, configured);
+    expect(nothing_is_compiled, configured);
+
     expect(
         the_server_is_right,
         "echo broken > shop/examples/demo.rs; cargo test -p shop --lib",
     );
-
-    shell("rm -r shop/examples").unwrap();
-    for command in RUNS_WITHOUT_RUNNER {
-        expect(nothing_is_compiled_twice, command);
-    }
+    let gated = "example = [{ name = 'demo', required-features = ['admin'] }]";
+    shell(&format!("echo \"{gated}\" >> shop/Cargo.toml")).unwrap();
+    expect(nothing_is_compiled_twice, "cargo test -p shop --lib");
 
     // The dev-dependencies of a package outside the run do not change its server.
-    let mock = "dev-dependencies.common = { path = '../common', features = ['mock'] }";
-    shell(&format!("echo \"{mock}\" >> kv/Cargo.toml")).unwrap();
-    expect(
-        the_server_is_right,
-        "SERVER=kv cargo test -p e2e --test other",
-    );
+    for (name, path) in [("store", "../foreign/store"), ("common", "../common")] {
+        let mock = format!("dev-dependencies.{name} = {{ path = '{path}', features = ['mock'] }}");
+        shell(&format!(
+            "sed -i /^dev-/d kv/Cargo.toml; echo \"{mock}\" >> kv/Cargo.toml"
+        ))
+        .unwrap();
+        expect(
+            the_server_is_right,
+            "SERVER=kv ANY_CLOCK=1 cargo test -p e2e --test other",
+        );
+    }
 
     assert!(failed.is_empty(), "{failed:#?}");
 }

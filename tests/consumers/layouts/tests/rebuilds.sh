@@ -1,17 +1,19 @@
 # Writes the workspace of rebuilds.rs into the working directory.
 #
-# Both servers, `shop` and `kv`, print the edition of `common`. The dev-dependency `probe` enables a
-# feature of `common`, so a build without dev-dependencies compiles that package a second time.
+# The servers `shop`, `kv` and `solo` print the edition of `common`. The dev-dependency `probe` enables a
+# feature of `common`, so a build without dev-dependencies prints something else, except for
+# `solo`, which enables the feature itself. The packages in `foreign` are not members.
 find . -mindepth 1 -maxdepth 1 ! -name target -exec rm -rf {} +
 cp "$SOURCE/../Cargo.lock" .
-mkdir -p .cargo shop/.cargo shop/examples tools
+mkdir -p .cargo shop/.cargo shop/examples solo/examples tools
 cat > Cargo.toml <<END
-workspace = { members = ["common", "e2e", "kv", "probe", "shop"], resolver = "3" }
+workspace = { members = ["common", "e2e", "kv", "probe", "shop", "solo"], exclude = ["foreign"], resolver = "3" }
 profile.dev = { debug = false, incremental = false }
 END
 cat > .cargo/config.toml <<END
 build.rustc-wrapper = "tools/count"
 env.OF_CONFIG = "root"
+alias.it = ["test", "--config", "target.'cfg(unix)'.runner='nice -n5'", "--config=env.OF_FLAG = 'a b'"]
 END
 echo 'env.OF_CONFIG = "shop"' > shop/.cargo/config.toml
 echo 'env.OF_FLAG = "file"' > flag.toml
@@ -42,14 +44,21 @@ ln -s "$(command -v cargo-nextest)" tools/.cargo-nextest-wrapped
 
 package() {
     mkdir -p "$1/src" "$1/tests"
-    { echo "package = { name = '$1', edition = '2024' }"; cat; } > "$1/Cargo.toml"
+    { echo "package = { name = '${1##*/}', edition = '2024' }"; cat; } > "$1/Cargo.toml"
 }
 
 package common <<END
 features = { testing = [], mock = [] }
 END
 cat > common/src/lib.rs <<'END'
-pub const EDITION: &str = if cfg!(feature = "mock") { "mock" } else { include_str!("../../edition") };
+#[allow(unexpected_cfgs)]
+pub const EDITION: &str = if cfg!(any(mock, feature = "mock")) {
+    "mock"
+} else if cfg!(feature = "testing") {
+    include_str!("../../edition")
+} else {
+    "without dev-dependencies"
+};
 END
 cat > common/build.rs <<'END'
 fn main() {
@@ -81,7 +90,9 @@ pub fn check() {
     if let Ok(script) = std::env::var("MEANWHILE") {
         assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
     }
-    let server = peer::cargo_bin(std::env::var("SERVER").unwrap()).unwrap();
+    let args = std::env::var("ARGS").unwrap_or_default();
+    let args = Vec::from_iter(args.split_whitespace());
+    let server = peer::cargo_bin((std::env::var("SERVER").unwrap(), args)).unwrap();
     assert_eq!(Command::new(&server).output().unwrap().stdout, common::EDITION.as_bytes());
     if std::env::var_os("PEER_BUILD_PORTABLE").is_some() {
         assert_eq!(server.metadata().unwrap().nlink(), 1);
@@ -114,17 +125,38 @@ END
 echo 'fn main() {}' > shop/examples/demo.rs
 printf '//! ```\n//! probe::check();\n//! ```\n' > shop/src/lib.rs
 
+package solo <<END
+dependencies.common = { path = "../common", features = ["testing"] }
+dev-dependencies.probe.path = "../probe"
+END
+echo 'fn main() {}' > solo/examples/alone.rs
+
+for name in clock store; do
+    echo 'features.mock = []' | package foreign/$name
+    echo 'pub const IS_MOCK: bool = cfg!(feature = "mock");' > foreign/$name/src/lib.rs
+done
 package kv <<END
 dependencies.common.path = "../common"
+dependencies.clock.path = "../foreign/clock"
+dependencies.store.path = "../foreign/store"
+END
+cat > kv/src/main.rs <<'END'
+fn main() {
+    assert!(!store::IS_MOCK);
+    assert!(clock::IS_MOCK || std::env::var_os("ANY_CLOCK").is_some());
+    assert_eq!(env!("OF_USER"), std::env::var("EXPECTED").as_deref().unwrap_or("1"));
+    print!("{}", common::EDITION)
+}
 END
 package e2e <<END
+dev-dependencies.clock = { path = "../foreign/clock", features = ["mock"] }
 dev-dependencies.probe.path = "../probe"
 END
 
-for file in shop/src/main.rs shop/src/admin.rs kv/src/main.rs; do
+for file in shop/src/main.rs shop/src/admin.rs solo/src/main.rs; do
     echo 'fn main() { print!("{}", common::EDITION) }' > $file
 done
-for file in shop/src/lib.rs shop/tests/own.rs e2e/tests/other.rs; do
+for file in shop/src/lib.rs solo/src/lib.rs shop/tests/own.rs e2e/tests/other.rs; do
     echo '#[test] fn check() { probe::check() }' >> $file
 done
 for file in e2e/tests/one.rs e2e/tests/two.rs; do
