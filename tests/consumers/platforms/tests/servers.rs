@@ -105,3 +105,13 @@ async fn has_a_private_directory() -> peer::Result {
     postgres().database().await?;
     Ok(())
 }
+
+#[peer_test]
+async fn gets_a_copy_of_its_server() -> peer::Result {
+    use std::os::unix::fs::MetadataExt;
+
+    let is_portable = cfg!(target_os = "macos") || option_env!("PEER_BUILD_PORTABLE") == Some("1");
+    let links = peer::cargo_bin("server")?.metadata()?.nlink();
+    assert_eq!(links == 1, is_portable);
+    Ok(())
+}

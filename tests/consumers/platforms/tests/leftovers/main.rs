@@ -164,6 +164,11 @@ fn a_crash_with_a_restart() {
     Run::start(&mut cargo("crashes_and_restarts")).passes_and_leaves_nothing();
 }
 
+#[test]
+fn cargo_bin_makes_no_hard_link() {
+    Run::start(&mut cargo("gets_a_copy_of_its_server")).passes_and_leaves_nothing();
+}
+
 /// Builds the library that makes Linux imitate another system.
 #[cfg(target_os = "linux")]
 fn library(source: &str) -> PathBuf {
