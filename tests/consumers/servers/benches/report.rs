@@ -43,7 +43,7 @@ async fn idle() -> peer::Result {
         .build()
         .new_agent();
     for _ in 0..5 {
-        let (program, port) = (env!("CARGO_BIN_EXE_shop"), peer::free_port()?);
+        let (program, port) = (env!("CARGO_BIN_EXE_webshop"), peer::free_port()?);
         ct_peer!({
             program: program,
             args: [port],

@@ -31,7 +31,7 @@ fn built(flags: &str) -> impl Fn(&str, &str) -> Report {
         String::from_utf8_lossy(&output.stderr)
     );
     println!("built with `{flags}`");
-    let bank = Path::new(env!("CARGO_BIN_EXE_shop")).with_file_name("examples/bank");
+    let bank = Path::new(env!("CARGO_BIN_EXE_webshop")).with_file_name("examples/bank");
     move |case, backtrace| {
         Report::with(
             module_path!(),

@@ -37,7 +37,7 @@ impl Server {
             match self {
                 Self::Shop => {
                     ct_peer!({
-                        program: env!("CARGO_BIN_EXE_shop"),
+                        program: env!("CARGO_BIN_EXE_webshop"),
                         args: args,
                         env: env,
                         ready: ready,

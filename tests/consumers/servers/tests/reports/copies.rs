@@ -41,7 +41,7 @@ async fn start(server: Server, bug: &str) -> peer::Result<u16> {
     let mut env = vec![("BUG", bug), ("HEAP", &heap)];
     env.extend(trace.as_deref().map(|value| ("PEER_TRACE", value)));
     let program = if let Server::Shop = server {
-        env!("CARGO_BIN_EXE_shop")
+        env!("CARGO_BIN_EXE_webshop")
     } else {
         env!("CARGO_BIN_EXE_queue")
     };

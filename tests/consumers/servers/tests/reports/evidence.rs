@@ -154,8 +154,8 @@ case!(
 async fn waits_for_a_child_process() -> peer::Result {
     let (shop, bank) = (Server::Shop.start("").await?, free_port()?);
     let script = format!(
-        "cd '{}'; ./shop {bank}; exit",
-        env!("CARGO_BIN_EXE_shop").trim_end_matches("shop")
+        "cd '{}'; ./webshop {bank}; exit",
+        env!("CARGO_BIN_EXE_webshop").trim_end_matches("webshop")
     );
     ct_peer!({ program: ("sh", ["-c", &script]), ready: Ready::Tcp(bank) }).await?;
     // The request stays open, so that the server keeps its handler.
@@ -173,7 +173,7 @@ case!(
     a_connection_leads_into_a_child_process,
     waits_for_a_child_process(),
     |report: Report| {
-        report.follows("the connection leads to `sh`: `./shop ", "asks_bank");
+        report.follows("the connection leads to `sh`: `./webshop ", "asks_bank");
     }
 );
 

@@ -62,7 +62,7 @@ fn lacks(report: &Report, what: &str, path: &str) {
 /// The runs write their bundles to the same folder, so they are one test.
 #[test]
 fn a_report_names_the_library_that_it_does_not_recognise() {
-    let (shop, queue) = (env!("CARGO_BIN_EXE_shop"), env!("CARGO_BIN_EXE_queue"));
+    let (shop, queue) = (env!("CARGO_BIN_EXE_webshop"), env!("CARGO_BIN_EXE_queue"));
     let (waits, requests) = (
         "waits of async tasks may be missing",
         "the paths of requests may be missing",

@@ -93,7 +93,7 @@ case!(
 
 async fn call_beside_a_pool() -> peer::Result {
     let port = peer::free_port()?;
-    ct_peer!({ program: env!("CARGO_BIN_EXE_shop"), args: [port], ready: Ready::Tcp(port) })
+    ct_peer!({ program: env!("CARGO_BIN_EXE_webshop"), args: [port], ready: Ready::Tcp(port) })
         .await?;
     Ok(ct_peer!()
         .await?
