@@ -15,6 +15,7 @@ pages! {
     programs: "programs.md"
     shared_servers: "shared.md"
     groups: "groups.md"
+    ci: "ci.md"
     hosts: "hosts.md"
 }
 

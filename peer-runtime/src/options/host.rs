@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::Exec;
 
-#[cfg(hosts)]
 use peer_base::text::secrets;
+#[cfg(hosts)]
 use peer_base::util::setting;
 
 /// The environment variable that sets the default for [`Host::timeout`].

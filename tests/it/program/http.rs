@@ -57,7 +57,9 @@ async fn a_server_is_ready_when_its_status_says_so() -> peer::Result {
         &format!("GET /health?full HTTP/1.1|Host: localhost:{port}|"),
     )
     .await;
-    printed(&peer, "|Authorization: Basic bWU6c2VjcmV0|").await;
+    peer.wait_for_line("|Authorization: Basic bWU6c2VjcmV0|")
+        .await?;
+    printed(&peer, "|Authorization: Basic ***|").await;
     assert!(!format!("{:?}", peer.options()).contains("secret"));
     Ok(())
 }

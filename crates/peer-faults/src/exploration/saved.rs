@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 pub(super) const FILE: &str = "crash-state.bin";
 pub(super) const VARIABLE: &str = "PEER_CRASH_STATE";
 /// Ends the description of a state that has secrets. The report and each replay show it.
-pub(super) const MASKED: &str = "\nnote: secrets are masked in `crash-state.bin`, so its replay may \
-                                 fail for that reason; rerun with the seed to be certain";
+pub(super) const MASKED: &str = "\nnote: secrets are masked in `crash-state.bin`, so its replay \
+                                 may fail for that reason; rerun with the seed to be certain";
 const MAGIC: &str = "peer crash state ";
 const VERSION: &str = "1\n";
 

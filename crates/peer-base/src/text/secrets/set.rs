@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::spelling::Spellings;
+use super::spelling::{self, Spellings};
 use super::{urls, words};
 use crate::os;
 
@@ -73,7 +73,11 @@ impl Secrets {
     /// Returns where `bytes` has unmasked secrets. The ranges are sorted and do not overlap.
     pub(super) fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
         let mut all = Vec::from_iter(urls::logins(bytes).into_iter().map(|it| it.password));
+        let has_ellipsis = os::find(bytes, b"...").is_some();
         for (secret, spellings) in &self.0 {
+            if has_ellipsis && let Secret::Anywhere(text) = secret {
+                all.extend(spelling::shortened(text.trim().as_bytes(), bytes));
+            }
             for found in spellings.find(bytes) {
                 if matches!(secret, Secret::Anywhere(_))
                     || words::stands_as_password(&bytes[..found.start], &bytes[found.end..])
@@ -83,7 +87,7 @@ impl Secrets {
             }
         }
         all.retain(|found| bytes[found.clone()].iter().any(|byte| *byte != b'*'));
-        all.sort_unstable_by_key(|found| found.start);
+        all.sort_by_key(|found| found.start);
 
         let mut merged: Vec<Range<usize>> = Vec::new();
         for found in all {

@@ -41,26 +41,73 @@ impl Spellings {
     }
 
     pub(super) fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
-        let mut found = Vec::new();
+        let mut found: Vec<Range<usize>> = Vec::new();
         for anchor in &self.anchor {
+            // A log repeats one spelling, which is much quicker to compare than all pieces.
+            let mut last: Option<(&[u8], &[u8])> = None;
             for at in offsets(bytes, anchor) {
-                let (head, tail) = (&bytes[..at], &bytes[at + anchor.len()..]);
-                if let Some(head) = strip(head, self.before.iter().rev(), <[u8]>::strip_suffix)
-                    && let Some(tail) = strip(tail, self.after.iter(), <[u8]>::strip_prefix)
-                {
-                    found.push(head.len()..bytes.len() - tail.len());
+                let end = at + anchor.len();
+                let head = &bytes[..at];
+                let tail = &bytes[end..];
+                let around = last
+                    .filter(|(before, after)| head.ends_with(before) && tail.starts_with(after))
+                    .or_else(|| self.around(head, tail));
+                if let Some((before, after)) = around {
+                    found.push(at - before.len()..end + after.len());
+                    last = around;
                 }
             }
         }
         found
     }
+
+    /// Returns the end of `head` and the start of `tail` that complete the anchor between them.
+    fn around<'a>(&self, head: &'a [u8], tail: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
+        let rest_of_head = strip(head, self.before.iter().rev(), <[u8]>::strip_suffix)?;
+        let rest_of_tail = strip(tail, self.after.iter(), <[u8]>::strip_prefix)?;
+        Some((
+            &head[rest_of_head.len()..],
+            &tail[..tail.len() - rest_of_tail.len()],
+        ))
+    }
+}
+
+/// Finds the start of `secret` before `...`, and its end behind `...`. Programs such as `psql`
+/// shorten their quotations in this way.
+pub(super) fn shortened(secret: &[u8], bytes: &[u8]) -> Vec<Range<usize>> {
+    /// A shorter part may be any word.
+    const SHORTEST: usize = 6;
+
+    let mut found = Vec::new();
+    let Some((first, last)) = secret
+        .first_chunk::<SHORTEST>()
+        .zip(secret.last_chunk::<SHORTEST>())
+    else {
+        return found;
+    };
+    for start in offsets(bytes, first) {
+        let pairs = bytes[start..].iter().zip(secret);
+        let end = start + pairs.take_while(|(a, b)| a == b).count();
+        if bytes[end..].starts_with(b"..") {
+            found.push(start..end);
+        }
+    }
+    for at in offsets(bytes, last) {
+        let end = at + SHORTEST;
+        let pairs = bytes[..end].iter().rev().zip(secret.iter().rev());
+        let start = end - pairs.take_while(|(a, b)| a == b).count();
+        if bytes[..start].ends_with(b"..") {
+            found.push(start..end);
+        }
+    }
+    found
 }
 
 /// Returns the offset of each occurrence of `part`, which must not be empty.
-pub(super) fn offsets(bytes: &[u8], part: &str) -> Vec<usize> {
+pub(super) fn offsets(bytes: &[u8], part: impl AsRef<[u8]>) -> Vec<usize> {
     let mut all = Vec::new();
     let mut from = 0;
-    while let Some(distance) = os::find(&bytes[from..], part.as_bytes()) {
+    while let Some(distance) = os::find(&bytes[from..], part.as_ref()) {
         all.push(from + distance);
         from += distance + 1;
     }
@@ -78,7 +125,9 @@ fn strip<'a, 'b>(
     for piece in pieces {
         for rest in std::mem::take(&mut rests) {
             for spelling in piece {
-                rests.extend(strip_one(rest, spelling.as_bytes()));
+                if let Some(rest) = strip_one(rest, spelling.as_bytes()) {
+                    rests.push(rest);
+                }
             }
         }
         if rests.is_empty() {

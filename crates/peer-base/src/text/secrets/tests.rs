@@ -124,6 +124,18 @@ fn passwords_are_taken_from_arguments_and_variables() {
 }
 
 #[test]
+fn a_secret_that_a_program_has_shortened_is_masked() {
+    check(
+        [Secret::password("token/0123456789")],
+        &[
+            "LINE 1: ...«3456789»', '«token/01»...",
+            "token/01 token...",
+            "«token/0123456789» «token%2F0123456789» x/0123456789",
+        ],
+    );
+}
+
+#[test]
 fn only_a_binary_file_keeps_its_length() {
     let secrets = Secrets::from_iter([Secret::password("hunter2")]);
     assert_eq!(&*secrets.mask_file(b"a hunter2\n", 0..10), b"a ***\n");

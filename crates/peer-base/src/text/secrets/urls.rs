@@ -14,9 +14,6 @@ const LONGEST: usize = 4 << 10;
 /// What follows the scheme. Some JSON encoders escape slashes.
 const SEPARATORS: [&str; 2] = ["://", r":\/\/"];
 
-/// The characters that end a URL in a quotation.
-const QUOTES: &[u8] = b"\"'`\\";
-
 pub(super) struct Login {
     /// Empty if the password is in the query.
     pub(super) user: Range<usize>,
@@ -59,36 +56,49 @@ fn before_next_url(bytes: &[u8]) -> &[u8] {
 
 /// Returns the text before the first space, control character or invalid byte.
 fn first_word(bytes: &[u8]) -> &[u8] {
-    let word = bytes.split(|byte| *byte <= b' ').next().unwrap_or_default();
+    let word = until(bytes, |byte| byte <= b' ');
     match str::from_utf8(word) {
         Ok(_) => word,
         Err(error) => &word[..error.valid_up_to()],
     }
 }
 
-/// Returns the text before the first quote, or the first of the `delimiters`.
-fn until<'a>(bytes: &'a [u8], delimiters: &[u8]) -> &'a [u8] {
-    let is_end = |byte: &u8| delimiters.contains(byte) || QUOTES.contains(byte);
-    bytes.split(is_end).next().unwrap_or_default()
+/// Returns the bytes before the first one that `is_end` accepts. A log may have a million URLs, and
+/// without optimization an iterator is several times slower than this loop.
+fn until(bytes: &[u8], is_end: fn(u8) -> bool) -> &[u8] {
+    let mut length = 0;
+    while length < bytes.len() && !is_end(bytes[length]) {
+        length += 1;
+    }
+    &bytes[..length]
+}
+
+/// Whether this character ends a URL in a quotation.
+fn is_quote(byte: u8) -> bool {
+    matches!(byte, b'"' | b'\'' | b'`' | b'\\')
 }
 
 /// Finds `user:password@` in a URL without its scheme.
 fn before_host(url: &[u8]) -> Option<Login> {
-    let user = until(url, b":/?#[");
+    let user = until(url, |it| {
+        matches!(it, b':' | b'/' | b'?' | b'#' | b'[') || is_quote(it)
+    });
     let rest = url[user.len()..].strip_prefix(b":")?;
-    let port = until(rest, b"/?#");
+    let port = until(rest, |it| matches!(it, b'/' | b'?' | b'#') || is_quote(it));
     if !port.is_empty() && port.iter().all(u8::is_ascii_digit) {
         return None;
     }
 
     // The password may contain `/` and `@` without their encoding.
-    let is_at = |byte: &u8| *byte == b'@';
-    let first = rest.iter().position(is_at)?;
+    let first = os::find(rest, b"@")?;
     if os::find(&rest[..first], br#"":""#).is_some() {
         // That `@` is in a later field of a JSON object.
         return None;
     }
-    let length = first + until(&rest[first..], b"/?,").iter().rposition(is_at)?;
+    let with_host = until(&rest[first..], |it| {
+        matches!(it, b'/' | b'?' | b',') || is_quote(it)
+    });
+    let length = first + with_host.iter().rposition(|it| *it == b'@')?;
     let start = user.len() + 1;
     Some(Login {
         user: 0..user.len(),
@@ -97,14 +107,18 @@ fn before_host(url: &[u8]) -> Option<Login> {
 }
 
 /// Finds the values of parameters such as `password` and `sslpassword`.
-fn in_query(url: &[u8]) -> impl Iterator<Item = Login> {
-    const NAME: &str = "password=";
-    let names = offsets(&url.to_ascii_lowercase(), NAME);
-    names.into_iter().map(|at| {
-        let start = at + NAME.len();
-        Login {
-            user: 0..0,
-            password: start..start + until(&url[start..], b"&").len(),
+fn in_query(url: &[u8]) -> Vec<Login> {
+    const NAME: &[u8] = b"password";
+    let mut all = Vec::new();
+    for at in offsets(url, "=") {
+        if url[at.saturating_sub(NAME.len())..at].eq_ignore_ascii_case(NAME) {
+            let start = at + 1;
+            let value = until(&url[start..], |it| it == b'&' || is_quote(it));
+            all.push(Login {
+                user: 0..0,
+                password: start..start + value.len(),
+            });
         }
-    })
+    }
+    all
 }
