@@ -13,6 +13,11 @@ use crate::run::shared::uses;
 /// Takes a snapshot of the test's peers and notes its directory. If there is a `problem`, also
 /// captures the peers' stacks.
 pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
+    if problem.is_none() {
+        // The test may have returned a foreign error. Lines that a host read later would seem to
+        // follow that failure.
+        uses::drain(scope);
+    }
     let (took, failed_at) = (scope.since().elapsed(), problem.as_ref().map(Problem::at));
     if problem.is_some() {
         // Wait for peers that are in the middle of crashing, so that the report includes their

@@ -142,10 +142,16 @@ pub(crate) fn pass_on(scope: &Scope) -> Reach {
 /// Like `scope::settle_test`, and also for the shared servers of the test.
 pub(crate) fn settle_test() {
     scope::settle_test();
-    scope::existing()
-        .iter()
-        .flat_map(of)
-        .for_each(|(_, client)| client.drain());
+    if let Some(scope) = scope::existing() {
+        drain(&scope);
+    }
+}
+
+/// Waits until the hosts that `scope` uses have read what their servers have printed so far.
+pub(crate) fn drain(scope: &Scope) {
+    for (_, client) in of(scope) {
+        client.drain();
+    }
 }
 
 /// Returns the incidents of the shared servers, as the test that has ended in `scope` judges them.
