@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Writes the workspace of rebuilds.rs into the working directory.
 #
 # The servers `shop`, `kv` and `solo` print the edition of `common`. The dev-dependency `probe` enables a
@@ -123,6 +124,7 @@ fn main() {
 }
 END
 echo 'fn main() {}' > shop/examples/demo.rs
+# shellcheck disable=SC2016 # The backticks are Markdown.
 printf '//! ```\n//! probe::check();\n//! ```\n' > shop/src/lib.rs
 
 package solo <<END
