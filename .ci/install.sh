@@ -59,6 +59,16 @@ install_servers() {
     command -v postgres >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || from_debian postgresql
 }
 
+# What examples/migrations needs. diesel links libpq.
+install_migration_tools() {
+    install_servers
+    [ -f /usr/include/postgresql/libpq-fe.h ] || from_debian libpq-dev
+    export PATH=$PATH:$cache/peer-sqlx/bin
+    command -v sqlx >/dev/null ||
+        run 20m env CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$cache/peer-sqlx" \
+            --no-default-features --features postgres sqlx-cli@0.8.6
+}
+
 # What the tests of leftovers in tests/consumers/platforms call, besides the servers.
 install_census() {
     local missing=()

@@ -114,7 +114,7 @@ pub use peer_runtime::{
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Clock, Clocks, Disk, Endpoint, FileLoss, PowerLoss};
 #[cfg(all(unix, feature = "test"))]
-pub use peer_runtime::{TestWriter, at_end, test_name, test_options, test_writer};
+pub use peer_runtime::{TestWriter, at_end, dump_on_failure, test_name, test_options, test_writer};
 
 #[cfg(feature = "test")]
 #[doc(hidden)]

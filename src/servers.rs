@@ -23,12 +23,14 @@
 //! | to get | use |
 //! |---|---|
 //! | a fresh database | [`Postgres::database`], [`Redis::database`] |
-//! | a schema that your own code prepares once | [`Database::into_template`] |
+//! | the schema of your own migration tool | [`Postgres::migrate_with`] |
+//! | test data | [`Postgres::fixtures`] |
 //! | a server to kill, pause, cut off or power off | [`Postgres::start`], [`Redis::start`] |
 //!
 //! The futures of this module need no tokio runtime.
 
 mod blocking;
+mod conversation;
 mod error;
 mod hold;
 mod launch;
@@ -39,7 +41,7 @@ mod settings;
 mod url;
 mod versions;
 
-pub use error::Error;
-pub use postgres::{Database, Postgres, Server, Template, postgres};
+pub use error::{Error, ErrorKind};
+pub use postgres::{Database, MigrationTool, Postgres, Server, Template, postgres};
 pub use redis::{Redis, RedisDatabase, RedisServer, redis};
 pub use versions::Versions;

@@ -1,4 +1,5 @@
-//! Fuzzes the parsers of `peer::servers`: URLs, the replies of Redis, and migrations.
+//! Fuzzes the parsers of `peer::servers`: URLs, the replies of Redis, migrations with their names,
+//! and the marks of databases.
 #![no_main]
 #![allow(
     dead_code,
@@ -13,19 +14,35 @@ use peer_base::text::secrets;
 
 #[path = "../../src/servers/error.rs"]
 mod error;
+#[path = "../../src/servers/postgres/plain/lexer.rs"]
+mod lexer;
+#[path = "../../src/servers/postgres/mark.rs"]
+mod mark;
+#[path = "../../src/servers/postgres/plain/order.rs"]
+mod order;
 #[path = "../../src/servers/redis/reply.rs"]
 mod reply;
-#[path = "../../src/servers/postgres/script.rs"]
+#[path = "../../src/servers/postgres/plain/script.rs"]
 mod script;
+#[path = "../../src/servers/postgres/plain/sections.rs"]
+mod sections;
 #[path = "../../src/servers/url.rs"]
 mod url;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let text = String::from_utf8_lossy(input);
-    if let Ok(url) = url::Url::parse(&text, &["postgres", "redis"], 1) {
+    if let Ok(url) = url::Url::parse(&text, &["postgres", "redis"]) {
         drop(url.for_libpq().complete());
     }
     drop(reply::read_reply(&mut &input[..]));
-    assert!(script::up_section(input).len() <= input.len());
-    assert!(script::check(&text, false).is_ok() || script::check(&text, true).is_err());
+    drop(mark::Mark::parse("a", &text));
+
+    let sql = text.to_ascii_lowercase();
+    assert!(sections::up_section(input).sql.len() <= input.len());
+    assert!(script::refusal(&sql, false).is_none() || script::refusal(&sql, true).is_some());
+    assert!(!script::properties(&sql, true).in_transaction);
+
+    let mut names: Vec<String> = text.lines().map(str::to_owned).collect();
+    order::sort(&mut names);
+    drop(order::doubts(&names));
 });

@@ -184,6 +184,6 @@ pub use scope::run;
 pub use scope::{
     Entered, Nodes, PeerSlice, allow, cargo_bin, eventually, free_port, priv_dir, start, start_link,
 };
-pub use scope::{TestWriter, at_end, test_name, test_options, test_writer};
+pub use scope::{TestWriter, at_end, dump_on_failure, test_name, test_options, test_writer};
 pub use state::peer_state::PeerState;
 pub use verdicts::warning::Warning;

@@ -7,6 +7,7 @@
 mod barriers;
 mod cargo_bin;
 mod current;
+mod dump;
 mod end;
 mod events;
 mod eventually;
@@ -37,6 +38,7 @@ pub use current::{
     start, start_link, test_name,
 };
 pub(crate) use current::{barrier_gate, find_tests_with, mailboxes, undelivered};
+pub use dump::dump_on_failure;
 pub use end::conclusion::{Conclusion, Occasion};
 pub use end::guards::{Dropping, View, look_before_drops};
 pub(crate) use end::in_node::before_halt;
@@ -47,7 +49,7 @@ pub use end::stale::stale_handles;
 pub use end::survivors::{UnlinkedExit, has_survivors, remaining_scopes};
 pub use eventually::eventually;
 pub use handle::SharedServers;
-pub use handle::{Attachment, Replayable, Scope};
+pub use handle::{Attachment, Dump, Replayable, Scope};
 pub use nested::Nested;
 pub use nodes::test_options;
 pub use nodes::{Nodes, ct_peer, ct_peer_labelled, ct_peer_name, ct_peer_name_of};

@@ -20,7 +20,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, poll};
 use tokio::sync::oneshot;
 
-use super::error::{Error, Result};
+use super::error::{Error, ErrorKind, Result};
 
 /// Runs the script in its arguments with only the standard streams. Other shells than bash, which
 /// is the `sh` of macOS, may not accept descriptors above 9.
@@ -37,9 +37,7 @@ const RUN_TETHERED: &str = r#"{ read _; kill -9 0; } <&2 &
 /// The arguments of the shell that precede the program.
 const WRAPPER: [&str; 4] = ["-c", CLOSE_INHERITED, "sh", RUN_TETHERED];
 
-fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
-    // The box lets the compiler generate the code of a thread only once.
-    let work: Box<dyn FnOnce() + Send> = Box::new(work);
+pub(super) fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     std::thread::Builder::new()
         .name("peer-servers".to_owned())
         .spawn(work)
@@ -51,14 +49,14 @@ pub(super) async fn unblocked<T: Send + 'static>(
 ) -> Result<T> {
     let (sender, result) = oneshot::channel();
     spawn(move || drop(sender.send(work())))
-        .map_err(|error| Error::new(format!("cannot start a thread: {error}")))?;
+        .map_err(|error| ErrorKind::Other.io_error("cannot start a thread", error))?;
     result
         .await
-        .map_err(|_| Error::new("a thread of `peer::servers` has panicked"))?
+        .map_err(|_| ErrorKind::Other.error("a thread of `peer::servers` has panicked"))?
 }
 
 /// One side of a socket. After its drop, the other side reads the end, even if there are copies.
-struct HangUp(UnixStream);
+pub(super) struct HangUp(pub(super) UnixStream);
 
 impl Drop for HangUp {
     fn drop(&mut self) {
@@ -77,19 +75,28 @@ pub(super) fn tethered(program: impl AsRef<OsStr>) -> Command {
 
 /// Runs a [`tethered`] command to its end. Kills it after `limit`, or if the future is dropped.
 pub(super) async fn output(command: Command, input: Vec<u8>, limit: Duration) -> Result<Output> {
+    output_up_to(command, input, limit, usize::MAX).await
+}
+
+/// Like [`output`], but closes the standard output once it has more than `most_bytes`.
+pub(super) async fn output_up_to(
+    command: Command,
+    input: Vec<u8>,
+    limit: Duration,
+    most_bytes: usize,
+) -> Result<Output> {
     let program = PathBuf::from(command.get_args().nth(WRAPPER.len()).unwrap_or_default());
-    let failed = move |error| Error::file("run", &program, &error);
+    let failed = move |error| Error::file("run", &program, error);
     let (ours, theirs) = UnixStream::pair().map_err(&failed)?;
     let _tether = HangUp(ours.try_clone().map_err(&failed)?);
     let stderr = read_all(ours).map_err(&failed)?;
     let theirs = HangUp(theirs);
 
     unblocked(move || {
-        let output = in_background(move || run(command, input, theirs, &stderr));
+        let output = in_background(move || run(command, input, theirs, &stderr, most_bytes));
         let too_late = |_| {
-            Err(io::Error::other(format!(
-                "it did not finish within {limit:?}"
-            )))
+            let why = format!("it did not finish within {limit:?}");
+            Err(io::Error::new(io::ErrorKind::TimedOut, why))
         };
         output
             .and_then(|output| output.recv_timeout(limit).unwrap_or_else(too_late))
@@ -99,9 +106,9 @@ pub(super) async fn output(command: Command, input: Vec<u8>, limit: Duration) ->
 }
 
 /// The result of a thread.
-type Pending<T> = Receiver<io::Result<T>>;
+pub(super) type Pending<T> = Receiver<io::Result<T>>;
 
-fn in_background<T: Send + 'static>(
+pub(super) fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<Pending<T>> {
     let (sender, result) = mpsc::channel();
@@ -110,7 +117,7 @@ fn in_background<T: Send + 'static>(
     Ok(result)
 }
 
-fn read_all(mut stream: UnixStream) -> io::Result<Pending<Vec<u8>>> {
+pub(super) fn read_all(mut stream: UnixStream) -> io::Result<Pending<Vec<u8>>> {
     in_background(move || {
         let mut bytes = Vec::new();
         stream.read_to_end(&mut bytes).map(|_| bytes)
@@ -118,7 +125,11 @@ fn read_all(mut stream: UnixStream) -> io::Result<Pending<Vec<u8>>> {
 }
 
 /// Reads `pipe` until it ends, or is empty after the other side of `exit` has hung up.
-fn read_until_exit(mut pipe: PipeReader, exit: &UnixStream) -> io::Result<Vec<u8>> {
+fn read_until_exit(
+    mut pipe: PipeReader,
+    exit: &UnixStream,
+    most_bytes: usize,
+) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut buffer = [0; 8 << 10];
     loop {
@@ -127,7 +138,7 @@ fn read_until_exit(mut pipe: PipeReader, exit: &UnixStream) -> io::Result<Vec<u8
             PollFd::new(&pipe, PollFlags::IN),
         ];
         rustix::io::retry_on_intr(|| poll(&mut events, None))?;
-        if rustix::io::ioctl_fionread(&pipe)? == 0 {
+        if bytes.len() > most_bytes || rustix::io::ioctl_fionread(&pipe)? == 0 {
             return Ok(bytes);
         }
         let length = pipe.read(&mut buffer)?;
@@ -141,6 +152,7 @@ fn run(
     input: Vec<u8>,
     their_stderr: HangUp,
     stderr: &Pending<Vec<u8>>,
+    most_bytes: usize,
 ) -> io::Result<Output> {
     let (stdin, their_stdin) = UnixStream::pair()?;
     let _ends_writer = HangUp(stdin.try_clone()?);
@@ -151,7 +163,7 @@ fn run(
     let (stdout, their_stdout) = io::pipe()?;
     let (exit, running) = UnixStream::pair()?;
     let running = HangUp(running);
-    let stdout = in_background(move || read_until_exit(stdout, &exit))?;
+    let stdout = in_background(move || read_until_exit(stdout, &exit, most_bytes))?;
 
     let mut child = command
         .stdin(OwnedFd::from(their_stdin))
@@ -211,5 +223,6 @@ mod tests {
         let error =
             crate::block_on(output(sleep, Vec::new(), Duration::from_millis(1))).unwrap_err();
         assert!(error.to_string().contains("did not finish"), "{error}");
+        assert_eq!(error.kind(), ErrorKind::TimedOut);
     }
 }

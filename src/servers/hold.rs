@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::error::{Error, Result};
+use super::error::{ErrorKind, Result};
 
 /// Each handle has a clone. Once a handle has been serialized, the clones no longer count: a shared
 /// function never drops its result, but its database must end with the run.
@@ -21,7 +21,7 @@ impl Hold {
         {
             return Ok(());
         }
-        Err(Error::new(
+        Err(ErrorKind::Other.error(
             "a handle to it has outlived its test; return it from a `#[peer::shared]` function \
              instead",
         ))
@@ -29,14 +29,14 @@ impl Hold {
 }
 
 impl Serialize for Hold {
-    fn serialize<S: Serializer>(&self, to: S) -> std::result::Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         self.is_serialized.store(true, Ordering::Relaxed);
         to.serialize_unit()
     }
 }
 
 impl<'de> Deserialize<'de> for Hold {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> std::result::Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         <()>::deserialize(from).map(|()| Self::default())
     }
 }

@@ -5,12 +5,25 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::error::Result;
+use super::error::{ErrorKind, Result, WithKind};
 use crate::{Member, Peer, StartOptions, WaitBoot};
 
 /// The user's changes to the start options, in the order of the calls.
 #[derive(Clone, Default)]
-pub(super) struct Edits(pub(super) Vec<Arc<dyn Fn(StartOptions) -> StartOptions + Send + Sync>>);
+pub(super) struct Edits(Vec<Arc<dyn Fn(StartOptions) -> StartOptions + Send + Sync>>);
+
+impl Edits {
+    pub(super) fn push(
+        &mut self,
+        edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static,
+    ) {
+        self.0.push(Arc::new(edit));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
 
 impl fmt::Debug for Edits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -28,7 +41,7 @@ pub(super) async fn launch(
 ) -> Result<Peer> {
     let of_member = |member: &Member| {
         let in_network = match member.ip() {
-            IpAddr::V4(ip) if matches!(ip.octets(), [198, 19, ..]) => Some(ip),
+            IpAddr::V4(ip) if is_in_test_network(ip) => Some(ip),
             _ => None,
         };
         let options = options(in_network)
@@ -39,7 +52,14 @@ pub(super) async fn launch(
         let options = options.wait_boot(WaitBoot::For(Duration::from_secs(60)));
         Ok(edits.0.iter().fold(options, |options, edit| edit(options)))
     };
-    Ok(crate::cluster(1, [""; 0], of_member).await?[0].clone())
+    // Only the member of a cluster knows its address before it starts.
+    let no_ports: [&str; 0] = [];
+    let peers = crate::cluster(1, no_ports, of_member).await;
+    Ok(peers.with_kind(ErrorKind::Start)?[0].clone())
+}
+
+pub(super) fn is_in_test_network(address: Ipv4Addr) -> bool {
+    matches!(address.octets(), [198, 19, ..])
 }
 
 /// Lets a type with the field `peer` stand for that peer.

@@ -1,18 +1,32 @@
 //! PostgreSQL. Shared functions find the programs, run `initdb`, start the run's server and prepare
 //! each template.
 
+mod admin;
 mod builder;
+mod cache;
 mod database;
+mod dump;
+mod exchange;
+mod existing;
 mod initdb;
 mod installation;
-mod layout;
-mod migration;
+mod locale;
+mod mark;
 mod name;
+mod own_server;
+mod plain;
 mod process;
 mod psql;
-mod script;
+mod reclaim;
 mod server;
+mod session;
+mod statements;
+mod steps;
+mod templates;
+mod tool;
+mod version_table;
 
 pub use builder::{Postgres, postgres};
 pub use database::{Database, Template};
 pub use server::Server;
+pub use tool::MigrationTool;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::blocking;
-use super::error::{Error, Result};
+use super::error::{ErrorKind, Result};
 use super::versions::{Versions, major};
 
 /// The directories that are searched for every product, after its own.
@@ -59,15 +59,21 @@ impl From<PathBuf> for Program {
     }
 }
 
+pub(super) struct Chosen {
+    pub(super) program: Program,
+    pub(super) major: u32,
+    /// The output of `--version`.
+    pub(super) full_version: String,
+}
+
 impl Product {
     /// The programs with one of these names, best first.
     pub(super) fn programs(&self, names: &[&str]) -> Vec<PathBuf> {
         let mut found = Vec::new();
-        for directory in self
-            .directories()
-            .iter()
-            .filter_map(|directory| directory.canonicalize().ok())
-        {
+        for directory in self.directories() {
+            let Ok(directory) = directory.canonicalize() else {
+                continue;
+            };
             for program in names.iter().map(|name| directory.join(name)) {
                 if program.is_file() && !found.contains(&program) {
                     found.push(program);
@@ -81,7 +87,8 @@ impl Product {
         if let Some(chosen) = variable(self.bin_variable) {
             return vec![chosen];
         }
-        let mut all = Vec::from_iter(std::env::split_paths(&variable("PATH").unwrap_or_default()));
+        let path = variable("PATH").unwrap_or_default();
+        let mut all: Vec<PathBuf> = std::env::split_paths(&path).collect();
         for pattern in self.places.iter().chain(COMMON) {
             all.extend(expand(pattern));
         }
@@ -92,29 +99,22 @@ impl Product {
         all
     }
 
-    /// Returns the first of `programs` that has one of `versions`, and its version.
+    /// Returns the first of `programs` that has one of `versions`.
     pub(super) fn choose(
         &self,
         programs: Vec<PathBuf>,
         versions: Versions,
         package: &Path,
         help: &str,
-    ) -> Result<(Program, u32)> {
+    ) -> Result<Chosen> {
         let mut others = String::new();
         for program in &programs {
-            let problem = match version_in(package, program).map(|text| (major(&text), text)) {
-                Ok((Some(major), text)) if versions.contains(major) => {
-                    match self.independent(program, &text, &programs, package) {
-                        Some(program) => return Ok((program, major)),
-                        None => "is a shim, and the program behind it was not found".to_owned(),
-                    }
-                }
-                Ok((Some(major), _)) => format!("has version {major}"),
-                Ok((None, _)) => "prints no version".to_owned(),
-                Err(error) => format!("does not work: {error}"),
-            };
-            others += &format!("\n`{}` {problem}", program.display());
+            match self.examine(program, versions, &programs, package) {
+                Ok(chosen) => return Ok(chosen),
+                Err(problem) => others += &format!("\n`{}` {problem}", program.display()),
+            }
         }
+
         let Self {
             name, bin_variable, ..
         } = self;
@@ -122,11 +122,36 @@ impl Product {
             Some(chosen) => format!("`{}`, which `{bin_variable}` names", chosen.display()),
             None => "`PATH` or the usual places".to_owned(),
         };
-        Err(Error::new(format!(
+        Err(ErrorKind::NotInstalled.error(format!(
             "cannot find {name} ({versions}) in {place}{others}\nhelp: {help}\n\
              help: if it is installed elsewhere, set `{bin_variable}` to the directory of its \
              programs"
         )))
+    }
+
+    /// Accepts `program`, or says what is wrong with it.
+    fn examine(
+        &self,
+        program: &Path,
+        versions: Versions,
+        others: &[PathBuf],
+        package: &Path,
+    ) -> Result<Chosen, String> {
+        let full_version =
+            version_in(package, program).map_err(|error| format!("does not work: {error}"))?;
+        let major = major(&full_version).ok_or("prints no version")?;
+        if !versions.contains(major) {
+            return Err(format!("has version {major}"));
+        }
+
+        let program = self
+            .independent(program, &full_version, others, package)
+            .ok_or("is a shim, and the program behind it was not found")?;
+        Ok(Chosen {
+            program,
+            major,
+            full_version,
+        })
     }
 
     /// Returns a program that has the same `version` everywhere as `program` has in `package`.
@@ -181,7 +206,7 @@ pub(super) fn ask_in(directory: &Path, mut command: Command, argument: &str) -> 
         Duration::from_secs(60),
     ))?;
     if !output.status.success() {
-        return Err(Error::new(format!(
+        return Err(ErrorKind::NotInstalled.error(format!(
             "{} ({})",
             String::from_utf8_lossy(&output.stderr).trim(),
             output.status
@@ -190,7 +215,17 @@ pub(super) fn ask_in(directory: &Path, mut command: Command, argument: &str) -> 
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-fn variable(name: &str) -> Option<PathBuf> {
+/// Returns a tethered command for a standard tool, which the test's `PATH` may lack.
+pub(super) fn system_tool(name: &str) -> Command {
+    let mut path = std::env::var_os("PATH").unwrap_or_default();
+    path.push(":/usr/bin:/bin");
+    let mut command = blocking::tethered(name);
+    command.env("PATH", path);
+    command
+}
+
+/// Returns the path in a variable, unless it is empty.
+pub(super) fn variable(name: &str) -> Option<PathBuf> {
     std::env::var_os(name)
         .filter(|value| !value.is_empty())
         .map(PathBuf::from)
@@ -216,11 +251,11 @@ fn entries(directory: &Path, prefix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in directory.read_dir().into_iter().flatten().flatten() {
         if let Some(rest) = entry.file_name().to_string_lossy().strip_prefix(prefix) {
-            let key = (Reverse(major(rest)), entry.path());
-            found.insert(found.partition_point(|other| *other < key), key);
+            found.push((Reverse(major(rest)), entry.path()));
         }
     }
-    found.iter().map(|(_, path)| path.clone()).collect()
+    found.sort();
+    found.into_iter().map(|(_, path)| path).collect()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod connection;
 mod handles;
 mod lease;
 mod reply;
+mod search;
 
 pub use builder::{Redis, redis};
 pub use handles::{RedisDatabase, RedisServer};

@@ -4,9 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::error::{Error, Result};
+use super::error::{ErrorKind, Result};
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Hash, Serialize, Deserialize)]
 pub(super) struct Settings(Vec<(String, String)>);
 
 impl Settings {
@@ -14,10 +14,8 @@ impl Settings {
     pub(super) fn set(&mut self, name: &str, value: String) {
         let name = name.to_ascii_lowercase();
         self.take(&name);
-        self.0.insert(
-            self.0.partition_point(|(other, _)| *other < name),
-            (name, value),
-        );
+        self.0.push((name, value));
+        self.0.sort();
     }
 
     /// Keeps the order of the calls, and the earlier values of this name.
@@ -31,11 +29,8 @@ impl Settings {
 
     /// Removes all values of this name, and returns the last one.
     pub(super) fn take(&mut self, name: &str) -> Option<String> {
-        let value = self
-            .0
-            .remove(self.0.iter().position(|(other, _)| other == name)?)
-            .1;
-        self.take(name).or(Some(value))
+        let removed = self.0.extract_if(.., |(other, _)| other == name);
+        removed.last().map(|(_, value)| value)
     }
 
     pub(super) fn all(&self) -> &[(String, String)] {
@@ -49,7 +44,7 @@ impl Settings {
         };
         let port = text.parse().ok().filter(|port| *port != 0);
         port.ok_or_else(|| {
-            Error::new(format!(
+            ErrorKind::InvalidInput.error(format!(
                 "the setting `port` must be from 1 to 65535, but is `{text}`"
             ))
         })
@@ -59,9 +54,8 @@ impl Settings {
     pub(super) fn check(&self, objection: fn(&str, &str) -> Option<&'static str>) -> Result {
         for (name, value) in &self.0 {
             if let Some(reason) = objection(name, &value.to_ascii_lowercase()) {
-                return Err(Error::new(format!(
-                    "the setting `{name}` is refused: {reason}"
-                )));
+                return Err(ErrorKind::InvalidInput
+                    .error(format!("the setting `{name}` is refused: {reason}")));
             }
         }
         Ok(())
@@ -99,7 +93,7 @@ pub(super) fn refuse_for_existing(variable: &str, options: &[(&str, bool)]) -> R
     let Some((name, _)) = options.iter().find(|(_, is_set)| *is_set) else {
         return Ok(());
     };
-    Err(Error::new(format!(
+    Err(ErrorKind::InvalidInput.error(format!(
         "`{name}` cannot apply to the existing server of `{variable}`\n\
          help: unset that variable, or call `start()` instead of `database()`"
     )))

@@ -3,19 +3,72 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
-use super::error::{Error, Result};
+use super::error::{ErrorKind, Result};
 
-const ENCODE: &str = "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
+const MALFORMED: &str = "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
 
-/// The parameters of libpq that decide how to reach a server and log in, each between spaces.
-const LIBPQ: &str = " application_name channel_binding connect_timeout gssdelegation gssencmode \
-                     gsslib hostaddr keepalives keepalives_count keepalives_idle \
-                     keepalives_interval krbsrvname options passfile require_auth requirepeer \
-                     requiressl service ssl_max_protocol_version ssl_min_protocol_version sslcert \
-                     sslcertmode sslcrl sslcrldir sslkey sslmode sslnegotiation sslrootcert sslsni \
-                     target_session_attrs tcp_user_timeout ";
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+/// The parameters of libpq that decide how to reach a server and log in.
+const LIBPQ: &[&str] = &[
+    "application_name",
+    "channel_binding",
+    "connect_timeout",
+    "fallback_application_name",
+    "gssdelegation",
+    "gssencmode",
+    "gsslib",
+    "hostaddr",
+    "keepalives",
+    "keepalives_count",
+    "keepalives_idle",
+    "keepalives_interval",
+    "krbsrvname",
+    "load_balance_hosts",
+    "max_protocol_version",
+    "min_protocol_version",
+    "options",
+    "passfile",
+    "require_auth",
+    "requirepeer",
+    "requiressl",
+    "service",
+    "ssl_max_protocol_version",
+    "ssl_min_protocol_version",
+    "sslcert",
+    "sslcertmode",
+    "sslcompression",
+    "sslcrl",
+    "sslcrldir",
+    "sslkey",
+    "sslmode",
+    "sslnegotiation",
+    "sslrootcert",
+    "sslsni",
+    "target_session_attrs",
+    "tcp_user_timeout",
+];
+
+/// Those of them whose value is a path.
+const LIBPQ_PATHS: &[&str] = &[
+    "passfile",
+    "sslcert",
+    "sslcrl",
+    "sslcrldir",
+    "sslkey",
+    "sslrootcert",
+];
+
+/// Says what is wrong with a URL. It quotes nothing, because any part of a malformed URL may belong
+/// to its password.
+type Problem = &'static str;
 
 /// All parts except `query` are decoded. A missing part is empty.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -24,7 +77,7 @@ pub(super) struct Url {
     pub(super) user: String,
     pub(super) password: String,
     pub(super) host: String,
-    pub(super) port: u16,
+    pub(super) port: Option<u16>,
     pub(super) database: String,
     pub(super) query: Vec<String>,
 }
@@ -34,63 +87,55 @@ impl Url {
         Self {
             scheme: scheme.to_owned(),
             host: address.ip().to_string(),
-            port: address.port(),
+            port: Some(address.port()),
             ..Self::default()
         }
     }
 
     /// Reads the URL in a variable. An empty variable counts as unset.
-    pub(super) fn of_variable(
-        name: &str,
-        schemes: &[&str],
-        default_port: u16,
-    ) -> Result<Option<Self>> {
+    pub(super) fn of_variable(name: &str, schemes: &[&str]) -> Result<Option<Self>> {
         let text = std::env::var_os(name).unwrap_or_default();
         if text.is_empty() {
             return Ok(None);
         }
-        Self::parse(text.to_string_lossy().trim(), schemes, default_port)
-            .inspect(|url| {
-                // The name of the user stays visible.
-                if url.password != url.user {
-                    crate::secrets::add_password(&url.password);
-                }
-            })
-            .map(Some)
-            .map_err(|problem| {
-                let example = format!("{}://user:password@localhost:{default_port}", schemes[0]);
-                Error::new(format!(
-                    "cannot use `{name}`: {problem}\nhelp: write a URL such as `{example}`"
-                ))
-            })
+
+        let url = Self::parse(text.to_string_lossy().trim(), schemes).map_err(|problem| {
+            let scheme = schemes[0];
+            let example = format!(
+                "{scheme}://user:password@localhost:{}",
+                default_port(scheme)
+            );
+            ErrorKind::InvalidInput
+                .error(format!("cannot use `{name}`: {problem}"))
+                .help(&format!("write a URL such as `{example}`"))
+        })?;
+        // The name of the user stays visible.
+        if url.password != url.user {
+            crate::secrets::add_password(&url.password);
+        }
+        Ok(Some(url))
     }
 
-    /// The error quotes nothing, because any part of a malformed URL may belong to its password.
-    pub(super) fn parse(
-        text: &str,
-        schemes: &[&str],
-        default_port: u16,
-    ) -> std::result::Result<Self, &'static str> {
+    pub(super) fn parse(text: &str, schemes: &[&str]) -> Result<Self, Problem> {
         let (scheme, rest) = text.split_once("://").ok_or("it has no scheme")?;
         if !schemes.contains(&scheme) {
             return Err("its scheme is not supported");
         }
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let (authority, mut database) = rest.split_once('/').unwrap_or((rest, ""));
+        if database.contains('@') {
+            return Err(MALFORMED);
+        }
         let (login, address) = authority.rsplit_once('@').unwrap_or(("", authority));
         let (mut user, mut password) = login.split_once(':').unwrap_or((login, ""));
-        let (mut host, mut port) = address
-            .rsplit_once(':')
-            .filter(|_| !address.ends_with(']'))
-            .unwrap_or((address, ""));
-        let (mut database, mut others) = (
-            Some(database)
-                .filter(|name| !name.contains('@'))
-                .ok_or(ENCODE)?,
-            Vec::new(),
-        );
+        let (mut host, mut port) = match address.rsplit_once(':') {
+            Some(parts) if !address.ends_with(']') => parts,
+            _ => (address, ""),
+        };
+
+        let mut others = Vec::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            match pair.split_once('=').ok_or(ENCODE)? {
+            match pair.split_once('=').ok_or(MALFORMED)? {
                 ("user", value) => user = value,
                 ("password", value) => password = value,
                 ("host", value) => host = value,
@@ -99,29 +144,36 @@ impl Url {
                 ("sslpassword", _) => {
                     return Err("`sslpassword` would be visible in the arguments of `psql`");
                 }
-                _ if login.is_empty() && pair.contains('@') => return Err(ENCODE),
+                _ if login.is_empty() && pair.contains('@') => return Err(MALFORMED),
                 _ => others.push(pair.to_owned()),
             }
         }
-        if host.is_empty() && !scheme.starts_with("postgres") {
+
+        if host.is_empty() && !is_postgres(scheme) {
             return Err("it names no host");
         }
         if host.contains(',') || port.contains(',') {
             return Err("it names several servers");
         }
+        let port = match port {
+            // libpq may find the port in a variable or in a service file.
+            "" if is_postgres(scheme) => None,
+            "" => Some(default_port(scheme)),
+            _ => Some(port.parse().map_err(|_| "its port is invalid")?),
+        };
         Ok(Self {
             scheme: scheme.to_owned(),
-            user: decode(user).ok_or(ENCODE)?,
-            password: decode(password).ok_or(ENCODE)?,
-            host: decode(host.trim_matches(['[', ']'])).ok_or(ENCODE)?,
-            port: if port.is_empty() {
-                default_port
-            } else {
-                port.parse().map_err(|_| "its port is invalid")?
-            },
-            database: decode(database).ok_or(ENCODE)?,
+            user: decode(user)?,
+            password: decode(password)?,
+            host: decode(host.trim_matches(['[', ']']))?,
+            port,
+            database: decode(database)?,
             query: others,
         })
+    }
+
+    pub(super) fn port(&self) -> u16 {
+        self.port.unwrap_or_else(|| default_port(&self.scheme))
     }
 
     pub(super) fn with_database(&self, database: &str) -> Self {
@@ -131,37 +183,14 @@ impl Url {
         }
     }
 
-    /// Translates the query for `psql`, which rejects the parameters of other clients, and may run
-    /// in another directory.
+    /// Translates the query for `psql`, which rejects the parameters of other clients.
     pub(super) fn for_libpq(&self) -> Self {
-        let mut query = Vec::new();
-        for pair in &self.query {
-            let (name, value) = if pair == "ssl=true" {
-                ("sslmode", "require")
-            } else {
-                pair.split_once('=').unwrap_or_default()
-            };
-            // sqlx also has `ssl-mode`, `ssl-root-cert` and the like.
-            let name = name.replace("ssl-ca", "sslrootcert").replace('-', "");
-            let value = match name.as_str() {
-                "passfile" | "sslcert" | "sslcrl" | "sslcrldir" | "sslkey" | "sslrootcert"
-                    if value != "system" =>
-                {
-                    let path = decode(value).unwrap_or(value.to_owned());
-                    encode(
-                        &std::path::absolute(path)
-                            .unwrap_or_default()
-                            .to_string_lossy(),
-                    )
-                }
-                _ => value.replace('=', "%3D").replace('+', "%20"),
-            };
-            if LIBPQ.contains(format!(" {name} ").as_str()) {
-                query.push(format!("{name}={value}"));
-            }
-        }
         Self {
-            query,
+            query: self
+                .query
+                .iter()
+                .filter_map(|pair| libpq_parameter(pair))
+                .collect(),
             ..self.clone()
         }
     }
@@ -176,22 +205,21 @@ impl Url {
             (user, "") => format!("{user}@"),
             (user, password) => format!("{user}:{}@", encode(password)),
         };
-        let host = if self.host.contains(':') {
+        let mut address = if self.host.contains(':') {
             format!("[{}]", self.host)
         } else {
             encode(&self.host)
         };
-        let query = if self.query.is_empty() {
-            String::new()
-        } else {
-            format!("?{}", self.query.join("&"))
-        };
-        format!(
-            "{}://{login}{host}:{}/{}{query}",
-            self.scheme,
-            self.port,
-            encode(&self.database)
-        )
+        if let Some(port) = self.port {
+            address += &format!(":{port}");
+        }
+
+        let database = encode(&self.database);
+        let mut text = format!("{}://{login}{address}/{database}", self.scheme);
+        if !self.query.is_empty() {
+            text += &format!("?{}", self.query.join("&"));
+        }
+        text
     }
 }
 
@@ -201,28 +229,50 @@ impl fmt::Display for Url {
     }
 }
 
-fn encode(text: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    text.bytes()
-        .map(|byte| {
-            if is_plain(byte) {
-                char::from(byte).into()
-            } else {
-                format!("%{byte:02X}")
-            }
-        })
-        .collect()
+fn is_postgres(scheme: &str) -> bool {
+    scheme.starts_with("postgres")
 }
 
-fn decode(text: &str) -> Option<String> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next()?);
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend_from_slice(rest.as_bytes());
+fn default_port(scheme: &str) -> u16 {
+    if is_postgres(scheme) { 5432 } else { 6379 }
+}
+
+/// Returns `name=value` as libpq spells it, or `None` if libpq has no such parameter.
+fn libpq_parameter(pair: &str) -> Option<String> {
+    if pair == "ssl=true" {
+        return Some("sslmode=require".to_owned());
     }
-    String::from_utf8(bytes).ok()
+    let (name, value) = pair.split_once('=')?;
+    // sqlx also has `ssl-mode`, `ssl-root-cert` and the like.
+    let name = name.replace("ssl-ca", "sslrootcert").replace('-', "");
+    if !LIBPQ.contains(&name.as_str()) {
+        return None;
+    }
+
+    let value = if LIBPQ_PATHS.contains(&name.as_str()) && value != "system" {
+        // The sessions of the run may have another working directory.
+        let path = decode(value).unwrap_or_else(|_| value.to_owned());
+        let path = std::path::absolute(path).unwrap_or_default();
+        encode(&path.to_string_lossy())
+    } else {
+        value.replace('=', "%3D").replace('+', "%20")
+    };
+    Some(format!("{name}={value}"))
+}
+
+fn encode(text: &str) -> String {
+    utf8_percent_encode(text, RESERVED).to_string()
+}
+
+fn decode(text: &str) -> Result<String, Problem> {
+    let decoded = percent_decode_str(text)
+        .decode_utf8()
+        .map_err(|_| MALFORMED)?;
+    // Each valid escape makes the text two bytes shorter.
+    if decoded.len() + 2 * text.matches('%').count() != text.len() {
+        return Err(MALFORMED);
+    }
+    Ok(decoded.into_owned())
 }
 
 #[cfg(test)]
@@ -240,9 +290,9 @@ mod tests {
                 .unwrap(),
         );
         let expected =
-            format!("postgres://:1/dev?sslmode=require&options=-c%20a%3Db&sslrootcert={file}");
+            format!("postgres:///dev?sslmode=require&options=-c%20a%3Db&sslrootcert={file}");
         assert_eq!(
-            Url::parse(given, &["postgres"], 1)
+            Url::parse(given, &["postgres"])
                 .unwrap()
                 .for_libpq()
                 .to_string(),
@@ -253,18 +303,18 @@ mod tests {
     #[test]
     fn another_database_keeps_the_rest_of_the_url() {
         for (given, expected) in [
-            ("db://h", "db://h:1/new"),
+            ("db://h", "db://h:6379/new"),
             (
                 "db://u:secret%2F@@h:2/old?sslmode=require&a=%20",
                 "db://u:secret%2F%40@h:2/new?sslmode=require&a=%20",
             ),
-            ("db://:secret@[::1]", "db://:secret@[::1]:1/new"),
+            ("db://:secret@[::1]", "db://:secret@[::1]:6379/new"),
             (
                 "db:///?host=/run/db&dbname=old&user=u&password=secret&port=2",
                 "db://u:secret@%2Frun%2Fdb:2/new",
             ),
         ] {
-            let url = Url::parse(given, &["db"], 1).unwrap().with_database("new");
+            let url = Url::parse(given, &["db"]).unwrap().with_database("new");
             assert_eq!(url.complete(), expected);
             assert!(!url.to_string().contains("secret"), "{url}");
         }
@@ -283,7 +333,7 @@ mod tests {
             "",
         ] {
             assert!(
-                Url::parse(&format!("db://{rest}"), &["db"], 1).is_err(),
+                Url::parse(&format!("db://{rest}"), &["db"]).is_err(),
                 "{rest}"
             );
         }

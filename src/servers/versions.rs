@@ -5,7 +5,7 @@ use std::ops::{Range, RangeFrom, RangeInclusive, RangeTo, RangeToInclusive};
 
 use serde::{Deserialize, Serialize};
 
-use super::error::{Error, Result};
+use super::error::{ErrorKind, Result};
 
 /// The major versions of a server that a test accepts: a number such as `15`, or a range such as
 /// `15..` or `12..=16`. The default accepts all.
@@ -21,8 +21,16 @@ impl Versions {
     }
 
     /// The newest accepted version, if there is a limit.
-    pub(super) fn newest(self) -> Option<u32> {
+    fn newest(self) -> Option<u32> {
         (self.last != u32::MAX).then_some(self.last)
+    }
+
+    /// What selects an accepted version in the name of a package, such as `@15`.
+    pub(super) fn package_suffix(self, separator: &str) -> String {
+        match self.newest() {
+            Some(major) => format!("{separator}{major}"),
+            None => String::new(),
+        }
     }
 
     /// Checks the version of the existing server that `variable` names.
@@ -30,7 +38,7 @@ impl Versions {
         if self.contains(major) {
             return Ok(());
         }
-        Err(Error::new(format!(
+        Err(ErrorKind::NotInstalled.error(format!(
             "the server of `{variable}` has version {major}, but `version` asks for {self}"
         )))
     }

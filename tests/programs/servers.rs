@@ -1,14 +1,19 @@
 //! `peer::servers`, with the real programs.
 
+mod cache;
 mod containers;
 mod databases;
+mod dumps;
 mod existing;
 mod faults;
 mod machines;
+mod plain;
+mod reclaim;
 mod redis;
 mod reports;
 mod shims;
 mod storms;
+mod tools;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -27,9 +32,11 @@ fn postgres() -> peer::servers::Postgres {
 fn directory(files: &[(&str, &str)]) -> PathBuf {
     let directory = peer::priv_dir().unwrap().join(peer::random_name("files"));
     std::fs::create_dir(&directory).unwrap();
-    files
-        .iter()
-        .for_each(|(name, text)| std::fs::write(directory.join(name), text).unwrap());
+    for (name, text) in files {
+        let path = directory.join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
     directory
 }
 
@@ -39,4 +46,22 @@ fn whole_run(command: &mut Command) -> Ran {
     let ran = support::run(command.env("MARK", &mark));
     within("the end of the run", move || nothing_is_left(&mark));
     ran
+}
+
+/// Returns a shell that runs `script` with `test` as its arguments. It counts as nextest, because
+/// that is its first argument.
+fn under_runner(test: &Command, script: &str) -> Command {
+    let mut runner = Command::new("sh");
+    support::without_harness(&mut runner)
+        .arg("nextest")
+        .arg(test.get_program())
+        .args(test.get_args())
+        .current_dir(directory(&[("nextest", script)]))
+        .env("NEXTEST_RUN_ID", peer::random_name("run"));
+    runner
+}
+
+fn kill_self() {
+    rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL)
+        .unwrap();
 }

@@ -8,6 +8,8 @@ mod attempt;
 #[cfg(feature = "harness")]
 mod bundle_facts;
 mod collect;
+#[cfg(feature = "harness")]
+mod dumps;
 mod errors;
 mod finished;
 mod incidents;

@@ -124,9 +124,15 @@ impl<E: Into<Box<dyn StdError + Send + Sync>>> From<E> for Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.error)?;
-        let mut causes = std::iter::successors(self.error.source(), |&error| error.source());
-        causes.try_for_each(|error| write!(f, "\n  caused by: {error}"))
+        let mut text = self.error.to_string();
+        for cause in std::iter::successors(self.error.source(), |&error| error.source()) {
+            let cause = cause.to_string();
+            // Some errors end with the text of their source.
+            if !text.ends_with(&cause) {
+                text += &format!("\n  caused by: {cause}");
+            }
+        }
+        f.write_str(&text)
     }
 }
 

@@ -35,7 +35,7 @@ mod records;
 pub(crate) mod stop;
 
 pub use explorations::Replayable;
-pub use records::{Attachment, SharedServers};
+pub use records::{Attachment, Dump, SharedServers};
 
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
 pub(crate) type OnCrash = Arc<dyn Fn(String) + Send + Sync>;

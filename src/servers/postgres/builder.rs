@@ -1,32 +1,21 @@
-//! The options of PostgreSQL, and the steps from them to a database or a server.
+//! The options of PostgreSQL.
 
 use std::fmt::Display;
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use super::database::{Database, Template};
-use super::initdb::{Data, initdb};
-use super::installation::{find_postgres, find_psql};
-use super::migration;
-use super::process::{Config, objection};
-use super::psql::Psql;
+use super::database::Database;
+use super::installation::find_postgres;
+use super::locale::Locale;
+use super::process::{Config, objection, postgres_server};
 use super::server::Server;
+use super::steps::Step;
+use super::tool::MigrationTool;
+use super::{existing, own_server, templates};
 use crate::StartOptions;
-use crate::servers::error::Error;
+use crate::servers::error::{Error, ErrorKind, WithKind};
 use crate::servers::launch::Edits;
 use crate::servers::settings::{Settings, refuse_for_existing};
-use crate::servers::url::Url;
-use crate::servers::versions::{Versions, major};
-
-const URL: &str = "PEER_POSTGRES_URL";
-
-/// The defaults of the run's server.
-const SHARED: &[&str] = &[
-    "fsync=off",
-    "full_page_writes=off",
-    "autovacuum=off",
-    "max_connections=500",
-];
+use crate::servers::versions::Versions;
 
 /// Begins to describe a PostgreSQL [database](Postgres::database) or [server](Postgres::start).
 pub fn postgres() -> Postgres {
@@ -46,32 +35,57 @@ pub fn postgres() -> Postgres {
 ///
 /// # The server
 /// It listens only on loopback, and on its address in a test network. Its superuser `postgres` has
-/// a random password. It uses UTF-8 and UTC, and sorts text by code point. `LANG`, `LC_*`, `PG*`
-/// and `~/.psqlrc` have no effect. The crash of a backend ends the whole server, and so fails its
-/// tests, unless you set `restart_after_crash`.
+/// a new random password in each run. It uses UTF-8 and UTC, and sorts text by code point unless
+/// you set a [`locale`](Self::locale). `LANG`, `LC_*`, `PG*` and `~/.psqlrc` have no effect. The
+/// crash of a backend ends the whole server, and so fails its tests, unless you set
+/// `restart_after_crash`.
+///
+/// # The cache
+/// The result of `initdb` is kept in `peer-initdb`, below `XDG_CACHE_HOME` or `~/.cache`: about
+/// 25 MB for each installation and locale. It never contains migrations. Each run verifies its
+/// checksums, and rebuilds it after damage or an upgrade. A new entry removes those that have been
+/// unused for a week. You can delete the directory between runs. If it cannot be created, or other
+/// users can write to it, each run calls `initdb`.
 ///
 /// # An existing server
 /// If `PEER_POSTGRES_URL` is set and not empty, [`database`](Self::database) uses that server, and
 /// needs only `psql`. The URL's user needs `CREATEDB`. `version` is checked, and `setting` and
 /// `files` are refused. To end the connections of other roles, the user needs `pg_signal_backend`;
-/// otherwise a database with such a connection stays.
+/// otherwise a database with such a connection stays. A run keeps two to five connections open.
 ///
-/// `PGHOST`, `PGPORT`, `PGUSER` and `PGPASSWORD` supply the parts that the URL lacks. Parameters
-/// that libpq does not know, such as `schema`, stay in [`Database::url`], but do not apply to
-/// migrations or to [`Database::sql`].
+/// The URL means what it means to `psql`, with all of libpq's variables and files. The exceptions
+/// are that the database defaults to `postgres`, and that the client encoding is always UTF-8.
+/// [`Database::url`] has the resulting host, port and user, the password from the URL or
+/// `PGPASSWORD`, and the URL's own parameters. So put `sslmode` into the URL if your client ignores
+/// `PGSSLMODE`. Parameters that libpq does not know, such as `schema`, do not apply to SQL files or
+/// to [`Database::sql`].
 ///
-/// **Migrations run with all rights of the URL's user.** `CREATE`, `DROP` and `ALTER DATABASE` with
-/// a literal name are refused; write `ALTER DATABASE :DBNAME`. That check does not see computed
-/// statements or included files.
+/// Databases begin as copies of `template1`. They are copies of `template0` if they have a
+/// `locale`, or if `template1` has a client when the run begins.
 ///
-/// Otherwise, only the databases of this run are changed or dropped. Templates are dropped when the
-/// run ends. The database of a failed or killed test stays. So do the roles that your migrations
-/// create.
+/// **Migrations run with all rights of the URL's user**, and the roles that they create stay. In
+/// SQL files, `CREATE`, `DROP` and `ALTER DATABASE` with a literal name are refused; write
+/// `ALTER DATABASE :DBNAME`. That check does not see computed statements or included files.
+///
+/// | a database of | is dropped |
+/// |---|---|
+/// | a test that has passed | at once |
+/// | the run, such as a template | when the run ends |
+/// | a test that has failed | by the next run with the same target directory, or by any run after a week |
+/// | a killed test or run | by the next run |
+///
+/// A later run drops only the databases of the same role that still have the name and the comment
+/// that `peer` gave them. So rename a database to keep it. It spares all databases of a run while
+/// one of them has a client, or while that run holds its advisory lock. A run that cannot reach
+/// the server for more than a second may therefore lose its databases to a run that can.
 #[derive(Clone, Debug, Default)]
 #[must_use = "nothing starts until you call `database` or `start`"]
 pub struct Postgres {
     versions: Versions,
-    migrations: Vec<PathBuf>,
+    /// SQL files and tools, in the order of the calls.
+    migrations: Vec<Step>,
+    fixtures: Vec<PathBuf>,
+    locale: Option<String>,
     settings: Settings,
     files: Vec<PathBuf>,
     edits: Edits,
@@ -84,9 +98,65 @@ impl Postgres {
         self
     }
 
-    /// Adds an SQL file, or a directory of migrations. They run once in a test run, and each test
+    /// Runs your own migration tool, once in a test run. Each test gets a copy of the result,
+    /// including the tool's table of versions.
+    ///
+    /// ```no_run
+    /// use std::process::Command;
+    ///
+    /// use peer::servers::postgres;
+    ///
+    /// async fn migrate(url: &str) -> peer::Result {
+    ///     // for example: sqlx::migrate!().run(&PgPool::connect(url).await?).await?;
+    ///     Ok(())
+    /// }
+    ///
+    /// # async fn test() -> peer::Result {
+    /// let db = postgres().migrate_with(migrate).database().await?;
+    ///
+    /// let mut sqlx = Command::new("sqlx");
+    /// sqlx.args(["migrate", "run"]);
+    /// let server = postgres().migrate_with(sqlx).start().await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// A [function](MigrationTool) gets the URL. It runs on a thread of the first test that needs
+    /// it, and an async one gets its own tokio runtime. A command runs as in
+    /// [`peer::run`](crate::run), with `DATABASE_URL`, `PGHOST`, `PGPORT`, `PGUSER`, `PGPASSWORD`
+    /// and `PGDATABASE`. These replace its own values. If it needs the URL as an argument, call
+    /// `peer::run` in a function.
+    ///
+    /// Several calls, and those of [`migrations`](Self::migrations), apply in their order. Together
+    /// they may take ten minutes, which do not count for the `timetrap` of a test. An error or a
+    /// panic fails all tests that need them. If the first test is killed, another begins again on a
+    /// new database.
+    ///
+    /// # Which tests share the result
+    /// | the tool | runs once for |
+    /// |---|---|
+    /// | a function of a library, or at the top level of a module file such as `tests/common/mod.rs` | all test files of a package |
+    /// | a command | all test files of a package, with equal arguments, variables and directory |
+    /// | any other function, or a closure that captures nothing | each test file |
+    /// | a closure that captures values, or a function pointer | each database, within the test's time |
+    ///
+    /// So a function must do the same whichever test calls it: it must not depend on a static or on
+    /// `crate::` of a test file. To share a result for each value, see [`Database::into_template`].
+    ///
+    /// The tool runs again for other settings, files or locales, for [`start`](Self::start), and
+    /// for a library's unit tests. In a nextest archive, or behind `#[path]`, a module file counts
+    /// as a part of each test file. Roles belong to the whole server, so a second run there finds
+    /// those of the first.
+    pub fn migrate_with<Form>(mut self, tool: impl MigrationTool<Form>) -> Self {
+        self.migrations.push(Step::Tool(tool.into_tool()));
+        self
+    }
+
+    /// Adds a plain SQL file, or a directory of them. They run once in a test run, and each test
     /// gets a copy of the result. A relative path starts at the working directory, which cargo sets
     /// to the root of the package.
+    ///
+    /// If a tool applies these files in production, use [`migrate_with`](Self::migrate_with). This
+    /// method fills no table of versions, and has the following rules for every directory.
     ///
     /// | layout | applied, by number | left out |
     /// |---|---|---|
@@ -97,20 +167,53 @@ impl Postgres {
     /// | Postgrator, yoyo | `1.do.name.sql`, `1.name.sql` | `1.undo.name.sql`, `1.name.rollback.sql` |
     /// | pairs | `1_name.sql`, `1_name_up.sql` | `1_name_down.sql` or `1_name-down.sql` beside it |
     ///
-    /// Files without a number come last, by name. A directory without migrations is an error. So
-    /// are numbered entries that are not SQL, SQL in deeper directories, Flyway's baselines and
-    /// callbacks, and `\connect`.
+    /// Directories that begin with a date are ordered by it, with or without a time of day. Equal
+    /// numbers are ordered by name, and files without a number come last. A directory without
+    /// migrations is an error. So are numbered entries that are not SQL, SQL in deeper directories,
+    /// Flyway's baselines and callbacks, and `\connect`.
     ///
-    /// Each file runs in its own session of `psql`, so the output of `pg_dump` works. It runs in
-    /// one transaction, unless it has a line such as `-- no-transaction` or its own `COMMIT`. If
-    /// the server refuses the transaction, as for `CREATE INDEX CONCURRENTLY`, the file runs again
-    /// without one. Sequences keep the steps of the first attempt.
+    /// A down section begins at the down marker of a tool whose up marker is in the file. A line
+    /// such as `-- Down migration:` alone begins one only between statements, and only if no
+    /// commented statement follows it.
     ///
-    /// No table records the migrations. If your service checks such a table when it starts, run
-    /// your own tool, and call [`Database::into_template`]. Roles belong to the whole server, so
-    /// two sets of migrations cannot create the same one.
+    /// Each file runs as in a new session of `psql`, so the output of `pg_dump` works. It runs in
+    /// one transaction, unless it has a line such as `-- no-transaction` or its own `COMMIT`, or
+    /// diesel's `metadata.toml` says otherwise. If the server refuses the transaction, as for
+    /// `CREATE INDEX CONCURRENTLY`, the file runs again without one. Sequences keep the steps of the
+    /// first attempt. Roles belong to the whole server, so two sets of migrations cannot create the
+    /// same one.
+    ///
+    /// Where a tool may do something else, a line on standard error says so. It fails no test, not
+    /// even a strict one. Such cases are a second attempt, equal versions, a stray file, a lone down
+    /// marker, a `SET search_path` that the next file lacks, and a table of versions that appears
+    /// during a test.
     pub fn migrations(mut self, path: impl Into<PathBuf>) -> Self {
-        self.migrations.push(path.into());
+        match self.migrations.last_mut() {
+            Some(Step::Migrations(paths)) => paths.push(path.into()),
+            _ => self.migrations.push(Step::Migrations(vec![path.into()])),
+        }
+        self
+    }
+
+    /// Adds SQL files with test data, as in `fixtures(["tests/users.sql"])`. They run in their
+    /// order on a copy of the migrated database, so another list does not repeat the migrations.
+    ///
+    /// Each list runs once in a test run, and keeps a template until that run ends. Its tests thus
+    /// get the same results of `now()` and `random()`. Paths, directories and transactions follow
+    /// the rules of [`migrations`](Self::migrations), but a file has no down section.
+    pub fn fixtures<I: IntoIterator<Item: Into<PathBuf>>>(mut self, files: I) -> Self {
+        self.fixtures.extend(files.into_iter().map(Into::into));
+        self
+    }
+
+    /// Sets how text is sorted, and how its case is changed. With `en-US`, `apple` comes before
+    /// `Zoe`. Default: by code point, or as an existing server does it.
+    ///
+    /// A language tag such as `en-US` uses ICU. It needs PostgreSQL 15, but no installed locale. A
+    /// name such as `en_US.UTF-8` or `C` uses the C library, and must be in the server's
+    /// `locale -a`. The two sort punctuation differently, so choose the one that production has.
+    pub fn locale(mut self, name: impl Into<String>) -> Self {
+        self.locale = Some(name.into());
         self
     }
 
@@ -145,41 +248,41 @@ impl Postgres {
         mut self,
         edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static,
     ) -> Self {
-        self.edits.0.push(Arc::new(edit));
+        self.edits.push(edit);
         self
     }
 
     /// Creates a fresh database for the calling test, on the run's server.
     ///
-    /// All tests of a run with the same installation, settings and files share one server. By
-    /// default, it takes 500 connections, never syncs and has no autovacuum.
+    /// All tests of a run with the same installation, locale, settings and files share one server.
+    /// By default, it takes 500 connections, never syncs and has no autovacuum.
     ///
     /// # Errors
     /// Fails if an option is refused, the programs are missing, the server does not start, or a
     /// migration fails.
     pub async fn database(self) -> Result<Database, Error> {
-        if !self.edits.0.is_empty() {
-            return Err(Error::new(
+        if !self.edits.is_empty() {
+            return Err(ErrorKind::InvalidInput.error(
                 "`options` cannot apply to a shared server; call `start()` instead of `database()`",
             ));
         }
-        let migrations = resolve("migrations", &self.migrations)?;
-        let server = if existing_url()?.is_some() {
-            let options = [
-                ("setting", !self.settings.all().is_empty()),
-                ("files", !self.files.is_empty()),
-            ];
-            refuse_for_existing(URL, &options)?;
-            let server = existing_server().await?;
-            self.versions.check(URL, server.version)?;
-            server
-        } else {
-            postgres_server(self.config().await?).await?
-        };
-        if migrations.is_empty() {
-            return Database::create(&server, None).await;
+        let steps = self.steps()?;
+        if existing::url()?.is_none() {
+            let config = self.config().await?;
+            let server = postgres_server(config).await.with_kind(ErrorKind::Start)?;
+            return templates::database(server, Locale::Default, steps).await;
         }
-        template(server, migrations).await?.database().await
+
+        let options = [
+            ("setting", !self.settings.all().is_empty()),
+            ("files", !self.files.is_empty()),
+        ];
+        refuse_for_existing(existing::VARIABLE, &options)?;
+        let server = existing::connect().await?;
+        let version = server.psql.version;
+        self.versions.check(existing::VARIABLE, version)?;
+        let locale = Locale::parse(self.locale.as_deref(), version)?;
+        templates::database(server, locale, steps).await
     }
 
     /// Starts a server for the calling test alone, even if `PEER_POSTGRES_URL` is set. Its database
@@ -189,18 +292,27 @@ impl Postgres {
     /// `clocks`](crate::test_options). It syncs as in production, unless a setting says otherwise.
     /// Its initial files and the migrations survive every power loss.
     ///
+    /// A failed test gets a [dump](Database#after-a-failure) if the server is still running, and is
+    /// in no test network.
+    ///
     /// # Errors
     /// The same as for [`database`](Self::database).
     pub async fn start(self) -> Result<Server, Error> {
-        let migrations = resolve("migrations", &self.migrations)?;
-        let config = self.config().await?;
-        let data = if migrations.is_empty() {
-            initdb(config.installation.clone()).await?
-        } else {
-            migrated_data(config.clone(), migrations).await?
-        };
-        let (peer, psql) = config.start(&data, &[], &self.edits).await?;
-        Ok(Server::new(peer, psql))
+        let steps = self.steps()?;
+        own_server::start(self.config().await?, steps, &self.edits).await
+    }
+
+    fn steps(&self) -> Result<Vec<Step>, Error> {
+        let mut steps = self.migrations.clone();
+        for step in &mut steps {
+            if let Step::Migrations(paths) = step {
+                *paths = resolve("migrations", paths)?;
+            }
+        }
+        if !self.fixtures.is_empty() {
+            steps.push(Step::Fixtures(resolve("fixtures", &self.fixtures)?));
+        }
+        Ok(steps)
     }
 
     async fn config(&self) -> Result<Config, Error> {
@@ -211,8 +323,11 @@ impl Postgres {
             .iter()
             .map(|file| PathBuf::from(file.file_name().unwrap_or_default()));
         let files = names.zip(resolve("files", &self.files)?).collect();
+
+        let installation = find_postgres(self.versions).await?;
         Ok(Config {
-            installation: find_postgres(self.versions).await?,
+            locale: Locale::parse(self.locale.as_deref(), installation.version)?,
+            installation,
             settings: self.settings.clone(),
             files,
         })
@@ -224,84 +339,8 @@ fn resolve(option: &str, paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     let resolve = |path: &PathBuf| {
         let shown = std::path::absolute(path).unwrap_or_default();
         path.canonicalize()
-            .map_err(|error| Error::file(&format!("read the `{option}` at"), &shown, &error))
+            .map_err(|error| Error::file(&format!("read the `{option}` at"), &shown, error))
+            .with_kind(ErrorKind::InvalidInput)
     };
     paths.iter().map(resolve).collect()
-}
-
-fn existing_url() -> Result<Option<Url>, Error> {
-    Url::of_variable(
-        URL,
-        &["postgres", "postgresql"],
-        std::env::var("PGPORT")
-            .unwrap_or_default()
-            .parse()
-            .unwrap_or(5432),
-    )
-}
-
-#[crate::shared(timetrap = "10m", crate = "crate")]
-async fn existing_server() -> Result<Psql, Error> {
-    let url =
-        existing_url()?.ok_or_else(|| Error::new(format!("set `{URL}` before the run begins")))?;
-    let mut url = if url.database.is_empty() {
-        url.with_database("postgres")
-    } else {
-        url
-    };
-    let fill = |part: &mut String, variable: &str| {
-        if part.is_empty() {
-            *part = std::env::var(variable).unwrap_or_default();
-        }
-    };
-    fill(&mut url.host, "PGHOST");
-    fill(&mut url.user, "PGUSER");
-    fill(&mut url.password, "PGPASSWORD");
-    let mut server = Psql {
-        program: find_psql()?,
-        url,
-        version: 0,
-        is_existing: true,
-    };
-    let answer = server
-        .sql("SHOW server_version; SELECT :'HOST'; SELECT :'USER'")
-        .await;
-    let answer = answer.map_err(|error| {
-        error.below(format!("cannot use the server of `{URL}`, {}", server.url))
-    })?;
-    server.version = major(&answer).unwrap_or_default();
-    // Other clients may have other defaults than `psql`.
-    if let [_, host, user] = Vec::from_iter(answer.lines())[..] {
-        (server.url.host, server.url.user) = (host.to_owned(), user.to_owned());
-    }
-    Ok(server)
-}
-
-#[crate::shared(timetrap = "10m", crate = "crate")]
-async fn postgres_server(config: Config) -> Result<Psql, Error> {
-    let data = initdb(config.installation.clone()).await?;
-    Ok(config.start(&data, SHARED, &Edits::default()).await?.1)
-}
-
-#[crate::shared(timetrap = "10m", crate = "crate")]
-async fn template(server: Psql, migrations: Vec<PathBuf>) -> Result<Template, Error> {
-    let database = Database::create(&server, None).await?;
-    database.never_keep()?;
-    migration::apply(&database.psql(), &migrations).await?;
-    database.into_template().await
-}
-
-/// Returns the directory of a server that has run the migrations, and has stopped.
-#[crate::shared(timetrap = "10m", crate = "crate")]
-async fn migrated_data(config: Config, migrations: Vec<PathBuf>) -> Result<Data, Error> {
-    let empty = initdb(config.installation.clone()).await?;
-    let (peer, psql) = config
-        .start(&empty, &["fsync=off"], &Edits::default())
-        .await?;
-    migration::apply(&psql, &migrations).await?;
-    peer.stop().await?;
-    Ok(Data {
-        path: peer.priv_dir()?.join("data"),
-        ..empty
-    })
 }

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::name;
-use super::psql::{self, Psql};
-use crate::servers::error::Error;
+use super::admin::Admin;
+use super::mark::Mark;
+use super::psql::Psql;
+use super::{dump, name, statements, version_table};
+use crate::servers::error::{Error, ErrorKind, WithKind, print_note};
 use crate::servers::hold::Hold;
 
 /// The time limit of a drop, which no limit of a test covers.
@@ -19,96 +21,200 @@ const DROP_LIMIT: Duration = Duration::from_secs(60);
 /// [`Template::database`].
 ///
 /// It belongs to the test that has created it, so a helper may drop this value and return only a
-/// pool. When the test has passed, the database is dropped, even if it has connections. The report
-/// of a failed test names it.
+/// pool. When the test has passed, the database is dropped, even if it has connections.
 ///
 /// To use one database in several tests, return it from a [shared function](crate::shared). It also
-/// stays if this value outlives its test in a static, and that test has not serialized it. On an
-/// existing server, nothing drops it then. A pool alone does not keep it.
+/// stays until the end of the run if this value outlives its test in a static, and that test has
+/// not serialized it. A pool alone does not keep it.
 ///
 /// `Debug` hides the password, but the serialized form has it.
+///
+/// # After a failure
+/// The test's bundle has the committed rows as the output of `pg_dump`, without owners and rights,
+/// and with [secrets](crate::secrets) masked. The report has the command that loads it.
+///
+/// There is no dump if it would exceed 16 MiB or 5 s, if a table has an exclusive lock, or if the
+/// `pg_dump` beside `psql` is missing or older than the server. The report then says why. A
+/// database from a shared function or from another test is never dumped.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Database {
-    /// Leads to the database from which this one is created and dropped.
-    server: Psql,
+    server: Admin,
+    source: Source,
     name: String,
     url: String,
     hold: Hold,
-    /// Whether the database stays after a failure. Only the process that has created it knows that.
+    /// `None` in any process but the one that has created the database.
     #[serde(skip)]
-    is_evidence: Option<Arc<AtomicBool>>,
+    is_template: Option<Arc<AtomicBool>>,
+}
+
+/// What a new database is a copy of.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Source {
+    pub(super) template: String,
+    /// Further options of `CREATE DATABASE`.
+    pub(super) options: String,
+    /// Whether only SQL files have migrated the template, and no table records their versions.
+    pub(super) lacks_versions: bool,
+}
+
+impl Source {
+    pub(super) fn empty() -> Self {
+        Self {
+            // A connection to `template1` would prevent its copy.
+            template: "template0".to_owned(),
+            options: String::new(),
+            lacks_versions: false,
+        }
+    }
 }
 
 impl Database {
-    pub(super) async fn create(server: &Psql, template: Option<&str>) -> Result<Self, Error> {
-        let name = name::of_test(&crate::test_name());
-        let (url, is_evidence) = (
-            server.url.with_database(&name),
-            Some(Arc::new(AtomicBool::new(true))),
-        );
-        let database = Self {
-            server: server.clone(),
-            name,
-            url: url.complete(),
-            hold: Hold::default(),
-            is_evidence,
-        };
-        // This comes first, because the test may end while the server creates the database.
-        let last = database.clone();
-        crate::at_end(move |has_passed| last.end(has_passed));
-        let created = server.sql(&create(server, &database.name, template)).await;
-        created
-            .map_err(|error| error.below(format!("cannot create a database on {}", server.url)))?;
+    /// Creates a database for the calling test.
+    pub(super) async fn create(server: &Admin, source: Source) -> Result<Self, Error> {
+        let database = Self::new(server, source, false);
+        let is_dumped = Arc::default();
+        database.create_on_server(Arc::clone(&is_dumped)).await?;
+
+        let psql = database.psql();
+        if psql.is_existing {
+            crate::comment(format!("database: {}", psql.url));
+        } else {
+            // The server has stopped by the time that somebody reads the report.
+            crate::comment(format!("database: {}", database.name));
+        }
         crate::claim_output(database.name());
-        crate::comment(format!("database: {url}"));
+        dump::on_failure(
+            psql,
+            &database.name,
+            database.source.lacks_versions,
+            is_dumped,
+        );
         Ok(database)
     }
 
-    fn end(self, has_passed: bool) {
-        let Self {
-            server,
+    /// Creates a database that ends with the run, even after a failure.
+    pub(super) async fn create_for_template(server: &Admin, source: Source) -> Result<Self, Error> {
+        let database = Self::new(server, source, true);
+        database.create_on_server(Arc::default()).await?;
+        Ok(database)
+    }
+
+    fn new(server: &Admin, source: Source, is_template: bool) -> Self {
+        let name = name::of_test(&crate::test_name());
+        Self {
+            server: server.clone(),
+            source,
+            url: server.psql.url.with_database(&name).complete(),
             name,
-            hold,
-            is_evidence,
-            ..
-        } = self;
-        let is_evidence = is_evidence.is_some_and(|it| it.load(Ordering::Relaxed));
-        // A template on the run's server ends with that server.
-        let is_due = if is_evidence {
-            has_passed
-        } else {
-            server.is_existing
-        };
-        if !is_due {
-            return;
-        }
-        let script = format!("{} DROP DATABASE IF EXISTS {name};", close(&name));
-        let dropped = hold
-            .release()
-            .and_then(|()| crate::block_on(psql::run(server.command(), script.into(), DROP_LIMIT)));
-        if let (Err(error), true) = (dropped, server.is_existing) {
-            error
-                .below(format!("the database `{name}` stays on {}", server.url))
-                .print();
+            hold: Hold::default(),
+            is_template: Some(Arc::new(AtomicBool::new(is_template))),
         }
     }
 
-    /// Makes the database end with its scope even after a failure, as a template does.
-    pub(super) fn never_keep(&self) -> Result<(), Error> {
-        let refusal = "other tests may use this database; call `into_template` in the shared \
-                       function that creates it";
-        self.is_evidence
-            .as_ref()
-            .ok_or_else(|| Error::new(refusal))?
-            .store(false, Ordering::Relaxed);
+    async fn create_on_server(&self, is_dumped: Arc<AtomicBool>) -> Result<(), Error> {
+        // This comes first, because the test may end while the server creates the database.
+        let last = self.clone();
+        crate::at_end(move |has_passed| last.end(has_passed, is_dumped.load(Ordering::Relaxed)));
+
+        let Source {
+            template, options, ..
+        } = &self.source;
+        let psql = &self.server.psql;
+        // `FILE_COPY` needs two checkpoints, so it is faster only on a server that does not sync.
+        let strategy = if psql.version >= 15 && !psql.is_existing {
+            "STRATEGY FILE_COPY"
+        } else {
+            ""
+        };
+        let name = &self.name;
+        let mut script =
+            format!("CREATE DATABASE {name} TEMPLATE {template} {options} {strategy};");
+        script += &self.mark_statement(false);
+        if template.starts_with(name::PREFIX) {
+            script += &statements::copy_settings(name, template);
+        }
+
+        let created = self.server.sql(script).await.with_kind(ErrorKind::Database);
+        created.map_err(|it| it.below(format!("cannot create a database on {}", psql.url)))?;
         Ok(())
     }
 
-    pub(super) fn psql(&self) -> Psql {
-        Psql {
-            url: self.server.url.with_database(&self.name),
-            ..self.server.clone()
+    /// Returns the statement that lets a later run reclaim the database on an existing server.
+    fn mark_statement(&self, has_failed: bool) -> String {
+        let Some(run) = self.server.run else {
+            return String::new();
+        };
+        let mark = Mark {
+            database: self.name.clone(),
+            run,
+            has_failed,
+        };
+        format!("COMMENT ON DATABASE {} IS '{}';", self.name, mark.comment())
+    }
+
+    fn end(self, has_passed: bool, is_dumped: bool) {
+        let is_existing = self.server.psql.is_existing;
+        let is_template = self
+            .is_template
+            .as_ref()
+            .is_some_and(|it| it.load(Ordering::Relaxed));
+
+        if is_template {
+            // A template on the run's server ends with that server.
+            if is_existing {
+                self.drop_from_server();
+            }
+        } else if has_passed {
+            self.note_second_migration();
+            self.drop_from_server();
+        } else if is_existing {
+            // Without this mark, any later run may drop the database.
+            let _ = self
+                .server
+                .blocking_sql(&self.mark_statement(true), DROP_LIMIT);
+        } else if is_dumped {
+            self.drop_from_server();
         }
+    }
+
+    fn note_second_migration(&self) {
+        if !self.source.lacks_versions {
+            return;
+        }
+        let query =
+            version_table::query_in_copy(&self.server.psql, &self.name, &self.source.template);
+        if let Ok(table) = self.server.blocking_sql(&query, DROP_LIMIT)
+            && !table.is_empty()
+        {
+            self.server
+                .print_once(&version_table::migrated_again(&table), DROP_LIMIT);
+        }
+    }
+
+    fn drop_from_server(self) {
+        let Self {
+            server, name, hold, ..
+        } = self;
+        let script = format!(
+            "{} DROP DATABASE IF EXISTS {name};",
+            statements::close(&name)
+        );
+        let dropped = hold
+            .release()
+            .and_then(|()| server.blocking_sql(&script, DROP_LIMIT));
+        if let Err(error) = dropped
+            && server.psql.is_existing
+        {
+            print_note(error.below(format!(
+                "the database `{name}` stays on {}",
+                server.psql.url
+            )));
+        }
+    }
+
+    pub(super) fn psql(&self) -> Psql {
+        self.server.psql.with_database(&self.name)
     }
 
     /// Returns the URL for a client, such as
@@ -126,23 +232,23 @@ impl Database {
 
     /// Returns the host of the server.
     pub fn host(&self) -> &str {
-        &self.server.url.host
+        &self.server.psql.url.host
     }
 
     /// Returns the port of the server.
     pub fn port(&self) -> u16 {
-        self.server.url.port
+        self.server.psql.url.port()
     }
 
     /// Returns the user who owns the database.
     pub fn user(&self) -> &str {
-        &self.server.url.user
+        &self.server.psql.url.user
     }
 
     /// Returns the password of that user. It is empty if neither `PEER_POSTGRES_URL` nor
     /// `PGPASSWORD` has one.
     pub fn password(&self) -> &str {
-        &self.server.url.password
+        &self.server.psql.url.password
     }
 
     /// Runs statements in a new session of `psql`, and returns their rows: one on each line, with
@@ -153,29 +259,37 @@ impl Database {
     /// Fails if the server cannot be reached, at the first statement that fails, or after ten
     /// minutes.
     pub async fn sql(&self, text: impl AsRef<str>) -> Result<String, Error> {
-        self.psql().sql(text.as_ref()).await
+        match self.psql().sql(text.as_ref()).await {
+            Err(error)
+                if self.source.lacks_versions && version_table::is_missing(&error.to_string()) =>
+            {
+                Err(error.help(version_table::HELP))
+            }
+            result => result,
+        }
     }
 
     /// Turns the database into a template for others. This ends its connections, and forbids new
     /// ones.
     ///
     /// Call it in a [shared function](crate::shared), so that your own code prepares a schema once
-    /// in a run:
+    /// for each set of arguments. Without arguments,
+    /// [`migrate_with`](super::Postgres::migrate_with) is shorter.
     ///
     /// ```test_harness,no_run
     /// use peer::servers::{Template, postgres};
-    /// # async fn migrate(_: &str) -> peer::Result { Ok(()) }
+    /// # async fn migrate(_: &str, _: u32) -> peer::Result { Ok(()) }
     ///
     /// #[peer::shared]
-    /// async fn schema() -> peer::Result<Template> {
+    /// async fn schema(version: u32) -> peer::Result<Template> {
     ///     let db = postgres().database().await?;
-    ///     migrate(db.url()).await?; // for example with `sqlx::migrate!`
+    ///     migrate(db.url(), version).await?;
     ///     Ok(db.into_template().await?)
     /// }
     ///
     /// #[tokio::test]
     /// async fn begins_without_orders() -> peer::Result {
-    ///     let db = schema().await?.database().await?;
+    ///     let db = schema(7).await?.database().await?;
     ///     assert_eq!(db.sql("SELECT count(*) FROM orders").await?, "0");
     ///     Ok(())
     /// }
@@ -184,11 +298,22 @@ impl Database {
     /// # Errors
     /// Fails if a shared function has returned this database, or if the server cannot be reached.
     pub async fn into_template(self) -> Result<Template, Error> {
-        self.never_keep()?;
-        let closed = self.server.sql(&close(&self.name)).await;
-        closed
-            .map_err(|error| error.below(format!("cannot turn `{}` into a template", self.name)))?;
-        Ok(Template(self))
+        let Some(is_template) = &self.is_template else {
+            return Err(ErrorKind::InvalidInput.error(
+                "other tests may use this database; call `into_template` in the shared function \
+                 that creates it",
+            ));
+        };
+        is_template.store(true, Ordering::Relaxed);
+
+        // A migration may have replaced the mark.
+        let script = self.mark_statement(false) + &statements::close(&self.name);
+        let closed = self.server.sql(script).await.with_kind(ErrorKind::Database);
+        closed.map_err(|it| it.below(format!("cannot turn `{}` into a template", self.name)))?;
+        Ok(Template {
+            database: self,
+            lacks_versions: false,
+        })
     }
 }
 
@@ -200,7 +325,10 @@ impl fmt::Debug for Database {
 
 /// A prepared database that tests copy, from [`Database::into_template`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Template(Database);
+pub struct Template {
+    database: Database,
+    pub(super) lacks_versions: bool,
+}
 
 impl Template {
     /// Creates a copy for the calling test. The copy also has the template's
@@ -209,59 +337,14 @@ impl Template {
     /// # Errors
     /// Fails if the server cannot be reached, or cannot create the database.
     pub async fn database(&self) -> Result<Database, Error> {
-        Database::create(&self.0.server, Some(&self.0.name)).await
+        Database::create(&self.database.server, self.as_source()).await
     }
-}
 
-fn create(server: &Psql, name: &str, template: Option<&str>) -> String {
-    // `FILE_COPY` needs two checkpoints, so it is faster only on a server that does not sync.
-    let strategy = if server.version >= 15 && !server.is_existing {
-        "STRATEGY FILE_COPY"
-    } else {
-        ""
-    };
-    // A connection to `template1` would prevent its copy.
-    let Some(template) = template else {
-        return format!("CREATE DATABASE {name} TEMPLATE template0 {strategy}");
-    };
-    // `TO` would quote a whole list as one element. `set_config` applies its value, so it suits
-    // only those lists.
-    format!(
-        r"CREATE DATABASE {name} TEMPLATE {template} {strategy};
-        SELECT format(
-            CASE WHEN pair ~ '^(search_path|temp_tablespaces|[a-z]+_preload_libraries)='
-                THEN 'SELECT set_config(%1$L, %2$L, true); ALTER %3$s DATABASE {name} SET %1$I FROM CURRENT'
-                ELSE 'ALTER %3$s DATABASE {name} SET %1$I TO %2$L' END,
-            split_part(pair, '=', 1), substr(pair, strpos(pair, '=') + 1),
-            CASE WHEN setrole <> 0 THEN format('ROLE %s IN', setrole::regrole) END)
-        FROM pg_db_role_setting, unnest(setconfig) pair
-        WHERE setdatabase = (SELECT oid FROM pg_database WHERE datname = '{template}') \gexec
-        SELECT 'REVOKE ALL ON DATABASE {name} FROM PUBLIC, CURRENT_USER', (
-            SELECT string_agg(format('GRANT %s ON DATABASE {name} TO %s %s', privilege_type,
-                CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
-                CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END), ';')
-            FROM aclexplode(datacl) WHERE cardinality(datacl) > 0)
-        FROM pg_database WHERE datname = '{template}' AND datacl IS NOT NULL \gexec"
-    )
-}
-
-/// Forbids and ends the connections to a database, if it exists. `DROP DATABASE .. (FORCE)` needs
-/// version 13, and waits in steps of 100 ms.
-fn close(name: &str) -> String {
-    format!(
-        "DO $$ BEGIN
-            ALTER DATABASE {name} ALLOW_CONNECTIONS false;
-        EXCEPTION WHEN invalid_catalog_name THEN END $$;
-        DO $$ DECLARE backend int; is_done bool; BEGIN FOR round IN 1..5000 LOOP
-            is_done := true;
-            FOR backend IN SELECT pid FROM pg_stat_get_activity(NULL)
-                WHERE datid = (SELECT oid FROM pg_database WHERE datname = '{name}') AND usesysid IS NOT NULL
-            LOOP BEGIN
-                PERFORM pg_terminate_backend(backend);
-                is_done := false;
-            EXCEPTION WHEN insufficient_privilege THEN END; END LOOP;
-            EXIT WHEN is_done;
-            PERFORM pg_sleep(0.002), pg_stat_clear_snapshot();
-        END LOOP; END $$;"
-    )
+    pub(super) fn as_source(&self) -> Source {
+        Source {
+            template: self.database.name.clone(),
+            options: String::new(),
+            lacks_versions: self.lacks_versions,
+        }
+    }
 }

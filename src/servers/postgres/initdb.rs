@@ -1,14 +1,17 @@
-//! Runs `initdb`, once in a run for each installation.
+//! Provides the empty data directory of a run, from the cache or from `initdb`.
 
+use std::fs::File;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::cache;
 use super::installation::Installation;
-use super::name::random;
-use crate::servers::error::Error;
-use crate::{Reason, StartOptions};
+use super::locale::{self, Locale};
+use super::name::{hash, random};
+use crate::servers::error::{Error, ErrorKind, Result, print_note};
+use crate::{Peer, Reason, StartOptions};
 
 /// Runs `initdb` with an addition to its sample of `postgresql.conf`. Before version 16, nothing
 /// else configures the servers that `initdb` itself runs, and a kill would leave their files in
@@ -31,18 +34,19 @@ log_checkpoints = off
 log_line_prefix = '%m [%p] %q%u@%d '
 max_wal_size = 1GB";
 
-/// A locale that knows the cases of all letters, and that needs no package.
-const CTYPE: &str = if cfg!(target_os = "macos") {
-    "--lc-ctype=en_US.UTF-8"
-} else {
-    "--lc-ctype=C.UTF-8"
-};
+/// `initdb` records the system's locales and the versions of their libraries. These paths change
+/// with them.
+const SYSTEM_LOCALES: [&str; 3] = [
+    "/etc/ld.so.cache",
+    "/usr/lib/locale",
+    "/usr/lib/locale/locale-archive",
+];
 
 /// Admits the clients of a test network.
 const NETWORK: &[u8] = b"host all,replication all 198.19.0.0/16 md5\n";
 
-const NAMELESS_USER: &str = "
-help: PostgreSQL needs a user with a name; for `docker run --user`, add `-v /etc/passwd:/etc/passwd:ro`, or run as root";
+const NAMELESS_USER: &str = "PostgreSQL needs a user with a name; for `docker run --user`, add \
+                             `-v /etc/passwd:/etc/passwd:ro`, or run as root";
 
 /// A data directory that servers copy.
 #[derive(Clone, Serialize, Deserialize)]
@@ -50,61 +54,137 @@ pub(super) struct Data {
     pub(super) path: PathBuf,
     /// Keeps the other users of the machine out, since a superuser can run commands.
     pub(super) password: String,
+    /// Whether only SQL files have migrated it, and no table records their versions.
+    pub(super) lacks_versions: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Initial {
+    /// Its password is in the cache, so no test may get it.
+    pub(super) data: Data,
+    /// The password that each server of this run sets first.
+    pub(super) run_password: String,
 }
 
 #[crate::shared(timetrap = "10m", crate = "crate")]
-pub(super) async fn initdb(installation: Installation) -> Result<Data, Error> {
-    let (program, password) = (installation.directory.join("initdb"), random() + &random());
+pub(super) async fn initdb(installation: Installation, locale: Locale) -> Result<Initial> {
+    let arguments = arguments(installation.version, &locale);
+    let entry = cache::Entry::open(cache_key(&installation, &arguments));
+
+    let (path, password) = if let Some(entry) = &entry
+        && let Some(password) = entry.load()
+    {
+        (entry.data_directory(), password)
+    } else {
+        let password = new_password();
+        let path = run(&installation, &arguments, &password).await?;
+        if let Some(entry) = &entry
+            && let Err(error) = entry.store(&path, &password)
+        {
+            print_note(Error::file(
+                "write the cache",
+                &entry.data_directory(),
+                error,
+            ));
+        }
+        (path, password)
+    };
+
+    Ok(Initial {
+        data: Data {
+            path,
+            password,
+            lacks_versions: false,
+        },
+        run_password: new_password(),
+    })
+}
+
+fn new_password() -> String {
+    let password = random() + &random();
     crate::secrets::add_password(&password);
-    let options = StartOptions::new()
-        .name(crate::random_name("initdb"))
-        .own_dir(true);
-    let options = installation
-        .command(options, "/bin/sh".into(), false)
-        .args(["-c", SCRIPT])
-        .arg(&program);
-    let options = options
-        .env_var("SETTINGS", SETTINGS)
-        .env_var("PASSWORD", password.as_str());
+    password
+}
+
+fn arguments(version: u32, locale: &Locale) -> Vec<String> {
     // Small segments are quick to copy, and to sync on a simulated disk.
-    let common = [
+    let mut arguments = vec![
         "--no-sync",
         "--encoding=UTF8",
         "--locale=C",
-        CTYPE,
         "--wal-segsize=1",
     ];
     // The default rounds of SCRAM would be most of the cost of a connection.
-    let login: &[_] = if installation.version < 16 {
-        &["--auth=md5"]
+    if version < 16 {
+        arguments.push("--auth=md5");
     } else {
-        &["--auth=password", "--set=scram_iterations=1"]
+        arguments.extend(["--auth=password", "--set=scram_iterations=1"]);
+    }
+    let arguments = arguments.into_iter().map(str::to_owned);
+    arguments.chain(locale.initdb_arguments()).collect()
+}
+
+/// Hashes what the result of `initdb` depends on.
+fn cache_key(installation: &Installation, arguments: &[String]) -> u64 {
+    let stamp = |path: &Path| {
+        let found = path.metadata().ok()?;
+        Some((found.len(), found.modified().ok()))
     };
-    let peer =
-        crate::start_link(common.iter().chain(login).fold(options, StartOptions::arg)).await?;
+    let programs = ["postgres", "initdb"].map(|name| stamp(&installation.directory.join(name)));
+    let locales = SYSTEM_LOCALES.map(|path| stamp(Path::new(path)));
+    hash((
+        installation,
+        programs,
+        locales,
+        arguments,
+        SCRIPT,
+        SETTINGS,
+        NETWORK,
+    ))
+}
+
+/// Returns the new data directory.
+async fn run(installation: &Installation, arguments: &[String], password: &str) -> Result<PathBuf> {
+    let program = installation.directory.join("initdb");
+    let mut options = installation
+        .command(StartOptions::new(), "/bin/sh".into(), false)
+        .name(crate::random_name("initdb"))
+        .own_dir(true)
+        .env_var("SETTINGS", SETTINGS)
+        .env_var("PASSWORD", password)
+        .args(["-c", SCRIPT])
+        .arg(&program);
+    for argument in arguments {
+        options = options.arg(argument);
+    }
+
+    let peer = crate::start_link(options).await?;
     let reason = peer.gone().await;
     if reason != Reason::Exited(0) {
-        let output: String = peer
-            .output()
-            .iter()
-            .map(|line| format!("\n{}", line.text()))
-            .collect();
-        let help = if output.contains("could not look up effective user ID") {
-            NAMELESS_USER
-        } else {
-            ""
-        };
-        return Err(Error::new(format!(
-            "`{}` failed: {reason}{output}{help}",
-            program.display()
-        )));
+        return Err(failure(&peer).below(format!("`{}` failed: {reason}", program.display())));
     }
+
     let path = peer.priv_dir()?.join("data");
     let rules = path.join("pg_hba.conf");
-    let added = std::fs::File::options()
+    File::options()
         .append(true)
         .open(&rules)
-        .and_then(|mut file| file.write_all(NETWORK));
-    added.map_err(|error| Error::file("write", &rules, &error))?;
-    Ok(Data { path, password })
+        .and_then(|mut file| file.write_all(NETWORK))
+        .map_err(|error| Error::file("write", &rules, error))?;
+    Ok(path)
+}
+
+fn failure(initdb: &Peer) -> Error {
+    let lines = initdb.output();
+    let lines: Vec<&str> = lines.iter().map(|line| line.text()).collect();
+    let output = lines.join("\n");
+
+    let error = ErrorKind::Start.error(&output);
+    if output.contains("could not look up effective user ID") {
+        error.help(NAMELESS_USER)
+    } else if output.contains("locale") || output.contains("ICU") {
+        error.help(locale::HELP)
+    } else {
+        error
+    }
 }

@@ -8,8 +8,10 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::servers::blocking::tethered;
-use crate::servers::error::Error;
-use crate::servers::programs::{Product, Program, ask, ask_in, package_directory, version_in};
+use crate::servers::error::{Error, ErrorKind, WithKind};
+use crate::servers::programs::{
+    Product, Program, ask, ask_in, package_directory, system_tool, version_in,
+};
 use crate::servers::versions::Versions;
 use crate::{EnvValue, StartOptions};
 
@@ -36,10 +38,12 @@ const POSTGRES: Product = Product {
 /// The arguments of `unshare` with which root looks like `nobody`, and still owns its files.
 const UNSHARE: [&str; 2] = ["--map-user=65534", "--map-group=65534"];
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Hash, Serialize, Deserialize)]
 pub(super) struct Installation {
     pub(super) directory: PathBuf,
     pub(super) version: u32,
+    /// The output of `postgres --version`. It shows when a shim leads to another program.
+    full_version: String,
     /// Under root, which PostgreSQL refuses: the user who runs it instead.
     user: Option<String>,
     /// Whether it runs in a user namespace, because only root can reach the programs.
@@ -54,7 +58,7 @@ impl Installation {
         program: PathBuf,
         is_in_network: bool,
     ) -> StartOptions {
-        let options = options.env(ignored_variables().map(|name| (name, EnvValue::Remove)));
+        let options = options.env(postgres_variables().map(|name| (name, EnvValue::Remove)));
         let options = options.env_var("LC_ALL", "C").env_var("TZ", "UTC");
         match &self.user {
             // No peer of a network is root.
@@ -69,7 +73,7 @@ impl Installation {
 }
 
 /// The variables of this process that would configure the programs of PostgreSQL.
-pub(super) fn ignored_variables() -> impl Iterator<Item = OsString> {
+pub(super) fn postgres_variables() -> impl Iterator<Item = OsString> {
     std::env::vars_os()
         .map(|(name, _)| name)
         .filter(|name| name.as_encoded_bytes().starts_with(b"PG"))
@@ -85,7 +89,9 @@ fn resolve_shim(shim: &Path, package: &Path) -> Option<Program> {
 }
 
 pub(super) async fn find_postgres(versions: Versions) -> Result<Installation, Error> {
-    find_postgres_for(package_directory(), versions).await
+    find_postgres_for(package_directory(), versions)
+        .await
+        .with_kind(ErrorKind::NotInstalled)
 }
 
 #[crate::shared(crate = "crate")]
@@ -96,45 +102,37 @@ async fn find_postgres_for(package: PathBuf, versions: Versions) -> Result<Insta
             .iter()
             .all(|name| postgres.with_file_name(name).is_file())
     });
-    let (program, version) =
-        POSTGRES.choose(programs, versions, &package, &how_to_install(versions))?;
-    let postgres = program.path;
-    let directory = postgres.with_file_name("");
-    let installation = Installation {
-        directory,
-        version,
+    let chosen = POSTGRES.choose(programs, versions, &package, &how_to_install(versions))?;
+    let postgres = chosen.program.path;
+    let mut installation = Installation {
+        directory: postgres.with_file_name(""),
+        version: chosen.major,
+        full_version: chosen.full_version,
         user: None,
         unshares: false,
     };
     if !rustix::process::geteuid().is_root() {
         return Ok(installation);
     }
-    let user = if id("-u", "postgres").is_ok() {
-        "postgres"
-    } else {
-        "nobody"
+
+    let (user, uid) = match id("-u", "postgres") {
+        Ok(uid) => ("postgres", Ok(uid)),
+        Err(_) => ("nobody", id("-u", "nobody")),
     };
-    let Err(error) = try_as(user, &postgres) else {
-        return Ok(Installation {
-            user: Some(user.to_owned()),
-            ..installation
-        });
-    };
-    let mut unshare = tethered("unshare");
-    unshare.args(UNSHARE).arg(&postgres);
-    if ask(unshare, "--version").is_ok() {
-        return Ok(Installation {
-            unshares: true,
-            ..installation
-        });
+    match uid.and_then(|uid| try_as(user, uid, &postgres)) {
+        Ok(()) => installation.user = Some(user.to_owned()),
+        Err(_) if works_in_user_namespace(&postgres) => installation.unshares = true,
+        Err(error) => {
+            let text = format!("PostgreSQL refuses root, and does not work as `{user}`: {error}");
+            let help = how_to_open(&postgres.canonicalize().unwrap_or(postgres));
+            return Err(ErrorKind::NotInstalled.error(text).help(&help));
+        }
     }
-    let help = how_to_open(&postgres.canonicalize().unwrap_or(postgres));
-    Err(Error::new(format!(
-        "PostgreSQL refuses root, and does not work as `{user}`: {error}\nhelp: {help}"
-    )))
+    Ok(installation)
 }
 
-pub(super) fn find_psql() -> Result<PathBuf, Error> {
+#[crate::shared(crate = "crate")]
+pub(super) async fn find_psql() -> Result<PathBuf, Error> {
     let mut programs = POSTGRES.programs(&["psql"]);
     // Debian's wrapper starts Perl each time. The programs behind it are in the list, too.
     programs.retain(|psql| {
@@ -148,37 +146,32 @@ pub(super) fn find_psql() -> Result<PathBuf, Error> {
         name: "`psql`",
         ..POSTGRES
     };
-    let (psql, _) = product.choose(programs, Versions::default(), &package_directory(), help)?;
-    Ok(psql.path)
+    let chosen = product.choose(programs, Versions::default(), &package_directory(), help)?;
+    Ok(chosen.program.path)
 }
 
 fn id(flag: &str, user: &str) -> Result<u32, Error> {
-    let mut id = tethered("id");
-    id.arg(flag).env(
-        "PATH",
-        format!(
-            "{}:/usr/bin:/bin",
-            std::env::var("PATH").unwrap_or_default()
-        ),
-    );
+    let mut id = system_tool("id");
+    id.arg(flag);
     ask(id, user)?
         .parse()
-        .map_err(|_| Error::new(format!("`id {flag} {user}` prints no number")))
+        .map_err(|_| ErrorKind::Other.error(format!("`id {flag} {user}` prints no number")))
 }
 
-fn try_as(user: &str, postgres: &Path) -> Result<String, Error> {
+fn try_as(user: &str, uid: u32, postgres: &Path) -> Result<(), Error> {
     let mut command = tethered(postgres);
-    command.uid(id("-u", user)?).gid(id("-g", user)?);
-    ask(command, "--version")
+    command.uid(uid).gid(id("-g", user)?);
+    ask(command, "--version").map(drop)
+}
+
+fn works_in_user_namespace(postgres: &Path) -> bool {
+    let mut unshare = tethered("unshare");
+    unshare.args(UNSHARE).arg(postgres);
+    ask(unshare, "--version").is_ok()
 }
 
 fn how_to_install(versions: Versions) -> String {
-    let [apt, dnf, brew, conda] = ["-", "", "@", "="].map(|sign| {
-        versions
-            .newest()
-            .map(|major| format!("{sign}{major}"))
-            .unwrap_or_default()
-    });
+    let [apt, dnf, brew, conda] = ["-", "", "@", "="].map(|sign| versions.package_suffix(sign));
     format!(
         "run `apt-get install postgresql{apt}`, `dnf install postgresql{dnf}-server \
          postgresql{dnf}-contrib`, `brew install postgresql{brew}` or `conda install -c \
@@ -188,17 +181,16 @@ fn how_to_install(versions: Versions) -> String {
 }
 
 fn how_to_open(program: &Path) -> String {
-    let closed = program
+    let closed: Vec<String> = program
         .ancestors()
-        .filter(|path| path.metadata().is_ok_and(|found| found.mode() & 0o001 == 0));
-    match closed
-        .map(|path| format!(" '{}'", path.display()))
-        .collect::<String>()
-        .as_str()
-    {
-        "" => "run the tests as another user".to_owned(),
-        paths => format!(
-            "run `chmod o+x{paths}`, or install PostgreSQL in a directory that all users can enter"
-        ),
+        .filter(|path| path.metadata().is_ok_and(|found| found.mode() & 0o001 == 0))
+        .map(|path| format!("'{}'", path.display()))
+        .collect();
+    if closed.is_empty() {
+        return "run the tests as another user".to_owned();
     }
+    format!(
+        "run `chmod o+x {}`, or install PostgreSQL in a directory that all users can enter",
+        closed.join(" ")
+    )
 }

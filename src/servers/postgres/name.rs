@@ -1,6 +1,8 @@
-//! The names of databases. They never need quotes, in SQL or in a URL.
+//! Unique names. Those of databases never need quotes, in SQL or in a URL.
 
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, DefaultHasher, Hash, Hasher, RandomState};
+
+pub(super) const PREFIX: &str = "peer_";
 
 /// PostgreSQL truncates longer names.
 const LONGEST: usize = 63;
@@ -11,15 +13,22 @@ pub(super) fn random() -> String {
     format!("{:016x}", RandomState::new().hash_one(std::process::id()))
 }
 
+/// Returns a hash that is equal in all processes of a run.
+pub(super) fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
 /// Returns a new name. Of a long path, it keeps the end, which is the name of the function.
 pub(super) fn of_test(path: &str) -> String {
-    let words = Vec::from_iter(
-        path.split(|c: char| !c.is_ascii_alphanumeric())
-            .filter(|word| !word.is_empty()),
-    );
-    let (test, unique) = (words.join("_").to_ascii_lowercase(), random());
-    let room = LONGEST - "peer__".len() - unique.len();
-    format!("peer_{}_{unique}", &test[test.len().saturating_sub(room)..])
+    let words: Vec<&str> = path
+        .split(|c: char| !c.is_ascii_alphanumeric())
+        .filter(|word| !word.is_empty())
+        .collect();
+    let name = format!("{}_{}", words.join("_").to_ascii_lowercase(), random());
+    let excess = (PREFIX.len() + name.len()).saturating_sub(LONGEST);
+    format!("{PREFIX}{}", &name[excess..])
 }
 
 #[cfg(test)]

@@ -8,9 +8,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::initdb::Data;
+use super::admin::Admin;
+use super::initdb::{Data, Initial, initdb};
 use super::installation::Installation;
+use super::locale::Locale;
 use super::psql::Psql;
+use super::session::Session;
 use crate::servers::error::{Error, Result};
 use crate::servers::launch::{Edits, launch};
 use crate::servers::settings::Settings;
@@ -26,10 +29,19 @@ const FIXED: &[&str] = &[
     "log_destination=stderr",
 ];
 
+/// The defaults of the run's server.
+const SHARED: &[&str] = &[
+    "fsync=off",
+    "full_page_writes=off",
+    "autovacuum=off",
+    "max_connections=500",
+];
+
 /// Tests with equal values share a server.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Hash, Serialize, Deserialize)]
 pub(super) struct Config {
     pub(super) installation: Installation,
+    pub(super) locale: Locale,
     pub(super) settings: Settings,
     /// The name and the source of each additional file.
     pub(super) files: Vec<(PathBuf, PathBuf)>,
@@ -41,6 +53,7 @@ pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
         ("unix_socket_directories", "" | ".")
         | ("logging_collector", "off" | "false")
         | ("lc_messages", "c") => None,
+        ("lc_collate" | "lc_ctype", _) => Some("use the option `locale`"),
         ("listen_addresses", _) => {
             Some("the server listens only on loopback, and in the test's network")
         }
@@ -55,8 +68,43 @@ pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
     }
 }
 
+/// Starts the server that the tests of a run share.
+#[crate::shared(timetrap = "10m", crate = "crate")]
+pub(super) async fn postgres_server(config: Config) -> Result<Admin> {
+    let (_, psql, session) = config.start_empty(SHARED).await?;
+    Admin::serve(psql, session, None)
+}
+
 impl Config {
-    /// The user's settings take precedence over `defaults`.
+    /// Returns the configuration without the user's settings and files.
+    pub(super) fn without_changes(&self) -> Self {
+        Self {
+            settings: Settings::default(),
+            files: Vec::new(),
+            ..self.clone()
+        }
+    }
+
+    /// Starts a server on the result of `initdb`, and gives it the password of this run. Also
+    /// returns the session that has done so.
+    pub(super) async fn start_empty(self, defaults: &[&str]) -> Result<(Peer, Psql, Session)> {
+        let locale = self.locale.clone();
+        let Initial { data, run_password } =
+            initdb(self.installation.clone(), locale.clone()).await?;
+        let (peer, mut psql) = self.start(&data, defaults, &Edits::default()).await?;
+
+        let mut session = Session::open(psql.command())?;
+        session.run(format!(
+            r"{}
+            ALTER ROLE postgres PASSWORD '{run_password}';
+            \setenv PGPASSWORD {run_password}",
+            locale.check_statement()
+        ))?;
+        psql.url.password = run_password;
+        Ok((peer, psql, session))
+    }
+
+    /// Starts a server on a copy of `data`. The user's settings take precedence over `defaults`.
     pub(super) async fn start(
         mut self,
         data: &Data,
@@ -64,53 +112,50 @@ impl Config {
         edits: &Edits,
     ) -> Result<(Peer, Psql)> {
         let port = self.settings.take_port()?;
-        let files = Vec::from_iter([data.path.clone()].into_iter().chain(self.stage_files()?));
-        let mut args = vec!["-D".to_owned(), "data".to_owned(), format!("--port={port}")];
-        args.extend(
-            FIXED
-                .iter()
-                .chain(defaults)
-                .map(|setting| format!("--{setting}")),
-        );
-        args.extend(
-            self.settings
-                .all()
-                .iter()
-                .map(|(name, value)| format!("--{name}={value}")),
-        );
-        let Installation {
-            directory, version, ..
-        } = &self.installation;
-        let options = |ip: Option<Ipv4Addr>| {
+        let arguments = self.arguments(port, defaults);
+        let mut files = vec![data.path.clone()];
+        files.extend(self.stage_files()?);
+
+        let directory = &self.installation.directory;
+        let options = |in_network: Option<Ipv4Addr>| {
+            let addresses = match in_network {
+                Some(address) => format!("127.0.0.1,{address}"),
+                None => "127.0.0.1".to_owned(),
+            };
+            let program = directory.join("postgres");
             self.installation
-                .command(
-                    crate::test_options(),
-                    directory.join("postgres"),
-                    ip.is_some(),
-                )
-                .args(&args)
-                .arg(format!(
-                    "--listen_addresses=127.0.0.1{}",
-                    ip.map(|ip| format!(",{ip}")).unwrap_or_default()
-                ))
+                .command(crate::test_options(), program, in_network.is_some())
+                .args(&arguments)
+                .arg(format!("--listen_addresses={addresses}"))
                 .files(&files)
                 .ready(Ready::Line("database system is ready to accept"))
                 // After SIGTERM, the server would wait for its clients.
                 .shutdown(Shutdown::Signal(Signal::Int, Duration::from_secs(30)))
         };
         let peer = launch("postgres", port, edits, &options).await?;
+
         let mut url = Url::new("postgres", peer.addr(port)).with_database("postgres");
-        (url.user, url.password) = ("postgres".to_owned(), data.password.clone());
+        url.user = "postgres".to_owned();
+        url.password = data.password.clone();
         url.query.push("sslmode=disable".to_owned());
-        Ok((
-            peer,
-            Psql {
-                program: directory.join("psql"),
-                url,
-                version: *version,
-                is_existing: false,
-            },
-        ))
+        let psql = Psql {
+            program: directory.join("psql"),
+            url,
+            version: self.installation.version,
+            is_existing: false,
+        };
+        Ok((peer, psql))
+    }
+
+    fn arguments(&self, port: u16, defaults: &[&str]) -> Vec<String> {
+        let mut arguments = vec!["-D".to_owned(), "data".to_owned(), format!("--port={port}")];
+        for setting in FIXED.iter().chain(defaults) {
+            arguments.push(format!("--{setting}"));
+        }
+        for (name, value) in self.settings.all() {
+            arguments.push(format!("--{name}={value}"));
+        }
+        arguments
     }
 
     /// Copies the additional files into a second directory `data`, which the option `files` lays
@@ -127,7 +172,7 @@ impl Config {
             fs::create_dir_all(&staged)
                 .and_then(|()| fs::copy(source, &copy))
                 .and_then(|_| fs::set_permissions(&copy, Permissions::from_mode(0o600)))
-                .map_err(|error| Error::file("copy", source, &error))?;
+                .map_err(|error| Error::file("copy", source, error))?;
         }
         Ok(Some(staged))
     }

@@ -1,15 +1,15 @@
 //! Runs SQL through `psql`, which already knows every method of authentication and the syntax of
 //! dumps.
 
-use std::path::PathBuf;
-use std::process::Command;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::installation::ignored_variables;
+use super::installation::postgres_variables;
 use crate::servers::blocking;
-use crate::servers::error::{Error, Result};
+use crate::servers::error::{Error, ErrorKind, Result};
 use crate::servers::url::Url;
 
 /// The time limit of a script. That of the test usually ends it earlier.
@@ -27,67 +27,135 @@ pub(super) struct Psql {
 }
 
 impl Psql {
+    pub(super) fn with_database(&self, name: &str) -> Self {
+        Self {
+            url: self.url.with_database(name),
+            ..self.clone()
+        }
+    }
+
+    /// Runs statements in a new process.
     pub(super) async fn sql(&self, text: &str) -> Result<String> {
         run(self.command(), text.into(), LIMIT).await
     }
 
+    /// Returns a `psql` that reads a script from its input, and exits at the first error.
     pub(super) fn command(&self) -> Command {
-        let (mut command, url) = (blocking::tethered(&self.program), self.url.for_libpq());
-        for name in ignored_variables() {
-            command.env_remove(name);
-        }
-        command.envs([
-            ("LC_ALL", "C"),
-            ("PGCLIENTENCODING", "UTF8"),
-            ("PGCONNECT_TIMEOUT", "60"),
-        ]);
-        if !self.is_existing {
-            command.env("PGGSSENCMODE", "disable");
-        }
+        let mut command = self.client(&self.program);
         command.args([
             "--no-psqlrc",
-            "--no-password",
             "--quiet",
             "--no-align",
             "--tuples-only",
             "--file=-",
+            "--set=ON_ERROR_STOP=1",
         ]);
         command
-            .args(["--set=ON_ERROR_STOP=1", &format!("--dbname={url}")])
-            .env("PGPASSWORD", &url.password);
+    }
+
+    /// Returns a command that connects a client program of PostgreSQL to the database. libpq's
+    /// variables apply only to an existing server.
+    pub(super) fn client(&self, program: &Path) -> Command {
+        let mut command = blocking::tethered(program);
+        if !self.is_existing {
+            for name in postgres_variables() {
+                command.env_remove(name);
+            }
+            command.env("PGGSSENCMODE", "disable");
+        }
+        if !self.is_existing || std::env::var_os("PGCONNECT_TIMEOUT").is_none() {
+            command.env("PGCONNECT_TIMEOUT", "60");
+        }
+        command
+            .env("LC_ALL", "C")
+            .env("PGCLIENTENCODING", "UTF8")
+            .env("PGPASSWORD", &self.url.password)
+            .arg("--no-password")
+            .arg(format!("--dbname={}", self.url.for_libpq()));
         command
     }
+}
+
+/// Quotes the argument of a backslash command.
+pub(super) fn quote_argument(text: &str) -> String {
+    let escaped = text.replace('\\', r"\\").replace('\'', "''");
+    format!("'{}'", escaped.replace('\n', r"\n"))
 }
 
 /// Feeds `script` to a [`Psql::command`], and returns the rows.
 pub(super) async fn run(command: Command, script: Vec<u8>, limit: Duration) -> Result<String> {
-    if script.contains(&0) {
-        // `psql` would silently skip the rest of that line.
-        return Err(Error::new("the SQL contains a NUL byte"));
-    }
+    refuse_nul(&script)?;
     let output = blocking::output(command, script, limit).await?;
-    if output.status.success() {
-        let rows = String::from_utf8_lossy(&output.stdout);
-        return Ok(rows.strip_suffix('\n').unwrap_or(&rows).to_owned());
+    if !output.status.success() {
+        return Err(failure(output.status, &output.stderr, 0));
     }
-    let message = message(&String::from_utf8_lossy(&output.stderr));
-    Err(Error::new(if message.is_empty() {
-        format!("`psql` failed: {}", output.status)
-    } else {
-        message
-    }))
+    Ok(rows(&output.stdout))
 }
 
-/// Leaves out the notices before an error, and its place in the server's source.
-fn message(stderr: &str) -> String {
-    let start = stderr
-        .find("ERROR:  ")
-        .and_then(|error| stderr[..error].rfind('\n'))
-        .unwrap_or(0);
-    let text = stderr[start..].trim();
-    let end = text
-        .rfind('\n')
-        .filter(|last| text[*last..].starts_with("\nLOCATION:  "))
-        .unwrap_or(text.len());
-    text[..end].replace("psql:<stdin>:", "the statement that ends in line ")
+/// `psql` would silently skip the rest of a line after a NUL byte.
+pub(super) fn refuse_nul(script: &[u8]) -> Result {
+    if script.contains(&0) {
+        return Err(ErrorKind::InvalidInput.error("the SQL contains a NUL byte"));
+    }
+    Ok(())
+}
+
+pub(super) fn rows(stdout: &[u8]) -> String {
+    let rows = stdout.strip_suffix(b"\n").unwrap_or(stdout);
+    String::from_utf8_lossy(rows).into_owned()
+}
+
+/// Explains why `psql` has exited. It had read `earlier_lines` before the script that failed.
+pub(super) fn failure(status: ExitStatus, stderr: &[u8], earlier_lines: usize) -> Error {
+    let kind = match status.code() {
+        Some(2) => ErrorKind::Connection,
+        Some(3) => ErrorKind::Statement,
+        _ => ErrorKind::Other,
+    };
+    let message = message(&String::from_utf8_lossy(stderr), earlier_lines);
+    if message.is_empty() {
+        return kind.error(format!("`psql` failed: {status}"));
+    }
+    kind.error(message)
+}
+
+/// Leaves out the notices before an error, and the error's place in the server's source.
+fn message(stderr: &str, earlier_lines: usize) -> String {
+    let lines: Vec<&str> = stderr.trim().lines().collect();
+    let error = lines.iter().position(|line| line.contains("ERROR:  "));
+
+    let mut message = Vec::new();
+    for line in &lines[error.unwrap_or(0)..] {
+        match split_line_number(line) {
+            Some((number, text)) if number > earlier_lines => {
+                let number = number - earlier_lines;
+                message.push(format!("the statement that ends in line {number}:{text}"));
+            }
+            // A notice of an earlier script.
+            Some(_) => {}
+            None if line.starts_with("LOCATION:  ") => {}
+            None => message.push((*line).to_owned()),
+        }
+    }
+    message.join("\n")
+}
+
+fn split_line_number(line: &str) -> Option<(usize, &str)> {
+    let (number, text) = line.strip_prefix("psql:<stdin>:")?.split_once(':')?;
+    Some((number.parse().ok()?, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_counts_the_lines_of_its_own_script() {
+        let stderr =
+            "psql:<stdin>:3: NOTICE:  a\npsql:<stdin>:12: ERROR:  b\nHINT:  c\nLOCATION:  d\n";
+        assert_eq!(
+            message(stderr, 10),
+            "the statement that ends in line 2: ERROR:  b\nHINT:  c"
+        );
+    }
 }

@@ -6,11 +6,11 @@ use std::io::Write;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use super::handles::{RedisDatabase, RedisServer};
-use super::lease::{Lease, URL};
-use crate::servers::error::Error;
+use super::lease::Lease;
+use super::search::URL;
+use crate::servers::error::{Error, ErrorKind, WithKind};
 use crate::servers::hold::Hold;
 use crate::servers::launch::{Edits, launch};
 use crate::servers::programs::{Product, Program, package_directory};
@@ -73,9 +73,13 @@ pub fn redis() -> Redis {
 /// has no client, and the keys that this application writes during the test are flushed, too. So
 /// prefer a server that only tests use.
 ///
-/// Channels, scripts and `FLUSHALL` are not isolated there. A killed test leaves its keys, and its
-/// database is not used again until you flush it. `version` is checked. `setting`, `options`, TLS
-/// and clusters are refused.
+/// While a test has database N, database 0 has the key `peer:lease:N`. A killed test leaves that
+/// key and its own keys. A later test that finds no empty database flushes database N, unless it
+/// has a client, or one of its keys has been used more than 2 s after the kill. That check needs
+/// `EVAL` and `OBJECT IDLETIME`, and gives up at 100,000 keys.
+///
+/// Channels, scripts and `FLUSHALL` are not isolated there. `version` is checked. `setting`,
+/// `options`, TLS and clusters are refused.
 #[derive(Clone, Debug, Default)]
 #[must_use = "nothing starts until you call `database` or `start`"]
 pub struct Redis {
@@ -112,7 +116,7 @@ impl Redis {
         mut self,
         edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static,
     ) -> Self {
-        self.edits.0.push(Arc::new(edit));
+        self.edits.push(edit);
         self
     }
 
@@ -123,13 +127,13 @@ impl Redis {
     /// Fails if an option is refused, the program is missing, the server does not start, or an
     /// existing server has no free database.
     pub async fn database(self) -> Result<RedisDatabase, Error> {
-        let Some(server) = Url::of_variable(URL, &["redis", "valkey"], 6379)? else {
+        let Some(server) = Url::of_variable(URL, &["redis", "valkey"])? else {
             let (peer, url) = self.launch(StartOptions::new(), "").await?;
             return Ok(RedisDatabase::new(url, Hold::default(), Some(peer)));
         };
         let options = [
             ("setting", !self.settings.all().is_empty()),
-            ("options", !self.edits.0.is_empty()),
+            ("options", !self.edits.is_empty()),
         ];
         refuse_for_existing(URL, &options)?;
         let (url, hold) = Lease::for_test(server, self.versions).await?;
@@ -145,22 +149,19 @@ impl Redis {
     /// # Errors
     /// Fails if a setting is refused, the program is missing, or the server does not start.
     pub async fn start(self) -> Result<RedisServer, Error> {
-        let (peer, url) = self
-            .launch(
-                crate::test_options(),
-                "appendonly yes\nappendfsync always\n",
-            )
-            .await?;
+        let defaults = "appendonly yes\nappendfsync always\n";
+        let (peer, url) = self.launch(crate::test_options(), defaults).await?;
         Ok(RedisServer::new(peer, url))
     }
 
     async fn launch(mut self, base: StartOptions, defaults: &str) -> Result<(Peer, Url), Error> {
         self.settings.check(objection)?;
-        let program = find_redis(package_directory(), self.versions).await?;
-        let (port, password) = (
-            self.settings.take_port()?,
-            self.settings.take("requirepass").unwrap_or_default(),
-        );
+        let program = find_redis(package_directory(), self.versions)
+            .await
+            .with_kind(ErrorKind::NotInstalled)?;
+        let port = self.settings.take_port()?;
+        let password = self.settings.take("requirepass").unwrap_or_default();
+
         let mut text = format!("port {port}\nsave \"\"\nprotected-mode no\n{defaults}");
         if !password.is_empty() {
             text += &format!("requirepass \"{}\"\n", password.as_bytes().escape_ascii());
@@ -168,19 +169,8 @@ impl Redis {
         for (name, value) in self.settings.all() {
             text += &format!("{name} {}\n", if value.is_empty() { "\"\"" } else { value });
         }
-        let directory = crate::priv_dir()?.join(crate::random_name("files"));
-        let file = directory.join("redis.conf");
-        fs::create_dir(directory)
-            .and_then(|()| {
-                File::options()
-                    .write(true)
-                    .create_new(true)
-                    .mode(0o600)
-                    .open(&file)?
-                    .write_all(text.as_bytes())
-            })
-            .map_err(|error| Error::file("write", &file, &error))?;
-        let files = vec![file];
+        let files = vec![write_configuration(&text)?];
+
         let options = |ip: Option<Ipv4Addr>| {
             let command = (&program.path, &program.args);
             let mut options = base.clone().program(command).files(&files).args([
@@ -201,6 +191,23 @@ impl Redis {
         url.password = password;
         Ok((peer, url))
     }
+}
+
+/// Writes a new `redis.conf` that only this user can read.
+fn write_configuration(text: &str) -> Result<PathBuf, Error> {
+    let directory = crate::priv_dir()?.join(crate::random_name("files"));
+    let path = directory.join("redis.conf");
+    let failed = |error| Error::file("write", &path, error);
+
+    fs::create_dir(directory).map_err(failed)?;
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&path)
+        .map_err(failed)?;
+    file.write_all(text.as_bytes()).map_err(failed)?;
+    Ok(path)
 }
 
 /// Says why the user cannot have this setting.
@@ -229,15 +236,11 @@ fn resolve_shim(shim: &Path, package: &Path) -> Option<Program> {
 
 #[crate::shared(crate = "crate")]
 async fn find_redis(package: PathBuf, versions: Versions) -> Result<Program, Error> {
-    let conda = versions
-        .newest()
-        .map(|major| format!("={major}"))
-        .unwrap_or_default();
+    let conda = versions.package_suffix("=");
     let help = format!(
         "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \
          `conda install -c conda-forge redis-server{conda}`"
     );
     let programs = REDIS.programs(&["redis-server", "valkey-server"]);
-    let (program, _) = REDIS.choose(programs, versions, &package, &help)?;
-    Ok(program)
+    Ok(REDIS.choose(programs, versions, &package, &help)?.program)
 }

@@ -1,12 +1,12 @@
 //! A blocking connection to Redis. A lease must stay connected, and end with its process, so
 //! `redis-cli` does not do.
 
-use std::io::{self, BufReader, ErrorKind, Write};
+use std::io::{self, BufReader, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use super::reply::{Reply, read_reply};
-use crate::servers::error::{Error, Result};
+use crate::servers::error::{ErrorKind, Result};
 use crate::servers::url::Url;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -16,20 +16,12 @@ pub(super) struct Connection(BufReader<TcpStream>);
 impl Connection {
     /// Connects, logs in, and selects the URL's database.
     pub(super) fn open(url: &Url) -> Result<Self> {
-        let stream = connect(url)
-            .map_err(|error| Error::new(format!("cannot connect to {url}: {error}")))?;
+        let stream = connect(url).map_err(|error| {
+            ErrorKind::Connection.io_error(format!("cannot connect to {url}"), error)
+        })?;
         let mut connection = Self(BufReader::new(stream));
         if !url.password.is_empty() {
-            let mut login = vec!["AUTH", &url.user, &url.password];
-            login.retain(|word| !word.is_empty());
-            // The error for an unknown command quotes its arguments.
-            let refused = |why: String| {
-                Error::new(format!(
-                    "cannot log in to {url}: {}",
-                    why.replace(&url.password, "***")
-                ))
-            };
-            connection.request(&login)?.map_err(refused)?;
+            connection.log_in(url)?;
         }
         if url.database != "0" {
             connection.command(&["SELECT", &url.database])?;
@@ -37,42 +29,54 @@ impl Connection {
         Ok(connection)
     }
 
+    fn log_in(&mut self, url: &Url) -> Result {
+        let mut words = vec!["AUTH", &url.user, &url.password];
+        words.retain(|word| !word.is_empty());
+        if let Err(why) = self.request(&words)? {
+            // The error for an unknown command quotes its arguments.
+            let why = why.replace(&url.password, "***");
+            return Err(ErrorKind::Connection.error(format!("cannot log in to {url}: {why}")));
+        }
+        Ok(())
+    }
+
+    /// Like [`request`](Self::request), but the server's error is an error, too.
     pub(super) fn command(&mut self, words: &[&str]) -> Result<String> {
-        self.request(words)?
-            .map_err(|why| Error::new(format!("Redis refused `{}`: {why}", words[0])))
+        self.request(words)?.map_err(|why| {
+            ErrorKind::Statement.error(format!("Redis refused `{}`: {why}", words[0]))
+        })
     }
 
     pub(super) fn request(&mut self, words: &[&str]) -> Result<Reply> {
-        let name = words
-            .first()
-            .ok_or_else(|| Error::new("the command is empty"))?;
+        let Some(name) = words.first() else {
+            return Err(ErrorKind::InvalidInput.error("the command is empty"));
+        };
         let mut request = format!("*{}\r\n", words.len());
-        request.extend(
-            words
-                .iter()
-                .map(|word| format!("${}\r\n{word}\r\n", word.len())),
-        );
-        let reply = self
-            .0
+        for word in words {
+            request += &format!("${}\r\n{word}\r\n", word.len());
+        }
+
+        let lost =
+            |error| ErrorKind::Connection.io_error(format!("Redis did not answer `{name}`"), error);
+        self.0
             .get_mut()
             .write_all(request.as_bytes())
-            .and_then(|()| read_reply(&mut self.0));
-        reply.map_err(|error| match error.kind() {
-            ErrorKind::WouldBlock => {
-                Error::new(format!("Redis did not answer `{name}` within {LIMIT:?}"))
-            }
-            _ => Error::new(format!("Redis did not answer `{name}`: {error}")),
-        })
+            .map_err(lost)?;
+        read_reply(&mut self.0).map_err(lost)
     }
 }
 
 fn connect(url: &Url) -> io::Result<TcpStream> {
-    let mut stream = Err(ErrorKind::AddrNotAvailable.into());
-    for address in (url.host.as_str(), url.port).to_socket_addrs()? {
-        stream = stream.or_else(|_: io::Error| TcpStream::connect_timeout(&address, LIMIT));
+    let mut last_error = io::ErrorKind::AddrNotAvailable.into();
+    for address in (url.host.as_str(), url.port()).to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, LIMIT) {
+            Ok(stream) => {
+                stream.set_read_timeout(Some(LIMIT))?;
+                stream.set_write_timeout(Some(LIMIT))?;
+                return Ok(stream);
+            }
+            Err(error) => last_error = error,
+        }
     }
-    let stream = stream?;
-    stream.set_read_timeout(Some(LIMIT))?;
-    stream.set_write_timeout(Some(LIMIT))?;
-    Ok(stream)
+    Err(last_error)
 }

@@ -50,7 +50,7 @@ impl RedisDatabase {
 
     /// Returns the port of the server.
     pub fn port(&self) -> u16 {
-        self.parts.port
+        self.parts.port()
     }
 
     /// Returns the number of the database. A client that does not use the URL must select it.
@@ -64,12 +64,15 @@ impl RedisDatabase {
     /// # Errors
     /// Fails if the server cannot be reached, replies with an error, or is silent for a minute.
     pub async fn command<S: AsRef<str>>(&self, words: impl AsRef<[S]>) -> Result<String, Error> {
-        let (url, words) = (
-            self.parts.clone(),
-            Vec::from_iter(words.as_ref().iter().map(|it| it.as_ref().to_owned())),
-        );
+        let url = self.parts.clone();
+        let words: Vec<String> = words
+            .as_ref()
+            .iter()
+            .map(|word| word.as_ref().to_owned())
+            .collect();
         unblocked(move || {
-            Connection::open(&url)?.command(&Vec::from_iter(words.iter().map(String::as_str)))
+            let words: Vec<&str> = words.iter().map(String::as_str).collect();
+            Connection::open(&url)?.command(&words)
         })
         .await
     }

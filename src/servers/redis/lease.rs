@@ -1,128 +1,146 @@
-//! Leases a numbered database of an existing server.
-//!
-//! A test holds database N if it has found itself the only subscriber of the channel
-//! `peer:lease:N`. Of two rivals, at least the later one sees both, and withdraws. A subscription
-//! needs no key, ends with its process, and is exempt from the server's idle time-out.
+//! Holds a numbered database of an existing server for one test.
 
-use std::time::Duration;
+use std::sync::Once;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
 use super::connection::Connection;
-use crate::servers::blocking::unblocked;
-use crate::servers::error::{Error, Result};
+use super::search::{self, Found, Search, URL, lease_name};
+use crate::servers::blocking::{in_background, unblocked};
+use crate::servers::error::{Error, ErrorKind, Result, WithKind, print_note};
 use crate::servers::hold::Hold;
 use crate::servers::url::Url;
-use crate::servers::versions::{Versions, major};
+use crate::servers::versions::Versions;
 
-pub(super) const URL: &str = "PEER_REDIS_URL";
+/// How long a test waits for a database, and after what time it says why.
+const LONGEST_WAIT: Duration = Duration::from_secs(600);
+const SILENT_WAIT: Duration = Duration::from_secs(2);
+
+/// How often the holder records that it is alive.
+const HEARTBEAT: Duration = Duration::from_millis(500);
 
 pub(super) struct Lease {
     url: Url,
-    subscriber: Connection,
+    connections: Search,
+}
+
+/// The result of one attempt to take a database, unless the test has to wait.
+enum Attempt {
+    Taken(Box<Lease>),
+    Failed(Error),
 }
 
 impl Lease {
     /// Waits for a database, which is flushed and released when the caller's test ends.
     pub(super) async fn for_test(server: Url, versions: Versions) -> Result<(Url, Hold)> {
-        let look = || {
-            let server = server.clone();
-            async move {
-                let taken = unblocked(move || Self::take(&server, versions))
-                    .await
-                    .transpose();
-                // In a tuple, an error ends the wait.
-                taken
-                    .map(|taken| (taken,))
-                    .ok_or(format!("all empty databases of `{URL}` are in use"))
-            }
-        };
-        let lease = crate::eventually(Duration::from_secs(600), look).await?.0?;
-        let (url, hold) = (lease.url.clone(), Hold::default());
+        let lease = Self::wait(server, versions).await?;
+        let url = lease.url.clone();
         crate::comment(format!("database: {url}"));
-        let (last, headline) = (hold.clone(), format!("the keys of {url} stay"));
+
+        let (release, released) = mpsc::channel();
+        let ended = in_background(move || Ok(lease.hold_until(&released)))
+            .map_err(|error| ErrorKind::Other.io_error("cannot start a thread", error))?;
+
+        let hold = Hold::default();
+        let last_hold = hold.clone();
+        let headline = format!("the keys of {url} stay");
         crate::at_end(move |_| {
-            lease
-                .end(last)
-                .unwrap_or_else(|error| error.below(headline).print())
+            if let Err(error) = last_hold.release() {
+                // The lease lasts until the process exits.
+                std::mem::forget(release);
+                return print_note(error.below(headline));
+            }
+            drop(release);
+            if let Ok(Ok(Err(error))) = ended.recv() {
+                print_note(error.below(headline));
+            }
         });
         Ok((url, hold))
     }
 
-    /// Returns `None` if a database may become free.
-    fn take(server: &Url, versions: Versions) -> Result<Option<Self>> {
-        let Ok(own) = format!("0{}", server.database.trim_matches('/')).parse::<u16>() else {
-            return Err(Error::new(format!(
-                "cannot use `{URL}`: its database is not a number"
-            )));
-        };
-        let first = server.with_database("0");
-        let (mut asker, mut subscriber) = (Connection::open(&first)?, Connection::open(&first)?);
-        versions.check(URL, version(&asker.command(&["INFO", "server"])?))?;
-        // A binary search, because many servers forbid `CONFIG GET`.
-        let mut highest = 0_u16;
-        for bit in (0..16_u16).rev() {
-            let number = highest | (1 << bit);
-            if asker.request(&["SELECT", &number.to_string()])?.is_ok() {
-                highest = number;
-            }
-        }
-        asker.command(&["SELECT", "0"])?;
-        let mut may_become_free = false;
-        for number in (1..=highest).rev() {
-            if number == own {
-                continue;
-            }
-            let number = number.to_string();
-            let channel = format!("peer:lease:{number}");
-            subscriber.command(&["SUBSCRIBE", &channel])?;
-            if asker
-                .command(&["PUBSUB", "NUMSUB", &channel])?
-                .ends_with("\n1")
-            {
-                let has_clients = asker
-                    .command(&["CLIENT", "LIST"])?
-                    .contains(&format!(" db={number} "));
-                asker.command(&["SELECT", &number])?;
-                let is_empty = asker.command(&["DBSIZE"])? == "0";
-                asker.command(&["SELECT", "0"])?;
-                if is_empty && !has_clients {
-                    return Ok(Some(Self {
-                        url: server.with_database(&number),
-                        subscriber,
-                    }));
+    async fn wait(server: Url, versions: Versions) -> Result<Self> {
+        let began = Instant::now();
+        let attempt = || {
+            let server = server.clone();
+            async move {
+                match unblocked(move || Self::take(&server, versions, began)).await {
+                    Ok(Some(lease)) => Ok(Attempt::Taken(Box::new(lease))),
+                    Err(error) => Ok(Attempt::Failed(error)),
+                    Ok(None) => Err(format!("all empty databases of `{URL}` are in use")),
                 }
-                may_become_free |= is_empty;
-            } else {
-                may_become_free = true;
             }
-            subscriber.command(&["UNSUBSCRIBE", &channel])?;
+        };
+        match crate::eventually(LONGEST_WAIT, attempt)
+            .await
+            .with_kind(ErrorKind::Database)?
+        {
+            Attempt::Taken(lease) => Ok(*lease),
+            Attempt::Failed(error) => Err(error),
         }
-        if may_become_free {
-            return Ok(None);
-        }
-        Err(Error::new(format!(
-            "the server of `{URL}` has no empty database, apart from 0 and that of the URL\n\
-             help: flush the databases that killed tests have left, or raise the server's setting \
-             `databases`"
-        )))
     }
 
-    fn end(mut self, hold: Hold) -> Result {
-        if let Err(error) = hold.release() {
-            // The lease lasts until the process exits.
-            std::mem::forget(self.subscriber);
-            return Err(error);
+    /// Returns `None` if a database may become free.
+    fn take(server: &Url, versions: Versions, waiting_since: Instant) -> Result<Option<Self>> {
+        let own_number = match server.database.trim_matches('/') {
+            "" => 0,
+            number => number.parse().map_err(|_| {
+                ErrorKind::InvalidInput
+                    .error(format!("cannot use `{URL}`: its database is not a number"))
+            })?,
+        };
+
+        let mut connections = Search::open(server, versions)?;
+        match connections.find(own_number)? {
+            Found::Free(number) => {
+                let url = server.with_database(&number);
+                let mut lease = Self { url, connections };
+                lease.record_time();
+                Ok(Some(lease))
+            }
+            Found::Busy { with_clients } => {
+                if !with_clients.is_empty() && waiting_since.elapsed() > SILENT_WAIT {
+                    note_clients(&with_clients);
+                }
+                Ok(None)
+            }
         }
+    }
+
+    /// Keeps the lease until the sender of `released` is dropped, and then flushes the database.
+    fn hold_until(mut self, released: &Receiver<()>) -> Result {
+        let mut is_held = Ok(());
+        let mut is_released = false;
+        while is_held.is_ok() && !is_released {
+            is_released = released.recv_timeout(HEARTBEAT) != Err(RecvTimeoutError::Timeout);
+            is_held = self.connections.subscriber.command(&["PING"]).map(drop);
+            self.record_time();
+        }
+
+        // If the subscription has ended, the database may belong to another test. If it does not,
+        // nobody may reclaim it, because this test is still alive.
         let mut connection = Connection::open(&self.url)?;
-        // If the subscription has ended, the database may belong to another test.
-        self.subscriber.command(&["PING"])?;
-        connection.command(&["FLUSHDB"]).map(drop)
+        let flushed = is_held.and_then(|()| connection.command(&["FLUSHDB"]).map(drop));
+        connection.command(&["SELECT", "0"])?;
+        // A server that forbids this has also forbidden to write the key.
+        let _ = connection.request(&["DEL", &lease_name(&self.url.database)])?;
+        flushed
+    }
+
+    fn record_time(&mut self) {
+        let asker = &mut self.connections.asker;
+        let key = lease_name(&self.url.database);
+        // Without the key, the only loss is that nobody reclaims the database after a kill.
+        let _ = search::time(asker).and_then(|now| asker.command(&["SET", &key, &now.to_string()]));
     }
 }
 
-/// Valkey also reports the version of Redis that it is compatible with.
-fn version(info: &str) -> u32 {
-    ["valkey_version:", "redis_version:"]
-        .iter()
-        .find_map(|key| major(info.split_once(key)?.1))
-        .unwrap_or_default()
+fn note_clients(numbers: &[String]) {
+    static NOTED: Once = Once::new();
+    NOTED.call_once(|| {
+        print_note(format!(
+            "a test waits for a database of `{URL}`, because these still have clients: {}; close \
+             the connections of each test at its end",
+            numbers.join(", ")
+        ));
+    });
 }

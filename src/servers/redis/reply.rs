@@ -7,7 +7,9 @@ pub(super) type Reply = Result<String, String>;
 
 /// Reads one reply of RESP 2, and flattens its arrays.
 pub(super) fn read_reply(input: &mut dyn BufRead) -> io::Result<Reply> {
-    let (mut values, mut missing, mut is_error) = (Vec::new(), 1_u64, false);
+    let mut values = Vec::new();
+    let mut missing = 1_u64;
+    let mut is_error = false;
     while missing > 0 {
         missing -= 1;
         let mut line = String::new();
@@ -28,11 +30,9 @@ pub(super) fn read_reply(input: &mut dyn BufRead) -> io::Result<Reply> {
             _ => return Err(ErrorKind::InvalidData.into()),
         }
     }
-    Ok(if is_error {
-        Err(values.join("\n"))
-    } else {
-        Ok(values.join("\n"))
-    })
+
+    let text = values.join("\n");
+    Ok(if is_error { Err(text) } else { Ok(text) })
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use support::installed::installed;
 use support::*;
 
 use super::databases::{connect, schema};
+use super::tools::psql;
 use super::{directory, postgres, whole_run};
 
 #[peer_test]
@@ -54,12 +55,10 @@ async fn only_the_database_of_a_failed_test_is_added() -> peer::Result {
         tests.env("PEER_POSTGRES_URL", url).env("SQL", sql);
         std::thread::spawn(move || whole_run(&mut tests))
     };
-    let runs = [
-        start("hush%2F%40", "TABLE orders"),
-        start("hush%2F%40", "TABLE missing"),
-        start("hush", ""),
-    ];
-    let [passed, failed, refused] = runs.map(|run| run.join().unwrap());
+    // A run that began after the failed one would drop its database.
+    let runs = [start("hush%2F%40", "TABLE orders"), start("hush", "")];
+    let [passed, refused] = runs.map(|run| run.join().unwrap());
+    let failed = start("hush%2F%40", "TABLE missing").join().unwrap();
     for ran in [&passed, &failed, &refused] {
         assert!(!ran.text().contains("hush"), "{}", ran.text());
     }
@@ -193,5 +192,55 @@ async fn no_password_of_a_server_reaches_a_bundle() -> peer::Result {
             );
         }
     }
+    Ok(())
+}
+
+#[peer_test(strict)]
+#[ignore = "run by another test"]
+async fn with_a_service_file() -> peer::Result {
+    let tool = psql("CREATE EXTENSION IF NOT EXISTS dblink; CREATE TABLE t AS SELECT 7");
+    let db = postgres().migrate_with(tool).database().await?;
+    assert_eq!(db.sql("TABLE t; SHOW work_mem").await?, "7\n7MB");
+    assert_eq!((db.user(), db.port()), ("ci", variable("PORT").parse()?));
+
+    let files = directory(&[("1.sql", "CREATE TABLE t AS SELECT least('apple', 'Zoe')")]);
+    let db = postgres()
+        .locale("en-US")
+        .migrations(files)
+        .database()
+        .await?;
+    assert_eq!(
+        db.sql("CREATE TABLE _sqlx_migrations (); TABLE t").await?,
+        "apple"
+    );
+    says(
+        postgres().locale("englsh").database().await.unwrap_err(),
+        &["`englsh`"],
+    );
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn libpq_and_template1_apply() -> peer::Result {
+    let server = postgres()
+        .version(15..)
+        .setting("fsync", "off")
+        .start()
+        .await?;
+    server
+        .sql("CREATE USER ci CREATEDB PASSWORD 'hush';\n\\c template1\nCREATE EXTENSION dblink")
+        .await?;
+    let port = server.port("db").to_string();
+    let service = format!("[tests]\nhost=127.0.0.1\nport={port}\nuser=ci\ndbname=postgres\n");
+
+    let mut test = driven!("with_a_service_file", unhurried);
+    test.env("PEER_POSTGRES_URL", "postgres://?service=tests")
+        .env("PGSERVICEFILE", directory(&[("a", &service)]).join("a"))
+        .envs([("PGPASSWORD", "hush"), ("PGOPTIONS", "-c work_mem=7MB")])
+        .env("PORT", port);
+    whole_run(&mut test).passed().says(&["`_sqlx_migrations`"]);
+    whole_run(test.env("PGSSLMODE", "require"))
+        .failed()
+        .says(&["SSL was required"]);
     Ok(())
 }

@@ -2,7 +2,7 @@
 //! and when.
 
 use std::fs;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use peer::prelude::*;
 use rustix::process::{Pid, kill_process};
@@ -10,7 +10,7 @@ use support::installed::installed;
 use support::runs::nothing_is_left;
 use support::*;
 
-use super::{directory, postgres};
+use super::{cache, directory, postgres, under_runner};
 
 #[derive(Clone, Copy, Debug)]
 enum Victim {
@@ -21,6 +21,8 @@ enum Victim {
 
 /// An argument of the server that `initdb` runs longest.
 const INITDB: &str = "--single";
+/// The name of a `cksum` that never ends. The cache then has its files, but no manifest.
+const CACHE: &str = "/cksum";
 /// The titles of the backends that run a statement of [`driven`].
 const MIGRATION: &str = ") COPY";
 const TEST: &str = ") EXPLAIN";
@@ -104,16 +106,17 @@ async fn storm(moment: &str, victim: Victim) -> peer::Result {
     } else {
         "SELECT 1"
     };
-    // A process whose first argument is `nextest` counts as that runner.
-    let files = directory(&[("nextest", r#""$@"; exit"#), ("1.sql", sql)]);
-    let (test, mut runner) = (driven!("driven", unhurried), Command::new("sh"));
-    without_harness(&mut runner)
-        .arg("nextest")
-        .arg(test.get_program())
-        .args(test.get_args())
-        .current_dir(&files);
+    let files = directory(&[("1.sql", sql)]);
+    let caches = Folder::new();
+    let mut runner = under_runner(&driven!("driven", unhurried), r#""$@"; exit"#);
+    if [INITDB, CACHE].contains(&moment) {
+        runner.env("XDG_CACHE_HOME", caches.path(""));
+    }
+    if moment == CACHE {
+        write_program(&files.join("cksum"), "#!/bin/sh\nsleep 500; exit\n");
+        runner.env("PATH", format!("{}:{}", files.display(), variable("PATH")));
+    }
     runner
-        .env("NEXTEST_RUN_ID", &mark)
         .env("MARK", &mark)
         .env("MIGRATIONS", &files)
         .env("TMPDIR", temporary.path(""));
@@ -123,13 +126,10 @@ async fn storm(moment: &str, victim: Victim) -> peer::Result {
         let mut named = all
             .iter()
             .filter(|pid| read(**pid, "cmdline").contains(moment));
-        named.any(|pid| {
-            !segments(if moment == INITDB {
-                std::slice::from_ref(pid)
-            } else {
-                all
-            })
-            .is_empty()
+        named.any(|pid| match moment {
+            CACHE => true,
+            INITDB => !segments(&[*pid]).is_empty(),
+            _ => !segments(all).is_empty(),
         })
     };
     let all = eventually(4 * DEADLINE, || async {
@@ -167,6 +167,12 @@ async fn storm(moment: &str, victim: Victim) -> peer::Result {
         (vec![], false, ""),
         "{victim:?}"
     );
+    if moment == CACHE {
+        let entry = &cache::entries(&caches.path(""))[0];
+        assert!(!entry.join("manifest").exists());
+        let [rebuilt, reused] = [(); 2].map(|()| cache::run_with(&caches.path("")).identifier);
+        assert_eq!(rebuilt, reused);
+    }
     Ok(())
 }
 
@@ -187,4 +193,10 @@ async fn during_a_migration() -> peer::Result {
 #[peer_test(timetrap = "off")]
 async fn during_a_test() -> peer::Result {
     storm(TEST, Victim::Test).await
+}
+
+#[peer_test(timetrap = "off")]
+async fn while_the_cache_is_written() -> peer::Result {
+    storm(CACHE, Victim::Runner).await?;
+    storm(CACHE, Victim::Hosts).await
 }

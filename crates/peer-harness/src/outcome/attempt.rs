@@ -21,7 +21,7 @@ use super::standings;
 use crate::context::rerun;
 
 #[cfg(feature = "harness")]
-use super::bundle_facts;
+use super::{bundle_facts, dumps};
 #[cfg(feature = "harness")]
 use crate::bundle;
 
@@ -46,6 +46,9 @@ pub struct Contents {
     /// The files of the nodes, as they were at the failure.
     #[cfg(feature = "harness")]
     pub(crate) files: Option<bundle::Files>,
+    /// The attachments that have a command to load them.
+    #[cfg(feature = "harness")]
+    pub(crate) dumps: Vec<scope::Dump>,
 }
 
 impl From<Attempt> for AttemptOutcome {
@@ -76,7 +79,6 @@ impl AttemptOutcome {
     /// Copies the nodes' files for the bundle. Later calls do not copy the files again.
     pub(crate) fn keep_files(&mut self, scope: &Scope) {
         self.keep_traffic(scope);
-        self.contents.attachments = scope.attachments();
         self.attempt.bundle.test = scope.lane().entries(scope.since());
         self.seed = scope.network().seed();
         if let Some(scope::Replayable {
@@ -111,7 +113,9 @@ impl AttemptOutcome {
                 scope.shared_servers().directories,
                 &nodes,
             ));
+            self.contents.dumps = dumps::attach(scope);
         }
+        self.contents.attachments = scope.attachments();
     }
 
     fn keep_traffic(&mut self, scope: &Scope) {

@@ -177,6 +177,13 @@ pub(super) fn write(finished: &mut Finished, is_retried: bool) -> Result<(), Wri
     }
     let directory = Bundle::directory(&report.name, is_retried.then_some(report.attempt))?;
     facts.sources = sources;
+    for dump in &finished.contents.dumps {
+        let path = directory.join(&dump.file).display().to_string();
+        let path = shlex::try_quote(&path).unwrap_or_default();
+        facts
+            .comments
+            .push(format!("load the dump: {} {path}", dump.load_command));
+    }
     let texts = texts(finished, &directory, is_retried);
     let Finished {
         report, contents, ..

@@ -29,11 +29,21 @@ const BANDS: usize = 2_000;
 /// failed test leaves.
 pub type Attachment = (String, Arc<[u8]>);
 
+/// A file that is made only when a test fails.
+#[derive(Clone)]
+pub struct Dump {
+    pub file: String,
+    /// The shell command that loads the file, without the file's path at its end.
+    pub load_command: String,
+    pub make: Arc<dyn Fn() -> Result<Vec<u8>, String> + Send + Sync>,
+}
+
 /// What a scope records only for the report of its test.
 pub(super) struct ReportRecords {
     comments: Mutex<BoundedLog<String>>,
     bands: Mutex<BoundedLog<FaultBand>>,
     attachments: Mutex<Vec<Attachment>>,
+    dumps: Mutex<Vec<Dump>>,
     panics: Panics,
     test_began: Mutex<Option<Instant>>,
     shared_servers: Mutex<SharedServers>,
@@ -47,6 +57,7 @@ impl ReportRecords {
             comments: Mutex::new(BoundedLog::new(COMMENTS)),
             bands: Mutex::new(BoundedLog::new(BANDS)),
             attachments: Mutex::default(),
+            dumps: Mutex::default(),
             panics: Panics::new(),
             test_began: Mutex::default(),
             shared_servers: Mutex::default(),
@@ -218,6 +229,14 @@ impl Scope {
         let mut attachments = self.0.records.attachments.lock();
         attachments.retain(|(earlier, _)| earlier != name);
         attachments.push((name.to_owned(), content.into().into()));
+    }
+
+    pub(crate) fn add_dump(&self, dump: Dump) {
+        self.0.records.dumps.lock().push(dump);
+    }
+
+    pub fn dumps(&self) -> Vec<Dump> {
+        self.0.records.dumps.lock().clone()
     }
 
     pub fn attachments(&self) -> Vec<Attachment> {

@@ -1,0 +1,2 @@
+CREATE TABLE users (name text NOT NULL);
+INSERT INTO users VALUES ('admin');

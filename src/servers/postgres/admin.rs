@@ -1,0 +1,138 @@
+//! The sessions that create and drop the databases of a run.
+//!
+//! Under nextest, each test is a process. So the sessions stay in the process of the server's
+//! shared function, and tests send their scripts there.
+
+use std::io;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::exchange;
+use super::mark::Run;
+use super::psql::{self, Psql};
+use super::session::Session;
+use crate::servers::blocking;
+use crate::servers::error::{ErrorKind, Result, print_note};
+
+/// The most sessions of a run. Each takes one of the server's connections.
+const SESSIONS: usize = 4;
+
+const SOCKET: &str = "admin";
+
+/// A request that begins with this is a note to print. Any other is a script.
+const NOTE: &str = "-- note: ";
+
+/// The way to the run's sessions on one server.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Admin {
+    pub(super) psql: Psql,
+    /// A private directory of the run. `None` if its file system supports no sockets.
+    pub(super) socket_directory: Option<PathBuf>,
+    /// On an existing server, the run that each new database is marked with.
+    pub(super) run: Option<Run>,
+}
+
+impl Admin {
+    /// Answers requests until this process exits, beginning with the session `first`.
+    pub(super) fn serve(psql: Psql, first: Session, run: Option<Run>) -> Result<Self> {
+        let directory = crate::priv_dir()?;
+        let pool = Pool {
+            psql: psql.clone(),
+            idle: Mutex::new(vec![first]),
+            note: Once::new(),
+        };
+        let served = UnixListener::bind(directory.join(SOCKET)).and_then(|it| pool.serve(&it));
+        Ok(Self {
+            psql,
+            socket_directory: served.is_ok().then_some(directory),
+            run,
+        })
+    }
+
+    /// Runs a script that leaves its session unchanged, and returns the rows.
+    pub(super) async fn sql(&self, script: String) -> Result<String> {
+        let admin = self.clone();
+        blocking::unblocked(move || admin.blocking_sql(&script, psql::LIMIT)).await
+    }
+
+    pub(super) fn blocking_sql(&self, script: &str, limit: Duration) -> Result<String> {
+        // A node with another user, for example, cannot reach the socket.
+        let Some(stream) = self.connect() else {
+            return crate::block_on(psql::run(self.psql.command(), script.into(), limit));
+        };
+        exchange::ask(&stream, script, Some(limit))
+            .map_err(|error| ErrorKind::Connection.io_error("`psql` did not answer", error))?
+            .map_err(|text| ErrorKind::Statement.error(text))
+    }
+
+    /// Prints a note if it is the first one of the run. It goes to the runner's standard error,
+    /// because nextest hides the output of a test that passes.
+    pub(super) fn print_once(&self, note: &str, limit: Duration) {
+        let request = format!("{NOTE}{note}");
+        let send = |stream| exchange::ask(&stream, &request, Some(limit)).ok();
+        if self.connect().and_then(send).is_none() {
+            print_note(note);
+        }
+    }
+
+    fn connect(&self) -> Option<UnixStream> {
+        UnixStream::connect(self.socket_directory.as_ref()?.join(SOCKET)).ok()
+    }
+}
+
+struct Pool {
+    psql: Psql,
+    idle: Mutex<Vec<Session>>,
+    note: Once,
+}
+
+impl Pool {
+    fn serve(self, listener: &UnixListener) -> io::Result<()> {
+        let pool = Arc::new(self);
+        for _ in 0..SESSIONS {
+            let pool = Arc::clone(&pool);
+            let listener = listener.try_clone()?;
+            blocking::spawn(move || {
+                for stream in listener.incoming().flatten() {
+                    // After an error, the test has ended.
+                    let _ = pool.answer(&stream);
+                }
+            })?;
+        }
+        Ok(())
+    }
+
+    fn answer(&self, stream: &UnixStream) -> io::Result<()> {
+        let request = exchange::receive(stream)?;
+        if let Some(note) = request.strip_prefix(NOTE) {
+            self.note.call_once(|| print_note(note));
+            return exchange::reply(stream, Ok(String::new()));
+        }
+        let rows = self.run(&request).map_err(|error| error.to_string());
+        exchange::reply(stream, rows)
+    }
+
+    fn run(&self, script: &str) -> Result<String> {
+        let mut session = match self.take_idle() {
+            Some(session) => session,
+            None => Session::open(self.psql.command())?,
+        };
+        let rows = session.run(script)?;
+        self.idle().push(session);
+        Ok(rows)
+    }
+
+    fn take_idle(&self) -> Option<Session> {
+        let mut session = self.idle().pop()?;
+        // The server or a test may have ended the connection.
+        session.run("").is_ok().then_some(session)
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Session>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,48 @@
+//! One request and its reply between two processes of a run, over a Unix socket in a private
+//! directory.
+//!
+//! Each message is a text that ends with a NUL byte. A reply begins with `+`, or with `-` for an
+//! error.
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::net::UnixStream;
+use std::time::Duration;
+
+/// A result, or the text of an error.
+pub(super) type Reply = Result<String, String>;
+
+/// Sends `request`, and waits for the reply.
+pub(super) fn ask(
+    stream: &UnixStream,
+    request: &str,
+    limit: Option<Duration>,
+) -> io::Result<Reply> {
+    stream.set_read_timeout(limit)?;
+    send(stream, request)?;
+    match receive(stream)?.split_at_checked(1) {
+        Some(("+", result)) => Ok(Ok(result.to_owned())),
+        Some(("-", error)) => Ok(Err(error.to_owned())),
+        _ => Err(io::ErrorKind::InvalidData.into()),
+    }
+}
+
+pub(super) fn reply(stream: &UnixStream, reply: Reply) -> io::Result<()> {
+    match reply {
+        Ok(result) => send(stream, &format!("+{result}")),
+        Err(error) => send(stream, &format!("-{error}")),
+    }
+}
+
+pub(super) fn receive(stream: &UnixStream) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    BufReader::new(stream).read_until(0, &mut bytes)?;
+    if bytes.pop() != Some(0) {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    String::from_utf8(bytes).map_err(io::Error::other)
+}
+
+fn send(mut stream: &UnixStream, text: &str) -> io::Result<()> {
+    let message = text.replace('\0', r"\0") + "\0";
+    stream.write_all(message.as_bytes())
+}

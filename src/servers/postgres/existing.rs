@@ -1,0 +1,87 @@
+//! Connects to the server that `PEER_POSTGRES_URL` names.
+
+use std::path::PathBuf;
+
+use super::admin::Admin;
+use super::installation::find_psql;
+use super::mark::Run;
+use super::psql::Psql;
+use super::session::Session;
+use super::{name, reclaim};
+use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
+use crate::servers::url::Url;
+use crate::servers::versions::major;
+
+pub(super) const VARIABLE: &str = "PEER_POSTGRES_URL";
+
+/// Asks for the server's version and time, and for what libpq has made of the URL and of its
+/// variables.
+const DESCRIBE: &str = "
+    SHOW server_version; SELECT extract(epoch FROM now())::bigint;
+    SELECT :'HOST'; SELECT :'PORT'; SELECT :'USER'; SELECT :'DBNAME'";
+
+pub(super) fn url() -> Result<Option<Url>> {
+    Url::of_variable(VARIABLE, &["postgres", "postgresql"])
+}
+
+pub(super) async fn connect() -> Result<Admin> {
+    let program = find_psql().await.with_kind(ErrorKind::NotInstalled)?;
+    existing_server(program)
+        .await
+        .with_kind(ErrorKind::Connection)
+}
+
+#[crate::shared(timetrap = "10m", crate = "crate")]
+async fn existing_server(program: PathBuf) -> Result<Admin> {
+    let mut psql = Psql {
+        program,
+        url: url_with_defaults()?,
+        version: 0,
+        is_existing: true,
+    };
+    let headline = format!("cannot use the server of `{VARIABLE}`, {}", psql.url);
+    let mut session = Session::open(psql.command())?;
+    let answer = session.run(DESCRIBE).map_err(|it| it.below(&headline))?;
+    let rows: Vec<&str> = answer.lines().collect();
+    let [version, now, host, port, user, database] = rows[..] else {
+        return Err(ErrorKind::Connection.error(format!("{headline}: it answers `{answer}`")));
+    };
+
+    // Other clients may have other defaults than libpq, and read no service file.
+    psql.url.host = host.to_owned();
+    psql.url.port = port.parse().ok();
+    psql.url.user = user.to_owned();
+    psql.url.database = database.to_owned();
+    psql.version = major(version).unwrap_or_default();
+
+    let run = Run {
+        // The key of an advisory lock is a signed 32-bit number.
+        id: (name::hash(name::random()) >> 33) as u32,
+        checkout: name::hash(crate::priv_dir()?.parent()),
+        began: now.parse().unwrap_or_default(),
+    };
+    reclaim::hold_lock(psql.clone(), run).map_err(|it| it.below(&headline))?;
+    let server = Admin::serve(psql, session, Some(run))?;
+    if let Err(error) = reclaim::drop_abandoned(&server, run).await {
+        print_note(error.below("cannot look for the databases of earlier runs"));
+    }
+    Ok(server)
+}
+
+fn url_with_defaults() -> Result<Url> {
+    let variable = |name: &str| std::env::var(name).unwrap_or_default();
+    let Some(mut url) = url()? else {
+        let text = format!("set `{VARIABLE}` before the run begins");
+        return Err(ErrorKind::InvalidInput.error(text));
+    };
+
+    let has_service = !variable("PGSERVICE").is_empty()
+        || url.query.iter().any(|pair| pair.starts_with("service="));
+    if url.database.is_empty() && !has_service && variable("PGDATABASE").is_empty() {
+        url.database = "postgres".to_owned();
+    }
+    if url.password.is_empty() {
+        url.password = variable("PGPASSWORD");
+    }
+    Ok(url)
+}

@@ -1,0 +1,197 @@
+//! Reads from the text of an SQL file how it must run.
+
+use super::lexer::{self, Statement};
+use super::sections::comment;
+
+/// The markers of the tools that send the statements of a file one by one: goose and sql-migrate.
+const SEPARATE_STATEMENTS: [&str; 2] = ["+goose no transaction", "+migrate up notransaction"];
+
+#[derive(Debug)]
+pub(super) struct Properties {
+    pub(super) in_transaction: bool,
+    /// Whether the file runs here without a transaction, although its tool would send it inside
+    /// one, which the server refuses.
+    pub(super) fails_in_its_tool: bool,
+    /// Whether the file may leave something in `psql` or in the session that `DISCARD ALL` does
+    /// not remove, or may need a session that is new.
+    pub(super) needs_own_process: bool,
+    pub(super) sets_search_path: bool,
+}
+
+/// `sql` must be in lower case. `is_marked_elsewhere` says that another file turns its transaction
+/// off.
+pub(super) fn properties(sql: &str, is_marked_elsewhere: bool) -> Properties {
+    let outline = lexer::outline(sql);
+    let any = |test: fn(&Statement<'_>) -> bool| outline.statements.iter().any(test);
+    let comments: Vec<&str> = sql.lines().filter_map(comment).collect();
+    let has_marker = |marker: &str| comments.iter().any(|text| text.starts_with(marker));
+
+    // sqlx, diesel and dbmate send a file as one query. The server runs a query with several
+    // statements in a transaction.
+    let is_one_query = is_marked_elsewhere
+        || sql.starts_with("-- no-transaction")
+        || has_marker("migrate:up transaction:false");
+    let is_separate = SEPARATE_STATEMENTS.into_iter().any(has_marker);
+    let tool_has_transaction = !is_separate && (!is_one_query || outline.statements.len() > 1);
+    let in_transaction =
+        !(is_one_query || is_separate || comments.contains(&"no-transaction") || has_commit(sql));
+
+    Properties {
+        in_transaction,
+        fails_in_its_tool: !in_transaction && tool_has_transaction && any(refuses_transaction),
+        needs_own_process: outline.is_more_than_sql
+            || any(needs_own_process)
+            || sql.contains("set_config")
+            || sql.contains("standard_conforming_strings"),
+        sets_search_path: any(sets_search_path),
+    }
+}
+
+fn refuses_transaction(statement: &Statement<'_>) -> bool {
+    match statement.words[..] {
+        ["vacuum", ..] | ["alter", "system", ..] => true,
+        ["create" | "drop", "database" | "tablespace", ..] => true,
+        ["create" | "drop" | "reindex", ..] => statement.words.contains(&"concurrently"),
+        _ => false,
+    }
+}
+
+fn needs_own_process(statement: &Statement<'_>) -> bool {
+    match statement.words[..] {
+        ["copy" | "load", ..] | ["alter" | "drop", "extension", ..] => true,
+        // A custom parameter stays defined.
+        ["set", ..] => statement.words.iter().any(|word| word.contains('.')),
+        _ => false,
+    }
+}
+
+fn sets_search_path(statement: &Statement<'_>) -> bool {
+    matches!(
+        statement.words[..],
+        ["set", "search_path" | "schema", ..] | ["set", "session", "search_path" | "schema", ..]
+    )
+}
+
+/// A word of the file, which may also be inside a quote, such as the body of a `DO`.
+struct Word {
+    text: String,
+    line: usize,
+}
+
+/// Splits at white space and semicolons, and drops line comments. The end of a block comment counts
+/// as a semicolon, and so does the start of the file.
+fn words(sql: &str) -> Vec<Word> {
+    let spaced = format!(";{sql}").replace("*/", ";").replace(';', " ; ");
+    let mut words = Vec::new();
+    for (line, text) in (1..).zip(spaced.lines()) {
+        let code = text.split("--").next().unwrap_or_default();
+        for text in code.split_whitespace().map(str::to_owned) {
+            words.push(Word { text, line });
+        }
+    }
+    words
+}
+
+fn has_commit(sql: &str) -> bool {
+    let is_commit = |pair: &[Word]| pair[0].text == ";" && pair[1].text == "commit";
+    sql.contains("commit") && words(sql).windows(2).any(is_commit)
+}
+
+/// Says why `sql`, which is in lower case, must not run. This catches accidents, and is no guard
+/// against intent.
+pub(super) fn refusal(sql: &str, is_existing: bool) -> Option<String> {
+    if !sql.contains(r"\c") && !sql.contains("database") {
+        return None;
+    }
+    let words = words(sql);
+    for index in 1..words.len() {
+        let Word { text, line } = &words[index];
+        if matches!(text.as_str(), r"\c" | r"\connect") {
+            return Some(format!(
+                r"line {line} leaves the test's database with `\connect`"
+            ));
+        }
+
+        let previous = &words[index - 1];
+        let may_begin_statement = previous.line != *line
+            || matches!(
+                previous.text.as_str(),
+                ";" | "begin" | "then" | "else" | "execute"
+            );
+        if is_existing && may_begin_statement && changes_named_database(&words[index..]) {
+            return Some(format!(
+                "line {line} creates, drops or alters another database of the existing server"
+            ));
+        }
+    }
+    None
+}
+
+fn changes_named_database(statement: &[Word]) -> bool {
+    let mut words = statement.iter().map(|word| word.text.as_str());
+    let is_computed = |name: &str| {
+        name.trim_start_matches('"')
+            .starts_with(['%', ':', '\'', '$'])
+    };
+    matches!(words.next(), Some("create" | "drop" | "alter" | "'alter"))
+        && words.next() == Some("database")
+        && words
+            .find(|word| !matches!(*word, "if" | "exists"))
+            .is_some_and(|name| !is_computed(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_marker_or_a_commit_prevents_a_transaction() {
+        for sql in [
+            "reindex table t; -- a; commit",
+            "create temp table t () on\ncommit drop;",
+            "a;\n-- no-transaction would be wrong here",
+        ] {
+            assert!(properties(sql, false).in_transaction, "{sql}");
+        }
+        for sql in ["begin; commit;", "/* a */ commit", "\n--no-transaction"] {
+            assert!(!properties(sql, false).in_transaction, "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_concurrent_index_must_be_alone_in_one_query() {
+        for (before, fails) in [
+            ("-- no-transaction\n-- a; b\n", false),
+            ("-- +goose no transaction\nselect 1;", false),
+            ("-- no-transaction\nselect 1;", true),
+            ("-- a header\n-- no-transaction\n", true),
+            ("commit;", true),
+        ] {
+            let sql = format!("{before}create unique index concurrently on t (a);");
+            assert_eq!(properties(&sql, false).fails_in_its_tool, fails, "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_migration_stays_in_its_database() {
+        for sql in [r"\c app", r"select 1;\connect app"] {
+            assert!(refusal(sql, false).is_some(), "{sql}");
+        }
+        for sql in [
+            "\\restrict a\ndrop database if exists dev;",
+            "create\ndatabase \"a\"",
+            "begin alter database a",
+        ] {
+            assert!(refusal(sql, true).is_some(), "{sql}");
+            assert_eq!(refusal(sql, false), None, "{sql}");
+        }
+        for sql in [
+            r"\copy t",
+            "alter database :dbname",
+            "execute 'alter database ' || a",
+            "'may drop database a'",
+        ] {
+            assert_eq!(refusal(sql, true), None, "{sql}");
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Drops the databases that ended runs have left on an existing server.
+//!
+//! Runs may be on different machines, so only the server can tell which are alive. Each run holds
+//! an advisory lock there, and takes it again if its connection breaks.
+
+use std::time::Duration;
+
+use super::admin::Admin;
+use super::mark::{Mark, Run};
+use super::psql::Psql;
+use super::session::Session;
+use crate::servers::blocking;
+use crate::servers::error::{ErrorKind, Result, print_note};
+
+/// The first key of the advisory locks: `peer` in ASCII.
+const LOCK_CLASS: u32 = 0x7065_6572;
+
+/// How often a run checks the connection that holds its lock.
+const HEARTBEAT: Duration = Duration::from_millis(250);
+
+/// How long a live run may take to get its lock back.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// Lists the name, the presence of a client, and the comment of each database that may be ours.
+const CANDIDATES: &str = "
+    SELECT datname, EXISTS (
+        SELECT FROM pg_stat_activity WHERE datid = pg_database.oid AND usesysid IS NOT NULL
+    ), description
+    FROM pg_database, shobj_description(oid, 'pg_database') description
+    WHERE pg_get_userbyid(datdba) = current_user
+        AND datname ~ '^peer_[a-z0-9_]+$' AND description ~ '^[a-z0-9_= ]+$'";
+
+/// Holds the lock of `run` until this process exits.
+pub(super) fn hold_lock(server: Psql, run: Run) -> Result {
+    let lock = format!("SELECT pg_advisory_lock_shared({LOCK_CLASS}, {})", run.id);
+    let mut session = Session::open(server.command())?;
+    session.run(&lock)?;
+
+    blocking::spawn(move || {
+        loop {
+            std::thread::park_timeout(HEARTBEAT);
+            if session.run(&lock).is_err()
+                && let Ok(new) = Session::open(server.command())
+            {
+                session = new;
+                // After an error, the next round connects again.
+                let _ = session.run(&lock);
+            }
+        }
+    })
+    .map_err(|error| ErrorKind::Other.io_error("cannot start a thread", error))
+}
+
+pub(super) async fn drop_abandoned(server: &Admin, own: Run) -> Result {
+    let mut marks = abandoned(server, own).await?;
+    if marks.iter().any(|mark| !mark.has_failed) {
+        let wait = format!("SELECT pg_sleep({})", GRACE.as_secs());
+        server.sql(wait).await?;
+        let later = abandoned(server, own).await?;
+        marks.retain(|mark| later.iter().any(|it| it.database == mark.database));
+    }
+
+    for Mark { database, .. } in marks {
+        let statement = format!("DROP DATABASE IF EXISTS {database}");
+        if let Err(error) = server.sql(statement).await {
+            print_note(error.below(format!("the old database `{database}` stays")));
+        }
+    }
+    Ok(())
+}
+
+async fn abandoned(server: &Admin, own: Run) -> Result<Vec<Mark>> {
+    // A run takes its lock before it creates a database, so the locks must be read last.
+    let candidates = server.sql(CANDIDATES.to_owned()).await?;
+    let locks = server
+        .sql(format!(
+            "SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND classid = {LOCK_CLASS}"
+        ))
+        .await?;
+    let mut live_runs: Vec<u32> = locks.lines().filter_map(|id| id.parse().ok()).collect();
+
+    let mut marks = Vec::new();
+    for row in candidates.lines() {
+        let columns: Vec<&str> = row.split('|').collect();
+        if let [database, has_client, comment] = columns[..]
+            && let Some(mark) = Mark::parse(database, comment)
+        {
+            if has_client == "t" {
+                live_runs.push(mark.run.id);
+            }
+            marks.push(mark);
+        }
+    }
+    marks.retain(|mark| mark.is_abandoned(own, &live_runs));
+    Ok(marks)
+}

@@ -1,0 +1,189 @@
+//! The steps that prepare a database: SQL files, migration tools and fixtures.
+
+use std::hash::Hash;
+use std::path::{Path, PathBuf};
+use std::sync::Once;
+
+use serde::{Deserialize, Serialize};
+
+use super::name::hash;
+use super::plain;
+use super::psql::Psql;
+use super::tool::{Offer, Tool, ask_for_run};
+use crate::Scope;
+use crate::servers::blocking::unblocked;
+use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
+
+/// A step, as the process of a test has it.
+#[derive(Clone, Debug)]
+pub(super) enum Step {
+    Migrations(Vec<PathBuf>),
+    Tool(Tool),
+    Fixtures(Vec<PathBuf>),
+}
+
+/// A step, as an argument of a shared function.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum SharedStep {
+    Migrations(Vec<PathBuf>),
+    Tool { socket: PathBuf },
+    Fixtures(Vec<PathBuf>),
+}
+
+/// Divides the steps of a builder by where they run.
+#[derive(Default)]
+pub(super) struct Plan {
+    /// These make a template.
+    pub(super) migrations: Vec<Step>,
+    /// These make a second template from the first.
+    pub(super) fixtures: Vec<SharedStep>,
+    /// These run on the database of each test: a tool that cannot be shared, and all that follows.
+    pub(super) for_each_test: Vec<Step>,
+}
+
+impl Plan {
+    pub(super) fn new(steps: Vec<Step>, has_sockets: bool) -> Self {
+        let mut plan = Self::default();
+        for step in steps {
+            match step {
+                _ if !plan.for_each_test.is_empty() => plan.for_each_test.push(step),
+                Step::Tool(Tool { identity, .. }) if identity.is_none() || !has_sockets => {
+                    plan.for_each_test.push(step);
+                }
+                Step::Fixtures(files) => plan.fixtures.push(SharedStep::Fixtures(files)),
+                _ => plan.migrations.push(step),
+            }
+        }
+        plan
+    }
+
+    pub(super) fn shares_a_tool(&self) -> bool {
+        self.migrations.iter().any(|it| matches!(it, Step::Tool(_)))
+    }
+
+    /// Calls a shared function with the migrations, and offers to run their tools meanwhile. `key`
+    /// stands for the function's other arguments.
+    ///
+    /// The function returns `None` if the test that ran a tool has ended too early. The remaining
+    /// tests then call it again with new sockets.
+    pub(super) async fn migrate<T, F: Future<Output = Result<Option<T>>>>(
+        &self,
+        sockets: &Path,
+        key: impl Hash,
+        is_existing: bool,
+        shared_function: impl Fn(Vec<SharedStep>) -> F,
+    ) -> Result<T> {
+        let identities: Vec<u64> = self.migrations.iter().map(Step::identity).collect();
+        let mut attempt = 0_u32;
+        loop {
+            let mut steps = Vec::new();
+            let mut offers = Vec::new();
+            for (index, step) in self.migrations.iter().cloned().enumerate() {
+                steps.push(match step {
+                    Step::Migrations(paths) => SharedStep::Migrations(paths),
+                    Step::Fixtures(paths) => SharedStep::Fixtures(paths),
+                    Step::Tool(tool) => {
+                        let name = hash((&key, &identities, index, attempt));
+                        let socket = sockets.join(format!("{name:016x}"));
+                        offers.extend(Offer::make(&socket, tool, is_existing)?);
+                        SharedStep::Tool { socket }
+                    }
+                });
+            }
+
+            if let Some(result) = shared_function(steps)
+                .await
+                .with_kind(ErrorKind::Migration)?
+            {
+                return Ok(result);
+            }
+            attempt += 1;
+            if attempt == MOST_ATTEMPTS {
+                let text = format!("{attempt} tests have ended while they ran the migration tool");
+                return Err(ErrorKind::Migration.error(text));
+            }
+        }
+    }
+
+    /// Runs the steps that no template has.
+    pub(super) async fn finish(self, database: Psql) -> Result {
+        if self.for_each_test.is_empty() {
+            return Ok(());
+        }
+        let scope = crate::scope();
+        unblocked(move || {
+            let _entered = scope.as_ref().map(Scope::enter);
+            for step in &self.for_each_test {
+                step.run(&database)?;
+            }
+            Ok(())
+        })
+        .await
+    }
+}
+
+/// How many tests may end while they run a tool. The tool itself is then the likely cause.
+const MOST_ATTEMPTS: u32 = 5;
+
+impl Step {
+    fn identity(&self) -> u64 {
+        match self {
+            Self::Migrations(paths) | Self::Fixtures(paths) => hash(paths),
+            Self::Tool(tool) => hash(tool.identity),
+        }
+    }
+
+    fn run(&self, database: &Psql) -> Result {
+        match self {
+            Self::Migrations(paths) => plain::migrate(database, paths).map(drop),
+            Self::Fixtures(paths) => plain::load_fixtures(database, paths),
+            Self::Tool(tool) => {
+                if tool.identity.is_none() {
+                    note_captures(tool);
+                }
+                tool.run(&database.url, database.is_existing)
+            }
+        }
+    }
+}
+
+fn note_captures(tool: &Tool) {
+    static NOTED: Once = Once::new();
+    NOTED.call_once(|| {
+        print_note(format!(
+            "`{}` captures values or is a function pointer, so it runs for each database; to run \
+             it once, pass a function by its name to `migrate_with`",
+            tool.name
+        ));
+    });
+}
+
+/// What the steps of a shared function have left.
+pub(super) struct Applied {
+    /// Whether only SQL files have migrated the database, and no table records their versions.
+    pub(super) lacks_versions: bool,
+}
+
+/// Runs the steps of a shared function. Returns `None` if a test has ended while it ran a tool.
+pub(super) async fn apply(steps: Vec<SharedStep>, database: Psql) -> Result<Option<Applied>> {
+    unblocked(move || {
+        let mut lacks_versions = false;
+        for step in steps {
+            match step {
+                SharedStep::Migrations(paths) => {
+                    lacks_versions = !plain::migrate(&database, &paths)?.has_version_table;
+                }
+                SharedStep::Fixtures(paths) => plain::load_fixtures(&database, &paths)?,
+                SharedStep::Tool { socket } => {
+                    let Some(result) = ask_for_run(&socket, &database.url) else {
+                        return Ok(None);
+                    };
+                    result?;
+                    lacks_versions = false;
+                }
+            }
+        }
+        Ok(Some(Applied { lacks_versions }))
+    })
+    .await
+}

@@ -1,0 +1,127 @@
+//! The way from a builder's steps to the database of a test, through the templates of the run.
+
+use super::admin::Admin;
+use super::database::{Database, Source, Template};
+use super::locale::{self, Locale};
+use super::steps::{self, Plan, SharedStep, Step};
+use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
+
+/// Lists the settings and the rights of the databases that belong to no test.
+const OTHER_DATABASES: &str = "
+    SELECT datname, md5(concat(datacl, ARRAY(
+        SELECT setconfig::text FROM pg_db_role_setting
+        WHERE setdatabase = pg_database.oid ORDER BY setrole)))
+    FROM pg_database WHERE datname !~ '^peer_'";
+
+/// Creates the calling test's database. `locale` is only for an existing server.
+pub(super) async fn database(server: Admin, locale: Locale, steps: Vec<Step>) -> Result<Database> {
+    let plan = Plan::new(steps, server.socket_directory.is_some());
+    let is_existing = server.psql.is_existing;
+
+    let mut source = Source::empty();
+    if is_existing {
+        let empty = empty_template(server.clone(), locale.clone()).await;
+        source = empty.with_kind(ErrorKind::Database)?.as_source();
+    }
+    if !plan.migrations.is_empty() {
+        let sockets = server.socket_directory.clone().unwrap_or_default();
+        let make = |steps| template(server.clone(), source.clone(), steps);
+        let migrated = plan.migrate(&sockets, &locale, is_existing, make).await?;
+        source = migrated.as_source();
+    }
+    if !plan.fixtures.is_empty() {
+        let filled = template(server.clone(), source.clone(), plan.fixtures.clone()).await;
+        if let Some(filled) = filled.with_kind(ErrorKind::Fixture)? {
+            source = filled.as_source();
+        }
+    }
+
+    source.lacks_versions &= plan.for_each_test.is_empty();
+    let database = Database::create(&server, source).await?;
+    plan.finish(database.psql()).await?;
+    Ok(database)
+}
+
+/// Copies `template1` of an existing server, which may have extensions that the user cannot
+/// create. Any client of `template1` prevents that, so a run copies it only once.
+#[crate::shared(timetrap = "10m", crate = "crate")]
+async fn empty_template(server: Admin, locale: Locale) -> Result<Template> {
+    let copy = async |name: &str| {
+        let source = Source {
+            template: name.to_owned(),
+            options: locale.create_options(server.psql.version),
+            ..Source::empty()
+        };
+        Database::create_for_template(&server, source).await
+    };
+
+    let database = if locale != Locale::Default {
+        // Only a copy of `template0` can have another locale.
+        server.sql(locale.check_statement()).await?;
+        copy("template0")
+            .await
+            .map_err(|it| it.help(locale::HELP))?
+    } else if server.psql.url.database == "template1" {
+        // The sessions of this run are its clients.
+        copy("template0").await?
+    } else {
+        match copy("template1").await {
+            Ok(database) => database,
+            Err(error) => {
+                let database = copy("template0").await?;
+                print_note(error.below("the databases lack what `template1` adds to `template0`"));
+                database
+            }
+        }
+    };
+    database.into_template().await
+}
+
+/// Returns `None` if a test has ended while it ran a tool.
+#[crate::shared(timetrap = "10m", crate = "crate")]
+async fn template(
+    server: Admin,
+    source: Source,
+    steps: Vec<SharedStep>,
+) -> Result<Option<Template>> {
+    let lacked_versions = source.lacks_versions;
+    let database = Database::create_for_template(&server, source).await?;
+    let alter = async |action: &str| {
+        let statement = format!("ALTER DATABASE {} {action}", database.name());
+        server.sql(statement).await
+    };
+
+    // An error that a tool or a second attempt has handled must not appear in reports.
+    if !server.psql.is_existing {
+        alter("SET log_min_messages = log").await?;
+    }
+    let before = server.sql(OTHER_DATABASES.to_owned()).await?;
+    let Some(applied) = steps::apply(steps, database.psql()).await? else {
+        return Ok(None);
+    };
+    let after = server.sql(OTHER_DATABASES.to_owned()).await?;
+    if !server.psql.is_existing {
+        alter("RESET log_min_messages").await?;
+    }
+
+    if let Some(other) = changed_database(&before, &after) {
+        print_note(format!(
+            "a migration has changed the settings or rights of the database `{other}`, which the \
+             tests do not use; compute the name with `current_database()`, or call `start()`"
+        ));
+    }
+    let mut template = database.into_template().await?;
+    template.lacks_versions = lacked_versions || applied.lacks_versions;
+    Ok(Some(template))
+}
+
+/// Compares two results of [`OTHER_DATABASES`].
+fn changed_database<'a>(before: &'a str, after: &'a str) -> Option<&'a str> {
+    let rows = |result: &'a str| result.lines().filter_map(|row| row.rsplit_once('|'));
+    for (name, old) in rows(before) {
+        if rows(after).any(|(other, new)| other == name && new != old) {
+            return Some(name);
+        }
+    }
+    None
+}

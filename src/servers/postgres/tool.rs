@@ -1,0 +1,9 @@
+//! The user's own migration tool.
+
+mod function;
+mod identity;
+mod offer;
+
+pub use function::MigrationTool;
+pub(super) use function::Tool;
+pub(super) use offer::{Offer, ask_for_run};

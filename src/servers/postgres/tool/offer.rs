@@ -1,0 +1,95 @@
+//! Lets a shared function run a tool that only the processes of tests have.
+//!
+//! Before a test calls the shared function, it tries to bind a socket whose path stands for the
+//! tool. Only the first test succeeds. The shared function sends the URL of its database there,
+//! and gets the tool's result. All tests wait in the shared function, so that the time of the
+//! migrations counts for none of them.
+
+use std::io;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::function::Tool;
+use crate::Scope;
+use crate::servers::blocking;
+use crate::servers::error::{Error, ErrorKind, Result};
+use crate::servers::postgres::exchange;
+use crate::servers::url::Url;
+
+/// The offer of a test to run a tool once. Dropping it withdraws the offer.
+pub(in crate::servers) struct Offer {
+    socket: PathBuf,
+    is_withdrawn: Arc<AtomicBool>,
+}
+
+impl Offer {
+    /// Returns `None` if another test has made this offer.
+    pub(in crate::servers) fn make(
+        socket: &Path,
+        tool: Tool,
+        is_existing: bool,
+    ) -> Result<Option<Self>> {
+        let failed = |error| Error::file("listen on", socket, error);
+        let listener = match UnixListener::bind(socket) {
+            Ok(listener) => listener,
+            Err(_) if socket.exists() => return Ok(None),
+            Err(error) => return Err(failed(error)),
+        };
+
+        let offer = Self {
+            socket: socket.to_owned(),
+            is_withdrawn: Arc::default(),
+        };
+        let is_withdrawn = Arc::clone(&offer.is_withdrawn);
+        let scope = crate::scope();
+        blocking::spawn(move || {
+            let _entered = scope.as_ref().map(Scope::enter);
+            // After an error, the shared function sees its connection close.
+            let _ = serve(listener, &tool, is_existing, &is_withdrawn);
+        })
+        .map_err(failed)?;
+        Ok(Some(offer))
+    }
+}
+
+impl Drop for Offer {
+    fn drop(&mut self) {
+        self.is_withdrawn.store(true, Ordering::SeqCst);
+        // Ends the thread if it still waits for the shared function, and fails otherwise.
+        let _ = UnixStream::connect(&self.socket);
+    }
+}
+
+fn serve(
+    listener: UnixListener,
+    tool: &Tool,
+    is_existing: bool,
+    is_withdrawn: &AtomicBool,
+) -> io::Result<()> {
+    let (stream, _) = listener.accept()?;
+    drop(listener);
+    let url = exchange::receive(&stream)?;
+    let url = Url::parse(&url, &["postgres", "postgresql"]).map_err(io::Error::other)?;
+
+    match tool.run(&url, is_existing) {
+        Ok(()) => exchange::reply(&stream, Ok(String::new())),
+        // The end of its test may have killed the tool, so another test gets a turn.
+        Err(_) if is_withdrawn.load(Ordering::SeqCst) => Ok(()),
+        Err(error) => exchange::reply(&stream, Err(error.to_string())),
+    }
+}
+
+/// Asks the test that listens on `socket` to run its tool, and blocks until the tool has ended.
+/// Returns `None` if that test has ended first.
+pub(in crate::servers) fn ask_for_run(socket: &Path, url: &Url) -> Option<Result> {
+    let stream = UnixStream::connect(socket).ok()?;
+    // The time limit of the shared function covers this wait.
+    let reply = exchange::ask(&stream, &url.complete(), None).ok()?;
+    Some(
+        reply
+            .map(drop)
+            .map_err(|why| ErrorKind::Migration.error(why)),
+    )
+}

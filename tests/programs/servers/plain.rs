@@ -1,0 +1,135 @@
+//! The sessions and the hints of `migrations`.
+
+use peer::prelude::*;
+use support::installed::installed;
+use support::*;
+
+use super::{directory, postgres, whole_run};
+
+#[peer_test]
+async fn files_share_a_backend_but_no_state() -> peer::Result {
+    let record = "INSERT INTO seen SELECT pg_backend_pid(), current_setting('work_mem')";
+    let changes =
+        "SET work_mem = '7MB'; CREATE TEMP TABLE seen (); SET ROLE pg_monitor -- it's all";
+    let files = directory(&[
+        (
+            "1.sql",
+            &format!("CREATE TABLE seen (pid int, memory text); {record}; {changes}"),
+        ),
+        ("2.sql", &format!("-- no-transaction\nBEGIN; {record}")),
+        (
+            "3.sql",
+            &format!("{record}; ALTER DATABASE :DBNAME SET work_mem = '9MB'"),
+        ),
+        ("4.sql", record),
+        ("5.sql", "\\ir included\n\\q"),
+        ("included", record),
+    ]);
+    let db = postgres().migrations(files).database().await?;
+    let query = "SELECT memory, count(*), count(DISTINCT pid) FROM seen GROUP BY 1 ORDER BY 1";
+    assert_eq!(db.sql(query).await?, "4MB|2|1\n9MB|2|2");
+    Ok(())
+}
+
+#[peer_test]
+async fn a_broken_file_fails_by_its_name() {
+    for (sql, expected) in [
+        ("SELECT (1", "syntax error"),
+        ("SELECT 'a", "unterminated"),
+        ("/* a", "unterminated"),
+        ("\n\nSELECT 1 / 0;", "ends in line 3"),
+        ("DELETE FROM _sqlx_migrations", "`migrate_with`"),
+    ] {
+        let files = directory(&[("1.sql", "SELECT\n1;"), ("2.sql", sql), ("3.sql", "")]);
+        let error = postgres().migrations(files).database().await.unwrap_err();
+        says(error, &["2.sql` failed", expected]);
+    }
+}
+
+#[peer_test]
+async fn a_test_may_end_the_sessions_of_the_run() -> peer::Result {
+    let builder = postgres().setting("cluster_name", "terminated");
+    let others = "FROM pg_stat_activity WHERE datname = 'postgres'";
+    let first = builder.clone().database().await?;
+    let session = first.sql(format!("SELECT pid {others}")).await?;
+    builder.clone().database().await?;
+    assert_eq!(first.sql(format!("SELECT pid {others}")).await?, session);
+
+    first
+        .sql(format!("SELECT pg_terminate_backend(pid) {others}"))
+        .await?;
+    ended(session.parse()?).await;
+    builder.database().await?;
+    Ok(())
+}
+
+#[peer_test(strict)]
+#[ignore = "run by another test"]
+async fn driven() -> peer::Result {
+    for _ in 0..2 {
+        let db = postgres()
+            .migrations(variable("MIGRATIONS"))
+            .database()
+            .await?;
+        assert_eq!(db.sql(variable("SQL")).await?, "", "an unrelated failure");
+    }
+    Ok(())
+}
+
+fn run_with(files: &[(&str, &str)], sql: &str) -> Ran {
+    installed("initdb", "postgresql");
+    let mut test = driven!("driven", unhurried);
+    test.env("MIGRATIONS", directory(files)).env("SQL", sql);
+    whole_run(test.env("PEER_FULL_REPORT", "1"))
+}
+
+const TABLE: &str = "CREATE TABLE t (a int);";
+const INDEX: &str = "CREATE INDEX CONCURRENTLY ON t (a);";
+
+#[peer_test(timetrap = "off")]
+async fn each_difference_to_a_tool_gets_one_line() {
+    let files = [
+        ("1_a.sql", TABLE),
+        ("2_a.sql", INDEX),
+        ("2_b.sql", &format!("-- no-transaction\n{INDEX}{INDEX}")),
+        ("3_a.sql", "SET search_path = app, public"),
+        ("seed.sql", "ALTER DATABASE postgres SET timezone = 'CET'"),
+    ];
+    let ran = run_with(&files, "CREATE TABLE _sqlx_migrations ()").passed();
+    for hint in [
+        "2_a.sql`: it cannot",
+        "2_b.sql`: it cannot",
+        "equal versions",
+        "`search_path`",
+        "`seed.sql`",
+        "`_sqlx_migrations`",
+    ] {
+        runs::has_line(&ran.text(), &[hint, "`migrate_with`"]);
+    }
+    assert_eq!(ran.text().matches("`migrate_with`").count(), 6);
+    ran.says(&["of the database `postgres`, which the tests do not use"]);
+}
+
+#[peer_test(timetrap = "off")]
+async fn a_folder_that_follows_its_tool_gets_no_line() {
+    let files = [
+        (
+            "2024-01-01-120000_a/up.sql",
+            &*format!("-- Down migration:\n-- DROP TABLE t;\n{TABLE}"),
+        ),
+        ("2024-02-01_b/up.sql", INDEX),
+        ("2024-02-01_b/metadata.toml", "run_in_transaction = false"),
+    ];
+    let text = run_with(&files, "CREATE TABLE own ()").passed().text();
+    assert!(!text.contains("peer: "), "{text}");
+}
+
+#[peer_test(timetrap = "off")]
+async fn a_report_has_the_hint_but_no_error_of_a_first_attempt() {
+    let files = [("1.sql", TABLE), ("2.sql", INDEX)];
+    let text = run_with(&files, "CREATE TABLE _sqlx_migrations (); SELECT 1")
+        .failed()
+        .text();
+    runs::has_line(&text, &["`_sqlx_migrations`", "`migrate_with`"]);
+    assert!(!text.contains("inside a transaction block"), "{text}");
+}
