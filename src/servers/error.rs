@@ -108,17 +108,20 @@ impl Error {
     }
 }
 
-/// Sets the kind of an error. The caller of a shared function needs it, because only the text of
-/// an error leaves that function's process.
+/// Replaces a general kind by that of the failed step. The caller of a shared function needs it,
+/// because only the text of an error leaves that function's process.
 pub(super) trait WithKind<T> {
     fn with_kind(self, kind: ErrorKind) -> Result<T>;
 }
 
 impl<T, E: Into<Error>> WithKind<T> for Result<T, E> {
     fn with_kind(self, kind: ErrorKind) -> Result<T> {
-        self.map_err(|error| Error {
-            kind,
-            ..error.into()
+        self.map_err(|error| {
+            let mut error: Error = error.into();
+            if matches!(error.kind, ErrorKind::Other | ErrorKind::Statement) {
+                error.kind = kind;
+            }
+            error
         })
     }
 }

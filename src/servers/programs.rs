@@ -164,7 +164,9 @@ impl Product {
     ) -> Option<Program> {
         let has_version =
             |path: &Path| version_in(Path::new("/"), path).is_ok_and(|text| text == version);
-        if has_version(program) {
+        // No shim is in the usual places, and each start of a server takes a while.
+        let mut usual_places = self.places.iter().flat_map(|pattern| expand(pattern));
+        if usual_places.any(|place| program.starts_with(place)) || has_version(program) {
             return Some(program.to_owned().into());
         }
         (self.resolve_shim)(program, package).or_else(|| {

@@ -195,6 +195,24 @@ impl Url {
         }
     }
 
+    /// Returns the query as variables of libpq, such as `PGSSLMODE`.
+    pub(super) fn libpq_variables(&self) -> Vec<(String, String)> {
+        let as_variable = |pair: &String| {
+            let (parameter, value) = pair.split_once('=')?;
+            let name = match parameter {
+                "application_name" => "APPNAME".to_owned(),
+                "connect_timeout" => "CONNECT_TIMEOUT".to_owned(),
+                _ => parameter.replace('_', "").to_ascii_uppercase(),
+            };
+            Some((format!("PG{name}"), decode(value).ok()?))
+        };
+        self.for_libpq()
+            .query
+            .iter()
+            .filter_map(as_variable)
+            .collect()
+    }
+
     pub(super) fn complete(&self) -> String {
         self.text(&self.password)
     }

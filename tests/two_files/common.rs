@@ -12,12 +12,12 @@ async fn migrate_once(url: &str) -> peer::Result {
 }
 
 pub(crate) async fn sql(url: &str, text: &str) -> peer::Result {
-    let psql = peer_test_support::installed::installed("psql", "postgresql");
+    let psql = support::installed::installed("psql", "postgresql");
     peer::run(std::process::Command::new(psql).args(["-Xc", text, url])).await?;
     Ok(())
 }
 
-async fn origin<Form>(tool: impl MigrationTool<Form>) -> peer::Result<String> {
+pub(crate) async fn origin<Form>(tool: impl MigrationTool<Form>) -> peer::Result<String> {
     let db = postgres().migrate_with(tool).database().await?;
     Ok(db.sql("TABLE origin").await?)
 }
@@ -25,11 +25,5 @@ async fn origin<Form>(tool: impl MigrationTool<Form>) -> peer::Result<String> {
 #[tokio::test]
 async fn a_function_of_the_common_module_runs_once() -> peer::Result {
     assert_eq!(origin(migrate_once).await?, "common");
-    Ok(())
-}
-
-#[tokio::test]
-async fn functions_with_equal_names_stay_apart() -> peer::Result {
-    assert_eq!(origin(crate::db::migrate).await?, env!("CARGO_CRATE_NAME"));
     Ok(())
 }

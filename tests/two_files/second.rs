@@ -1,6 +1,7 @@
 //! One of two test files that call `migrate_with`.
 
 mod common;
+mod dependent;
 
 mod db {
     pub(crate) async fn migrate(url: &str) -> peer::Result {

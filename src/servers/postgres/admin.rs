@@ -66,7 +66,6 @@ impl Admin {
         };
         exchange::ask(&stream, script, Some(limit))
             .map_err(|error| ErrorKind::Connection.io_error("`psql` did not answer", error))?
-            .map_err(|text| ErrorKind::Statement.error(text))
     }
 
     /// Prints a note if it is the first one of the run. It goes to the runner's standard error,
@@ -112,8 +111,7 @@ impl Pool {
             self.note.call_once(|| print_note(note));
             return exchange::reply(stream, Ok(String::new()));
         }
-        let rows = self.run(&request).map_err(|error| error.to_string());
-        exchange::reply(stream, rows)
+        exchange::reply(stream, self.run(&request))
     }
 
     fn run(&self, script: &str) -> Result<String> {

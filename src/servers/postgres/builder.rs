@@ -54,7 +54,9 @@ pub fn postgres() -> Postgres {
 /// otherwise a database with such a connection stays. A run keeps two to five connections open.
 ///
 /// The URL means what it means to `psql`, with all of libpq's variables and files. The exceptions
-/// are that the database defaults to `postgres`, and that the client encoding is always UTF-8.
+/// are that the database defaults to `postgres`, that the client encoding is always UTF-8, and that
+/// the password in a service file overrides that of the URL.
+///
 /// [`Database::url`] has the resulting host, port and user, the password from the URL or
 /// `PGPASSWORD`, and the URL's own parameters. So put `sslmode` into the URL if your client ignores
 /// `PGSSLMODE`. Parameters that libpq does not know, such as `schema`, do not apply to SQL files or
@@ -71,7 +73,7 @@ pub fn postgres() -> Postgres {
 /// |---|---|
 /// | a test that has passed | at once |
 /// | the run, such as a template | when the run ends |
-/// | a test that has failed | by the next run with the same target directory, or by any run after a week |
+/// | a test that has failed | by the next run of the same machine, user and target directory, or by any run after a week |
 /// | a killed test or run | by the next run |
 ///
 /// A later run drops only the databases of the same role that still have the name and the comment
@@ -123,8 +125,9 @@ impl Postgres {
     /// A [function](MigrationTool) gets the URL. It runs on a thread of the first test that needs
     /// it, and an async one gets its own tokio runtime. A command runs as in
     /// [`peer::run`](crate::run), with `DATABASE_URL`, `PGHOST`, `PGPORT`, `PGUSER`, `PGPASSWORD`
-    /// and `PGDATABASE`. These replace its own values. If it needs the URL as an argument, call
-    /// `peer::run` in a function.
+    /// and `PGDATABASE`. These replace its own values. The URL's parameters become variables such
+    /// as `PGSSLMODE`, but a service applies only through `DATABASE_URL`. If the command needs the
+    /// URL as an argument, call `peer::run` in a function.
     ///
     /// Several calls, and those of [`migrations`](Self::migrations), apply in their order. Together
     /// they may take ten minutes, which do not count for the `timetrap` of a test. An error or a
@@ -139,13 +142,14 @@ impl Postgres {
     /// | any other function, or a closure that captures nothing | each test file |
     /// | a closure that captures values, or a function pointer | each database, within the test's time |
     ///
-    /// So a function must do the same whichever test calls it: it must not depend on a static or on
-    /// `crate::` of a test file. To share a result for each value, see [`Database::into_template`].
+    /// So a function must do the same whichever test calls it, and not depend on a static or a
+    /// variable that tests change. To share a result for each value, see
+    /// [`Database::into_template`].
     ///
     /// The tool runs again for other settings, files or locales, for [`start`](Self::start), and
-    /// for a library's unit tests. In a nextest archive, or behind `#[path]`, a module file counts
-    /// as a part of each test file. Roles belong to the whole server, so a second run there finds
-    /// those of the first.
+    /// for a library's unit tests. A module counts as a part of each test file if it refers to that
+    /// file through `crate::` or `super::`, is behind `#[path]`, or runs from a nextest archive.
+    /// Roles belong to the whole server, so a second run there finds those of the first.
     pub fn migrate_with<Form>(mut self, tool: impl MigrationTool<Form>) -> Self {
         self.migrations.push(Step::Tool(tool.into_tool()));
         self
@@ -167,26 +171,28 @@ impl Postgres {
     /// | Postgrator, yoyo | `1.do.name.sql`, `1.name.sql` | `1.undo.name.sql`, `1.name.rollback.sql` |
     /// | pairs | `1_name.sql`, `1_name_up.sql` | `1_name_down.sql` or `1_name-down.sql` beside it |
     ///
-    /// Directories that begin with a date are ordered by it, with or without a time of day. Equal
-    /// numbers are ordered by name, and files without a number come last. A directory without
-    /// migrations is an error. So are numbered entries that are not SQL, SQL in deeper directories,
-    /// Flyway's baselines and callbacks, and `\connect`.
+    /// Names that begin with a date are ordered by it, with or without a time of day. Only files
+    /// whose dates have no hyphens keep the order of their numbers, as in sqlx. Equal numbers are
+    /// ordered by name, and files without a number come last. A directory without migrations is an
+    /// error. So are numbered entries that are not SQL, SQL in deeper directories, Flyway's
+    /// baselines and callbacks, and `\connect`.
     ///
-    /// A down section begins at the down marker of a tool whose up marker is in the file. A line
-    /// such as `-- Down migration:` alone begins one only between statements, and only if no
-    /// commented statement follows it.
+    /// A down section begins at tern's divider, and at a down marker that follows its up section.
+    /// Without that section, `-- Down migration:` is a comment if it introduces an explanation in
+    /// the header, or SQL that is commented out. Otherwise it is a marker, too.
     ///
     /// Each file runs as in a new session of `psql`, so the output of `pg_dump` works. It runs in
     /// one transaction, unless it has a line such as `-- no-transaction` or its own `COMMIT`, or
     /// diesel's `metadata.toml` says otherwise. If the server refuses the transaction, as for
-    /// `CREATE INDEX CONCURRENTLY`, the file runs again without one. Sequences keep the steps of the
-    /// first attempt. Roles belong to the whole server, so two sets of migrations cannot create the
-    /// same one.
+    /// `CREATE INDEX CONCURRENTLY`, the file runs again without one. Sequences keep the steps of
+    /// the first attempt. Roles belong to the whole server, so two sets of migrations cannot create
+    /// the same one.
     ///
     /// Where a tool may do something else, a line on standard error says so. It fails no test, not
-    /// even a strict one. Such cases are a second attempt, equal versions, a stray file, a lone down
-    /// marker, a `SET search_path` that the next file lacks, and a table of versions that appears
-    /// during a test.
+    /// even a strict one. Such cases are a second attempt, equal versions, a stray file, a lone
+    /// down marker that hides SQL, a `search_path` that the next file lacks, and a table of
+    /// versions that appears during a test. With [`start`](Self::start), only a failed test is
+    /// checked for that table.
     pub fn migrations(mut self, path: impl Into<PathBuf>) -> Self {
         match self.migrations.last_mut() {
             Some(Step::Migrations(paths)) => paths.push(path.into()),
@@ -293,7 +299,7 @@ impl Postgres {
     /// Its initial files and the migrations survive every power loss.
     ///
     /// A failed test gets a [dump](Database#after-a-failure) if the server is still running, and is
-    /// in no test network.
+    /// in no test network. A plain test must panic or return `peer::Result` for that.
     ///
     /// # Errors
     /// The same as for [`database`](Self::database).

@@ -24,12 +24,12 @@ const MANIFEST: &str = "manifest";
 /// An entry that no run has used for this long is removed when another one is written.
 const UNUSED: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// Prints the checksum of each file, and the name of everything else. A file or a directory with
-/// an unusual mode is printed twice. `cksum` is much faster than code in a debug build.
-const DESCRIBE: &str = r#"set -e
-find "$@" ! -type f
-find "$@" -type d ! -perm 700 -o -type f ! -perm 600
-find "$@" -type f -exec cksum {} +"#;
+/// The arguments of `find` that print the checksum of each file, and the name of each directory.
+/// Anything else, or with another mode, is listed with details. `cksum` is much faster than code in
+/// a debug build.
+const DESCRIBE: &str = "-type f -perm 600 -exec cksum {} + \
+                        -o -type d -perm 700 -print \
+                        -o -exec ls -dn {} +";
 
 pub(super) struct Entry {
     path: PathBuf,
@@ -104,10 +104,10 @@ impl Entry {
 
     /// Returns the manifest of the files as they are now.
     fn describe(&self) -> io::Result<String> {
-        let mut shell = system_tool("sh");
-        shell.args(["-c", DESCRIBE, "sh", DATA, PASSWORD]);
-        shell.current_dir(&self.path).env("LC_ALL", "C");
-        let output = blocking::output(shell, Vec::new(), Duration::from_secs(60));
+        let mut find = system_tool("find");
+        find.args([DATA, PASSWORD]).args(DESCRIBE.split(' '));
+        find.current_dir(&self.path).env("LC_ALL", "C");
+        let output = blocking::output(find, Vec::new(), Duration::from_secs(60));
         let output = crate::block_on(output).map_err(io::Error::other)?;
         if !output.status.success() {
             let why = String::from_utf8_lossy(&output.stderr);
@@ -145,6 +145,8 @@ fn create_private(directory: &Path) -> io::Result<()> {
 
 fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
     create_private(to)?;
+    // A new directory may inherit the setgid bit.
+    fs::set_permissions(to, Permissions::from_mode(0o700))?;
     for entry in from.read_dir()? {
         let entry = entry?;
         let kind = entry.file_type()?;
@@ -152,7 +154,8 @@ fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
         if kind.is_dir() {
             copy_directory(&entry.path(), &target)?;
         } else if kind.is_file() {
-            fs::copy(entry.path(), target)?;
+            fs::copy(entry.path(), &target)?;
+            fs::set_permissions(target, Permissions::from_mode(0o600))?;
         } else {
             // Root must not follow a link of the server's user.
             return Err(io::Error::other("the data directory has a special file"));

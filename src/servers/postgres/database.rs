@@ -30,12 +30,14 @@ const DROP_LIMIT: Duration = Duration::from_secs(60);
 /// `Debug` hides the password, but the serialized form has it.
 ///
 /// # After a failure
-/// The test's bundle has the committed rows as the output of `pg_dump`, without owners and rights,
-/// and with [secrets](crate::secrets) masked. The report has the command that loads it.
+/// The test's bundle has the committed rows as the output of `pg_dump`, without owners, rights and
+/// the settings of the database. The report has the command that loads it.
+/// [Secrets](crate::secrets) are masked, so a password that is also a name in the schema breaks
+/// the statements with that name.
 ///
-/// There is no dump if it would exceed 16 MiB or 5 s, if a table has an exclusive lock, or if the
-/// `pg_dump` beside `psql` is missing or older than the server. The report then says why. A
-/// database from a shared function or from another test is never dumped.
+/// There is no dump if it would exceed 16 MiB or 5 s, if a table has an exclusive lock or hides
+/// rows from the user, or if the `pg_dump` beside `psql` is missing or older than the server. The
+/// report then says why. A database from a shared function or from another test is never dumped.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Database {
     server: Admin,
@@ -160,13 +162,17 @@ impl Database {
             .as_ref()
             .is_some_and(|it| it.load(Ordering::Relaxed));
 
+        // The report of a test with a dump has this note.
+        if !is_template && (has_passed || !is_dumped) {
+            self.note_second_migration();
+        }
+
         if is_template {
             // A template on the run's server ends with that server.
             if is_existing {
                 self.drop_from_server();
             }
         } else if has_passed {
-            self.note_second_migration();
             self.drop_from_server();
         } else if is_existing {
             // Without this mark, any later run may drop the database.

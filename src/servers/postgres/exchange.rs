@@ -1,15 +1,16 @@
 //! One request and its reply between two processes of a run, over a Unix socket in a private
 //! directory.
 //!
-//! Each message is a text that ends with a NUL byte. A reply begins with `+`, or with `-` for an
-//! error.
+//! Each message is a text that ends with a NUL byte. A reply begins with `+`, with `!` if the
+//! connection to the server has failed, or with `-` for any other error.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-/// A result, or the text of an error.
-pub(super) type Reply = Result<String, String>;
+use crate::servers::error::{ErrorKind, Result};
+
+type Reply = Result<String>;
 
 /// Sends `request`, and waits for the reply.
 pub(super) fn ask(
@@ -21,7 +22,8 @@ pub(super) fn ask(
     send(stream, request)?;
     match receive(stream)?.split_at_checked(1) {
         Some(("+", result)) => Ok(Ok(result.to_owned())),
-        Some(("-", error)) => Ok(Err(error.to_owned())),
+        Some(("!", text)) => Ok(Err(ErrorKind::Connection.error(text))),
+        Some(("-", text)) => Ok(Err(ErrorKind::Other.error(text))),
         _ => Err(io::ErrorKind::InvalidData.into()),
     }
 }
@@ -29,6 +31,7 @@ pub(super) fn ask(
 pub(super) fn reply(stream: &UnixStream, reply: Reply) -> io::Result<()> {
     match reply {
         Ok(result) => send(stream, &format!("+{result}")),
+        Err(error) if error.kind() == ErrorKind::Connection => send(stream, &format!("!{error}")),
         Err(error) => send(stream, &format!("-{error}")),
     }
 }

@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+use rustix::process::geteuid;
+use rustix::system::uname;
+
 use super::admin::Admin;
 use super::installation::find_psql;
 use super::mark::Run;
@@ -9,6 +12,7 @@ use super::psql::Psql;
 use super::session::Session;
 use super::{name, reclaim};
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
+use crate::servers::programs::package_directory;
 use crate::servers::url::Url;
 use crate::servers::versions::major;
 
@@ -57,7 +61,7 @@ async fn existing_server(program: PathBuf) -> Result<Admin> {
     let run = Run {
         // The key of an advisory lock is a signed 32-bit number.
         id: (name::hash(name::random()) >> 33) as u32,
-        checkout: name::hash(crate::priv_dir()?.parent()),
+        checkout: checkout(),
         began: now.parse().unwrap_or_default(),
     };
     reclaim::hold_lock(psql.clone(), run).map_err(|it| it.below(&headline))?;
@@ -66,6 +70,16 @@ async fn existing_server(program: PathBuf) -> Result<Admin> {
         print_note(error.below("cannot look for the databases of earlier runs"));
     }
     Ok(server)
+}
+
+/// Hashes the machine, the user and cargo's target directory.
+fn checkout() -> u64 {
+    let executable = std::env::current_exe().unwrap_or_default();
+    let target = executable
+        .ancestors()
+        .find(|it| it.join("CACHEDIR.TAG").exists());
+    let directory = target.map_or_else(package_directory, PathBuf::from);
+    name::hash((uname().nodename(), geteuid().as_raw(), directory))
 }
 
 fn url_with_defaults() -> Result<Url> {

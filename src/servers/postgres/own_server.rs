@@ -7,7 +7,8 @@ use std::sync::Arc;
 use super::initdb::Data;
 use super::process::Config;
 use super::server::Server;
-use super::steps::{self, Plan, SharedStep, Step};
+use super::steps::{self, Plan, SharedStep, Sharing, Step};
+use super::tool::Attempt;
 use super::{dump, name};
 use crate::servers::error::{ErrorKind, Result, WithKind};
 use crate::servers::launch::{Edits, is_in_test_network};
@@ -36,22 +37,25 @@ pub(super) async fn start(config: Config, steps: Vec<Step>, edits: &Edits) -> Re
 }
 
 async fn data_for(config: &Config, plan: &Plan) -> Result<Data> {
-    let mut data = empty_data(config.without_changes())
-        .await
-        .with_kind(ErrorKind::Start)?;
+    // Without steps, all configurations share this start. With them, a wrong setting must not look
+    // like a failed migration.
+    let first = match plan.stages().next() {
+        Some(_) => config.clone(),
+        None => config.without_changes(),
+    };
+    let mut data = empty_data(first).await.with_kind(ErrorKind::Start)?;
 
-    if !plan.migrations.is_empty() {
-        let sockets = if plan.shares_a_tool() {
-            socket_directory().await?
-        } else {
-            PathBuf::new()
-        };
-        let make = |steps| migrated_data(config.clone(), data.clone(), steps);
-        data = plan.migrate(&sockets, config, false, make).await?;
+    let mut sharing = Sharing {
+        socket_directory: PathBuf::new(),
+        key: name::hash(config),
+        is_existing: false,
+    };
+    if plan.shares_a_tool() {
+        sharing.socket_directory = socket_directory().await?;
     }
-    if !plan.fixtures.is_empty() {
-        let filled = migrated_data(config.clone(), data.clone(), plan.fixtures.clone()).await;
-        data = filled.with_kind(ErrorKind::Fixture)?.unwrap_or(data);
+    for (steps, kind) in plan.stages() {
+        let make = |steps| migrated_data(config.clone(), data.clone(), steps);
+        data = sharing.call(steps, make).await.with_kind(kind)?;
     }
     Ok(data)
 }
@@ -75,22 +79,23 @@ async fn empty_data(config: Config) -> Result<Data> {
 }
 
 /// Returns the directory of a server that has run the steps on a copy of `source`, and has stopped.
-/// Returns `None` if a test has ended while it ran a tool.
 #[crate::shared(timetrap = "10m", crate = "crate")]
 async fn migrated_data(
     config: Config,
     source: Data,
     steps: Vec<SharedStep>,
-) -> Result<Option<Data>> {
+) -> Result<Attempt<Data>> {
     let (peer, psql) = config
         .start(&source, &["fsync=off"], &Edits::default())
         .await?;
     let applied = steps::apply(steps, psql).await?;
     peer.stop().await?;
 
-    let path = peer.priv_dir()?.join("data");
-    Ok(applied.map(|applied| Data {
-        path,
+    let Attempt::Done(applied) = applied else {
+        return Ok(Attempt::Abandoned);
+    };
+    Ok(Attempt::Done(Data {
+        path: peer.priv_dir()?.join("data"),
         password: source.password,
         lacks_versions: source.lacks_versions || applied.lacks_versions,
     }))

@@ -1,7 +1,6 @@
 //! The steps that prepare a database: SQL files, migration tools and fixtures.
 
-use std::hash::Hash;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Once;
 
 use serde::{Deserialize, Serialize};
@@ -9,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::name::hash;
 use super::plain;
 use super::psql::Psql;
-use super::tool::{Offer, Tool, ask_for_run};
+use super::tool::{Attempt, Offer, Tool, ask_for_run};
 use crate::Scope;
 use crate::servers::blocking::unblocked;
-use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
+use crate::servers::error::{ErrorKind, Result, print_note};
 
 /// A step, as the process of a test has it.
 #[derive(Clone, Debug)]
@@ -34,9 +33,9 @@ pub(super) enum SharedStep {
 #[derive(Default)]
 pub(super) struct Plan {
     /// These make a template.
-    pub(super) migrations: Vec<Step>,
+    migrations: Vec<Step>,
     /// These make a second template from the first.
-    pub(super) fixtures: Vec<SharedStep>,
+    fixtures: Vec<Step>,
     /// These run on the database of each test: a tool that cannot be shared, and all that follows.
     pub(super) for_each_test: Vec<Step>,
 }
@@ -50,7 +49,7 @@ impl Plan {
                 Step::Tool(Tool { identity, .. }) if identity.is_none() || !has_sockets => {
                     plan.for_each_test.push(step);
                 }
-                Step::Fixtures(files) => plan.fixtures.push(SharedStep::Fixtures(files)),
+                Step::Fixtures(_) => plan.fixtures.push(step),
                 _ => plan.migrations.push(step),
             }
         }
@@ -61,48 +60,14 @@ impl Plan {
         self.migrations.iter().any(|it| matches!(it, Step::Tool(_)))
     }
 
-    /// Calls a shared function with the migrations, and offers to run their tools meanwhile. `key`
-    /// stands for the function's other arguments.
-    ///
-    /// The function returns `None` if the test that ran a tool has ended too early. The remaining
-    /// tests then call it again with new sockets.
-    pub(super) async fn migrate<T, F: Future<Output = Result<Option<T>>>>(
-        &self,
-        sockets: &Path,
-        key: impl Hash,
-        is_existing: bool,
-        shared_function: impl Fn(Vec<SharedStep>) -> F,
-    ) -> Result<T> {
-        let identities: Vec<u64> = self.migrations.iter().map(Step::identity).collect();
-        let mut attempt = 0_u32;
-        loop {
-            let mut steps = Vec::new();
-            let mut offers = Vec::new();
-            for (index, step) in self.migrations.iter().cloned().enumerate() {
-                steps.push(match step {
-                    Step::Migrations(paths) => SharedStep::Migrations(paths),
-                    Step::Fixtures(paths) => SharedStep::Fixtures(paths),
-                    Step::Tool(tool) => {
-                        let name = hash((&key, &identities, index, attempt));
-                        let socket = sockets.join(format!("{name:016x}"));
-                        offers.extend(Offer::make(&socket, tool, is_existing)?);
-                        SharedStep::Tool { socket }
-                    }
-                });
-            }
-
-            if let Some(result) = shared_function(steps)
-                .await
-                .with_kind(ErrorKind::Migration)?
-            {
-                return Ok(result);
-            }
-            attempt += 1;
-            if attempt == MOST_ATTEMPTS {
-                let text = format!("{attempt} tests have ended while they ran the migration tool");
-                return Err(ErrorKind::Migration.error(text));
-            }
-        }
+    /// The steps of each template, and the kind of their errors.
+    pub(super) fn stages(&self) -> impl Iterator<Item = (&Vec<Step>, ErrorKind)> {
+        [
+            (&self.migrations, ErrorKind::Migration),
+            (&self.fixtures, ErrorKind::Fixture),
+        ]
+        .into_iter()
+        .filter(|(steps, _)| !steps.is_empty())
     }
 
     /// Runs the steps that no template has.
@@ -124,6 +89,52 @@ impl Plan {
 
 /// How many tests may end while they run a tool. The tool itself is then the likely cause.
 const MOST_ATTEMPTS: u32 = 5;
+
+/// Where the tests that share a template offer their tools.
+pub(super) struct Sharing {
+    pub(super) socket_directory: PathBuf,
+    /// A hash of all that tells two templates with equal steps apart.
+    pub(super) key: u64,
+    pub(super) is_existing: bool,
+}
+
+impl Sharing {
+    /// Calls a shared function with the steps, and offers to run their tools meanwhile. After an
+    /// abandoned attempt, the remaining tests call it again with new sockets.
+    pub(super) async fn call<T, F: Future<Output = Result<Attempt<T>>>>(
+        &self,
+        steps: &[Step],
+        shared_function: impl Fn(Vec<SharedStep>) -> F,
+    ) -> Result<T> {
+        for attempt in 0..MOST_ATTEMPTS {
+            let (shared_steps, _offers) = self.offer(steps, attempt)?;
+            if let Attempt::Done(result) = shared_function(shared_steps).await? {
+                return Ok(result);
+            }
+        }
+        let text = format!("{MOST_ATTEMPTS} tests have ended while they ran the migration tool");
+        Err(ErrorKind::Migration.error(text))
+    }
+
+    fn offer(&self, steps: &[Step], attempt: u32) -> Result<(Vec<SharedStep>, Vec<Offer>)> {
+        let identities: Vec<u64> = steps.iter().map(Step::identity).collect();
+        let mut shared_steps = Vec::new();
+        let mut offers = Vec::new();
+        for (index, step) in steps.iter().cloned().enumerate() {
+            shared_steps.push(match step {
+                Step::Migrations(paths) => SharedStep::Migrations(paths),
+                Step::Fixtures(paths) => SharedStep::Fixtures(paths),
+                Step::Tool(tool) => {
+                    let name = hash((self.key, &identities, index, attempt));
+                    let socket = self.socket_directory.join(format!("{name:016x}"));
+                    offers.extend(Offer::make(&socket, tool, self.is_existing)?);
+                    SharedStep::Tool { socket }
+                }
+            });
+        }
+        Ok((shared_steps, offers))
+    }
+}
 
 impl Step {
     fn identity(&self) -> u64 {
@@ -164,8 +175,8 @@ pub(super) struct Applied {
     pub(super) lacks_versions: bool,
 }
 
-/// Runs the steps of a shared function. Returns `None` if a test has ended while it ran a tool.
-pub(super) async fn apply(steps: Vec<SharedStep>, database: Psql) -> Result<Option<Applied>> {
+/// Runs the steps of a shared function.
+pub(super) async fn apply(steps: Vec<SharedStep>, database: Psql) -> Result<Attempt<Applied>> {
     unblocked(move || {
         let mut lacks_versions = false;
         for step in steps {
@@ -175,15 +186,14 @@ pub(super) async fn apply(steps: Vec<SharedStep>, database: Psql) -> Result<Opti
                 }
                 SharedStep::Fixtures(paths) => plain::load_fixtures(&database, &paths)?,
                 SharedStep::Tool { socket } => {
-                    let Some(result) = ask_for_run(&socket, &database.url) else {
-                        return Ok(None);
-                    };
-                    result?;
+                    if let Attempt::Abandoned = ask_for_run(&socket, &database.url)? {
+                        return Ok(Attempt::Abandoned);
+                    }
                     lacks_versions = false;
                 }
             }
         }
-        Ok(Some(Applied { lacks_versions }))
+        Ok(Attempt::Done(Applied { lacks_versions }))
     })
     .await
 }

@@ -3,7 +3,9 @@
 use super::admin::Admin;
 use super::database::{Database, Source, Template};
 use super::locale::{self, Locale};
-use super::steps::{self, Plan, SharedStep, Step};
+use super::name::hash;
+use super::steps::{self, Plan, SharedStep, Sharing, Step};
+use super::tool::Attempt;
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
 
 /// Lists the settings and the rights of the databases that belong to no test.
@@ -23,17 +25,16 @@ pub(super) async fn database(server: Admin, locale: Locale, steps: Vec<Step>) ->
         let empty = empty_template(server.clone(), locale.clone()).await;
         source = empty.with_kind(ErrorKind::Database)?.as_source();
     }
-    if !plan.migrations.is_empty() {
-        let sockets = server.socket_directory.clone().unwrap_or_default();
+
+    let sharing = Sharing {
+        socket_directory: server.socket_directory.clone().unwrap_or_default(),
+        key: hash(locale),
+        is_existing,
+    };
+    for (steps, kind) in plan.stages() {
         let make = |steps| template(server.clone(), source.clone(), steps);
-        let migrated = plan.migrate(&sockets, &locale, is_existing, make).await?;
-        source = migrated.as_source();
-    }
-    if !plan.fixtures.is_empty() {
-        let filled = template(server.clone(), source.clone(), plan.fixtures.clone()).await;
-        if let Some(filled) = filled.with_kind(ErrorKind::Fixture)? {
-            source = filled.as_source();
-        }
+        let made = sharing.call(steps, make).await.with_kind(kind)?;
+        source = made.as_source();
     }
 
     source.lacks_versions &= plan.for_each_test.is_empty();
@@ -69,7 +70,9 @@ async fn empty_template(server: Admin, locale: Locale) -> Result<Template> {
             Ok(database) => database,
             Err(error) => {
                 let database = copy("template0").await?;
-                print_note(error.below("the databases lack what `template1` adds to `template0`"));
+                let headline = "the databases lack what `template1` adds to `template0`";
+                let help = "to skip this attempt, name the database `template1` in the URL";
+                print_note(error.below(headline).help(help));
                 database
             }
         }
@@ -77,13 +80,13 @@ async fn empty_template(server: Admin, locale: Locale) -> Result<Template> {
     database.into_template().await
 }
 
-/// Returns `None` if a test has ended while it ran a tool.
+/// Runs the steps on a copy of `source`.
 #[crate::shared(timetrap = "10m", crate = "crate")]
 async fn template(
     server: Admin,
     source: Source,
     steps: Vec<SharedStep>,
-) -> Result<Option<Template>> {
+) -> Result<Attempt<Template>> {
     let lacked_versions = source.lacks_versions;
     let database = Database::create_for_template(&server, source).await?;
     let alter = async |action: &str| {
@@ -96,8 +99,8 @@ async fn template(
         alter("SET log_min_messages = log").await?;
     }
     let before = server.sql(OTHER_DATABASES.to_owned()).await?;
-    let Some(applied) = steps::apply(steps, database.psql()).await? else {
-        return Ok(None);
+    let Attempt::Done(applied) = steps::apply(steps, database.psql()).await? else {
+        return Ok(Attempt::Abandoned);
     };
     let after = server.sql(OTHER_DATABASES.to_owned()).await?;
     if !server.psql.is_existing {
@@ -112,7 +115,7 @@ async fn template(
     }
     let mut template = database.into_template().await?;
     template.lacks_versions = lacked_versions || applied.lacks_versions;
-    Ok(Some(template))
+    Ok(Attempt::Done(template))
 }
 
 /// Compares two results of [`OTHER_DATABASES`].

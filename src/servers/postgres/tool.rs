@@ -6,4 +6,4 @@ mod offer;
 
 pub use function::MigrationTool;
 pub(super) use function::Tool;
-pub(super) use offer::{Offer, ask_for_run};
+pub(super) use offer::{Attempt, Offer, ask_for_run};

@@ -74,9 +74,9 @@ pub fn redis() -> Redis {
 /// prefer a server that only tests use.
 ///
 /// While a test has database N, database 0 has the key `peer:lease:N`. A killed test leaves that
-/// key and its own keys. A later test that finds no empty database flushes database N, unless it
-/// has a client, or one of its keys has been used more than 2 s after the kill. That check needs
-/// `EVAL` and `OBJECT IDLETIME`, and gives up at 100,000 keys.
+/// key and its own keys. The next test that needs database N flushes it, unless it has a client, or
+/// one of its keys has been used more than 2 s after the kill. The keys also stay after a restart
+/// of the server, if there are more than 100,000, or without `EVAL` and `OBJECT IDLETIME`.
 ///
 /// Channels, scripts and `FLUSHALL` are not isolated there. `version` is checked. `setting`,
 /// `options`, TLS and clusters are refused.

@@ -108,22 +108,28 @@ impl Lease {
 
     /// Keeps the lease until the sender of `released` is dropped, and then flushes the database.
     fn hold_until(mut self, released: &Receiver<()>) -> Result {
-        let mut is_held = Ok(());
-        let mut is_released = false;
-        while is_held.is_ok() && !is_released {
-            is_released = released.recv_timeout(HEARTBEAT) != Err(RecvTimeoutError::Timeout);
-            is_held = self.connections.subscriber.command(&["PING"]).map(drop);
-            self.record_time();
-        }
-
-        // If the subscription has ended, the database may belong to another test. If it does not,
-        // nobody may reclaim it, because this test is still alive.
+        let subscription = self.beat_until(released);
         let mut connection = Connection::open(&self.url)?;
-        let flushed = is_held.and_then(|()| connection.command(&["FLUSHDB"]).map(drop));
+        // Without the subscription, the database may belong to another test by now.
+        let flushed = subscription.and_then(|()| connection.command(&["FLUSHDB"]).map(drop));
+
+        // The key must go in either case, or a running test would look like a killed one.
         connection.command(&["SELECT", "0"])?;
         // A server that forbids this has also forbidden to write the key.
         let _ = connection.request(&["DEL", &lease_name(&self.url.database)])?;
         flushed
+    }
+
+    /// Fails as soon as the subscription has ended.
+    fn beat_until(&mut self, released: &Receiver<()>) -> Result {
+        loop {
+            let wait = released.recv_timeout(HEARTBEAT);
+            self.connections.subscriber.command(&["PING"])?;
+            if wait != Err(RecvTimeoutError::Timeout) {
+                return Ok(());
+            }
+            self.record_time();
+        }
     }
 
     fn record_time(&mut self) {

@@ -68,25 +68,22 @@ impl Search {
         Ok(Self { asker, subscriber })
     }
 
-    /// Looks at all databases but 0 and `spared`. Flushes one only if none is empty.
+    /// Looks at all databases but 0 and `spared`.
     pub(super) fn find(&mut self, spared: u16) -> Result<Found> {
         let highest = self.highest_number()?;
         let mut has_leases = false;
         let mut with_clients = Vec::new();
-        for reclaims in [false, true] {
-            with_clients.clear();
-            for number in (1..=highest).rev().filter(|number| *number != spared) {
-                let number = number.to_string();
-                let channel = lease_name(&number);
-                self.subscriber.command(&["SUBSCRIBE", &channel])?;
-                match self.examine(&number, reclaims)? {
-                    State::Free => return Ok(Found::Free(number)),
-                    State::Leased => has_leases = true,
-                    State::HasClients => with_clients.push(number),
-                    State::HasKeys => {}
-                }
-                self.subscriber.command(&["UNSUBSCRIBE", &channel])?;
+        for number in (1..=highest).rev().filter(|number| *number != spared) {
+            let number = number.to_string();
+            let channel = lease_name(&number);
+            self.subscriber.command(&["SUBSCRIBE", &channel])?;
+            match self.examine(&number)? {
+                State::Free => return Ok(Found::Free(number)),
+                State::Leased => has_leases = true,
+                State::HasClients => with_clients.push(number),
+                State::HasKeys => {}
             }
+            self.subscriber.command(&["UNSUBSCRIBE", &channel])?;
         }
 
         if has_leases || !with_clients.is_empty() {
@@ -95,7 +92,8 @@ impl Search {
         let text = format!(
             "the server of `{URL}` has no empty database, apart from 0 and that of the URL"
         );
-        let help = "flush the databases that you do not need, or raise the setting `databases`";
+        let help = "run `redis-cli -n N FLUSHDB` for a database that you do not need, or raise the \
+                    server's setting `databases`";
         Err(ErrorKind::Database.error(text).help(help))
     }
 
@@ -116,7 +114,7 @@ impl Search {
         Ok(highest)
     }
 
-    fn examine(&mut self, number: &str, reclaims: bool) -> Result<State> {
+    fn examine(&mut self, number: &str) -> Result<State> {
         let subscribers = self
             .asker
             .command(&["PUBSUB", "NUMSUB", &lease_name(number)])?;
@@ -127,7 +125,7 @@ impl Search {
         let clients = self.asker.command(&["CLIENT", "LIST"])?;
         let has_keys = self.command_in(number, &["DBSIZE"])? != "0";
         // If the server forbids a command of that check, the keys stay.
-        if has_keys && !(reclaims && self.is_abandoned(number).unwrap_or(false)) {
+        if has_keys && !self.is_abandoned(number).unwrap_or(false) {
             return Ok(State::HasKeys);
         }
         if clients.contains(&format!(" db={number} ")) {
@@ -147,7 +145,12 @@ impl Search {
         };
         let age = time(&mut self.asker)?.saturating_sub(held_until);
         let least_idle = age.saturating_sub(TOLERANCE).to_string();
-        Ok(self.command_in(number, &["EVAL", ALL_IDLE, "0", &least_idle])? == "1")
+        let is_abandoned = self.command_in(number, &["EVAL", ALL_IDLE, "0", &least_idle])? == "1";
+        if !is_abandoned {
+            // The database is no longer ours.
+            self.asker.command(&["DEL", &lease_name(number)])?;
+        }
+        Ok(is_abandoned)
     }
 
     fn command_in(&mut self, number: &str, words: &[&str]) -> Result<String> {

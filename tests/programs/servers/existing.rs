@@ -198,9 +198,11 @@ async fn no_password_of_a_server_reaches_a_bundle() -> peer::Result {
 #[peer_test(strict)]
 #[ignore = "run by another test"]
 async fn with_a_service_file() -> peer::Result {
-    let tool = psql("CREATE EXTENSION IF NOT EXISTS dblink; CREATE TABLE t AS SELECT 7");
+    let tool = psql(
+        "CREATE EXTENSION IF NOT EXISTS dblink; SELECT current_setting('application_name') INTO t",
+    );
     let db = postgres().migrate_with(tool).database().await?;
-    assert_eq!(db.sql("TABLE t; SHOW work_mem").await?, "7\n7MB");
+    assert_eq!(db.sql("TABLE t; SHOW work_mem").await?, "shop\n7MB");
     assert_eq!((db.user(), db.port()), ("ci", variable("PORT").parse()?));
 
     let files = directory(&[("1.sql", "CREATE TABLE t AS SELECT least('apple', 'Zoe')")]);
@@ -234,10 +236,13 @@ async fn libpq_and_template1_apply() -> peer::Result {
     let service = format!("[tests]\nhost=127.0.0.1\nport={port}\nuser=ci\ndbname=postgres\n");
 
     let mut test = driven!("with_a_service_file", unhurried);
-    test.env("PEER_POSTGRES_URL", "postgres://?service=tests")
-        .env("PGSERVICEFILE", directory(&[("a", &service)]).join("a"))
-        .envs([("PGPASSWORD", "hush"), ("PGOPTIONS", "-c work_mem=7MB")])
-        .env("PORT", port);
+    test.env(
+        "PEER_POSTGRES_URL",
+        "postgres://?service=tests&application_name=shop",
+    )
+    .env("PGSERVICEFILE", directory(&[("a", &service)]).join("a"))
+    .envs([("PGPASSWORD", "hush"), ("PGOPTIONS", "-c work_mem=7MB")])
+    .env("PORT", port);
     whole_run(&mut test).passed().says(&["`_sqlx_migrations`"]);
     whole_run(test.env("PGSSLMODE", "require"))
         .failed()

@@ -78,7 +78,8 @@ async fn driven() -> peer::Result {
 
 fn run_with(files: &[(&str, &str)], sql: &str) -> Ran {
     installed("initdb", "postgresql");
-    let mut test = driven!("driven", unhurried);
+    let folder = Folder::new();
+    let mut test = dumps::dumping(driven!("driven", unhurried), &folder);
     test.env("MIGRATIONS", directory(files)).env("SQL", sql);
     whole_run(test.env("PEER_FULL_REPORT", "1"))
 }

@@ -32,7 +32,8 @@ async fn databases(server: &Server) -> Vec<String> {
     rows.lines().map(str::to_owned).collect()
 }
 
-#[peer_test(timetrap = "off")]
+// The shared functions of the live run end after its test process.
+#[peer_test(timetrap = "off", allow = "leak")]
 async fn only_the_databases_of_ended_runs_are_dropped() -> peer::Result {
     let server = postgres().setting("fsync", "off").start().await?;
     let test = |end: &str| -> Command {
@@ -64,7 +65,7 @@ async fn only_the_databases_of_ended_runs_are_dropped() -> peer::Result {
     whole_run(&mut test("passes")).passed();
     assert_eq!(databases(&server).await, expected);
 
-    live.write("\n").await?;
+    live.input("\n")?;
     assert_eq!(live.gone().await, Reason::Exited(0));
     Ok(())
 }

@@ -171,6 +171,9 @@ async fn an_error_has_its_kind_and_its_source() -> peer::Result {
     assert_eq!(error.kind(), ErrorKind::InvalidInput);
     assert!(error.source().unwrap().is::<std::io::Error>());
 
+    let unknown = postgres().setting("nonsense", 1).migrate_with(migrate);
+    assert_eq!(unknown.start().await.unwrap_err().kind(), ErrorKind::Start);
+
     let server = postgres().start().await?;
     assert_eq!(
         server.sql("typo").await.unwrap_err().kind(),

@@ -107,11 +107,11 @@ pub(super) fn of_exit(why: &str) {
         outcome.attempt = Attempt {
             labels: scope.labels(),
             output: scope.output(scope.outer(), false),
-            comments: scope.comments(),
             directory: scope.directory(),
             ..outcome.attempt
         };
         outcome.keep_files(scope);
+        outcome.attempt.comments.splice(0..0, scope.comments());
         let mut finished = Finished::new(
             &running.name,
             Subject::Hook,

@@ -196,8 +196,8 @@ impl GroupScope {
         self.has_reported_directory |= outcome.attempt.directory.is_some();
         (outcome.attempt.output, outcome.attempt.problem) =
             (scope.output(scope.outer(), false), Some(problem));
-        outcome.attempt.comments.splice(0..0, scope.comments());
         outcome.keep_files(&scope);
+        outcome.attempt.comments.splice(0..0, scope.comments());
         outcome.note_tracing();
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);

@@ -18,7 +18,9 @@ use crate::servers::postgres::version_table;
 const NEEDS_COMMITS: [&str; 3] = [":  25001: ", ":  2D000: ", ":  55P04: "];
 
 /// Selects the settings that a new session would get.
-const DEFAULTS: &str = "SELECT * FROM pg_catalog.pg_db_role_setting";
+const DEFAULTS: &str = "
+    SELECT * FROM pg_catalog.pg_db_role_setting WHERE setdatabase IN (
+        0, (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()))";
 
 pub(in crate::servers) struct Migrated {
     pub(in crate::servers) has_version_table: bool,

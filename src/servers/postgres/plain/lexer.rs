@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 /// How many words tell the kind of a statement.
-const FIRST_WORDS: usize = 6;
+const FIRST_WORDS: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Outline<'a> {

@@ -1,46 +1,54 @@
 //! Orders migrations by their names. The name of a migration in a directory is `1_name/up.sql`.
 
-/// A date with the time of day has this many digits.
-const STAMP_DIGITS: usize = 14;
-
-/// Sorts by number, and then by name. Names without a number come last.
+/// Sorts by number, and then by name. Names without a number come last. Dated names then take each
+/// other's places in the order of their dates, because a longer time stamp is a larger number.
 pub(super) fn sort(names: &mut [String]) {
-    // sqlx compares the time stamps of files as numbers, and accepts no hyphens in them.
-    let is_hyphenated = |name: &&String| name.get(4..5) == Some("-");
-    let dated = names.iter().filter(|name| stamp(name).is_some());
-    let (hyphenated, compact): (Vec<_>, Vec<_>) = dated.partition(is_hyphenated);
-    let has_mixed_dates = !hyphenated.is_empty() && !compact.is_empty();
+    names.sort_by_cached_key(|name| (number(name).is_empty(), number(name), name.clone()));
 
-    names.sort_by_cached_key(|name| {
-        let date = stamp(name).filter(|_| name.contains('/') || has_mixed_dates);
-        let version = date.unwrap_or_else(|| number(name));
-        (version.is_empty(), version, name.clone())
-    });
+    let is_dated = |name: &String| stamp(name).is_some();
+    let mut dated: Vec<String> = names.iter().filter(|it| is_dated(it)).cloned().collect();
+    // sqlx does compare such files by their numbers.
+    let suits_sqlx = |name: &String| !name.contains('/') && !leading_digits(name).contains('-');
+    if dated.iter().all(suits_sqlx) {
+        return;
+    }
+    dated.sort_by_cached_key(|name| stamp(name));
+    for (place, name) in names.iter_mut().filter(|it| is_dated(it)).zip(dated) {
+        *place = name;
+    }
 }
 
 /// The parts of the number with which a name begins.
 pub(super) fn number(name: &str) -> Vec<u128> {
+    // diesel has written its time stamps with and without hyphens, and may add a counter.
+    let is_of_diesel = name.contains('/') && name.split('-').map(str::len).take(3).eq([4, 2, 2]);
+    let name = name.replacen('-', "", if is_of_diesel { 3 } else { 0 });
     name.strip_prefix(['V', 'U', 'v'])
-        .unwrap_or(name)
+        .unwrap_or(&name)
         .split(|c: char| !c.is_ascii_digit())
         .map_while(|part| part.parse().ok())
         .collect()
 }
 
-/// Like [`number`], for a name that begins with a date. Hyphens do not count, and a missing time of
-/// day is midnight. That is the order of diesel, which compares versions as text.
-fn stamp(name: &str) -> Option<Vec<u128>> {
-    let end = name.find(|c: char| !c.is_ascii_digit() && c != '-')?;
-    let (version, rest) = name.split_at(end);
+/// The digits and hyphens with which a name begins.
+fn leading_digits(name: &str) -> &str {
+    let rest = name.trim_start_matches(|c: char| c.is_ascii_digit() || c == '-');
+    &name[..name.len() - rest.len()]
+}
+
+/// Returns `YYYYMMDDhhmmss` for a name that begins with a date.
+fn stamp(name: &str) -> Option<String> {
+    let version = leading_digits(name);
     let groups: Vec<usize> = version.split('-').map(str::len).collect();
-    let is_date = matches!(groups[..], [4, 2, 2, ..] | [(8..), ..]) && version.starts_with("20");
-    if !is_date {
+    if !version.starts_with("20") || !matches!(groups[..], [4, 2, 2, ..] | [(8..), ..]) {
         return None;
     }
 
-    let digits = format!("{:0<STAMP_DIGITS$}", version.replace('-', ""));
-    let (time, counter) = digits.split_at(STAMP_DIGITS);
-    Some(number(&format!("{time}.0{counter}{rest}")))
+    let digits = version.replace('-', "");
+    let (date, rest) = digits.split_at(8);
+    // Fewer digits are a counter, and no time of day.
+    let time = if rest.len() < 4 { "" } else { rest };
+    Some(format!("{date}{time:0<6.6}"))
 }
 
 /// Describes what a migration tool would treat differently in these sorted names.
@@ -57,7 +65,7 @@ pub(super) fn doubts(names: &[String]) -> Vec<String> {
             "`{first}` and `{second}` both run, although a tool may refuse their equal versions"
         ));
     }
-    if let Some([first, second]) = names.windows(2).find(|it| is_of_later_day(&it[0], &it[1])) {
+    if let Some([first, second]) = names.windows(2).find(|it| are_reversed(&it[0], &it[1])) {
         doubts.push(format!(
             "`{first}` runs before `{second}`, because its number is smaller"
         ));
@@ -65,36 +73,42 @@ pub(super) fn doubts(names: &[String]) -> Vec<String> {
     doubts
 }
 
-/// Finds a file among directories, or a file without a number among numbered ones.
+/// Finds a file among directories, or an entry without a number among numbered ones.
 fn stray_file(names: &[String]) -> Option<&String> {
     let has_directories = names.iter().any(|name| name.contains('/'));
     let has_numbers = names.iter().any(|name| !number(name).is_empty());
     // Flyway's repeatable migrations have no number.
     let lacks_number = |name: &str| number(name).is_empty() && !name.starts_with("R__");
-    names
-        .iter()
-        .filter(|name| !name.contains('/'))
-        .find(|name| has_directories || has_numbers && lacks_number(name))
+    names.iter().find(|name| {
+        let is_loose = has_directories && !name.contains('/');
+        is_loose || has_numbers && lacks_number(name)
+    })
 }
 
 fn have_equal_versions(first: &str, second: &str) -> bool {
-    let version = |name: &str| {
-        // Only Flyway and refinery allow an underscore inside a version.
-        let separator = if name.starts_with(['V', 'U', 'v']) {
-            "__"
-        } else {
-            "_"
-        };
-        number(name.split(separator).next().unwrap_or_default())
-    };
-    !version(first).is_empty() && version(first) == version(second)
+    !number(first).is_empty() && version(first) == version(second)
 }
 
-fn is_of_later_day(first: &str, second: &str) -> bool {
-    let day = |name| Some(stamp(name)?.first()? / 1_000_000);
-    day(first)
-        .zip(day(second))
-        .is_some_and(|(first, second)| first > second)
+/// Like [`number`], but without the digits that begin a word, as in `7_2fa.sql`.
+fn version(name: &str) -> Vec<u128> {
+    let mut parts = number(name);
+    let before_words = name.split(char::is_alphabetic).next().unwrap_or_default();
+    if parts.len() > 1 && before_words.ends_with(|c: char| c.is_ascii_digit()) {
+        parts.pop();
+    }
+    parts
+}
+
+/// Whether their dates, or diesel's comparison of versions as text, put `second` first.
+fn are_reversed(first: &str, second: &str) -> bool {
+    let text = |name: &str| {
+        let is_of_diesel = name.ends_with("/up.sql") && !leading_digits(name).is_empty();
+        is_of_diesel.then(|| leading_digits(name).replace('-', ""))
+    };
+    let versions = text(first)
+        .zip(text(second))
+        .or_else(|| stamp(first).zip(stamp(second)));
+    versions.is_some_and(|(first, second)| first > second)
 }
 
 #[cfg(test)]
@@ -111,6 +125,8 @@ mod tests {
             "00000000000000_a/up.sql 2024-01-01-120000_a/up.sql 2024-02-01_b/up.sql",
             "20240101120000_a/up.sql 202401011300_a/up.sql 20240201_b/up.sql",
             "2024-01-01-12-30-00_b/up.sql 2024-01-01-123000-0001_a/up.sql 2024-01-02-a/up.sql",
+            "20240101-2-b/up.sql 20240101-10-a/up.sql 20240201_c.sql 99999999_last/up.sql",
+            "2024-01-01-120000_b.sql 2024-01-01-1300_a.sql",
             "2024-01-01_2_b/up.sql 2024-01-01_10_a/up.sql",
             "2024-01-01-120000_a.sql 2024-02-01_b.sql 9999_last.sql",
             "20240101120000_a.sql 2024-02-01_b.sql 20240301_c.sql",
@@ -127,6 +143,12 @@ mod tests {
         for (list, expected) in [
             ("1_a.sql seed.sql", "`seed.sql` runs"),
             ("1_a/up.sql 2_backfill.sql", "`2_backfill.sql` runs"),
+            ("1_a/up.sql _old/up.sql", "`_old/up.sql` runs"),
+            ("2_a/up.sql 10_b/up.sql", "number is smaller"),
+            (
+                "2024-01-01-120000-a/up.sql 20240101120000_b/up.sql",
+                "equal versions",
+            ),
             ("02_b.sql 2_2fa.sql", "equal versions"),
             ("20240201_b.sql 20240101120000_a.sql", "number is smaller"),
         ] {
@@ -134,6 +156,7 @@ mod tests {
         }
         for list in [
             "a.sql b.sql",
+            "2024_01_01_a.sql 2024_02_01_b.sql",
             "V1_1__a.sql V1_2__a.sql R__a.sql",
             "2024-01-01_a/up.sql 2024-01-02_a/up.sql",
         ] {

@@ -36,14 +36,20 @@ pub(super) fn properties(sql: &str, is_marked_elsewhere: bool) -> Properties {
     let in_transaction =
         !(is_one_query || is_separate || comments.contains(&"no-transaction") || has_commit(sql));
 
+    let commits_in_a_block = any(|it| matches!(it.words[0], "do" | "call"))
+        && !any(|it| it.words[0] == "commit")
+        && has_commit(sql);
+
     Properties {
         in_transaction,
-        fails_in_its_tool: !in_transaction && tool_has_transaction && any(refuses_transaction),
+        fails_in_its_tool: !in_transaction
+            && tool_has_transaction
+            && (any(refuses_transaction) || commits_in_a_block),
         needs_own_process: outline.is_more_than_sql
             || any(needs_own_process)
-            || sql.contains("set_config")
+            || may_define_a_parameter(sql)
             || sql.contains("standard_conforming_strings"),
-        sets_search_path: any(sets_search_path),
+        sets_search_path: leaves_search_path(sql, &outline.statements),
     }
 }
 
@@ -51,25 +57,52 @@ fn refuses_transaction(statement: &Statement<'_>) -> bool {
     match statement.words[..] {
         ["vacuum", ..] | ["alter", "system", ..] => true,
         ["create" | "drop", "database" | "tablespace", ..] => true,
-        ["create" | "drop" | "reindex", ..] => statement.words.contains(&"concurrently"),
+        ["alter" | "create" | "drop" | "reindex", ..] => statement.words.contains(&"concurrently"),
         _ => false,
     }
 }
 
 fn needs_own_process(statement: &Statement<'_>) -> bool {
-    match statement.words[..] {
-        ["copy" | "load", ..] | ["alter" | "drop", "extension", ..] => true,
-        // A custom parameter stays defined.
-        ["set", ..] => statement.words.iter().any(|word| word.contains('.')),
-        _ => false,
-    }
-}
-
-fn sets_search_path(statement: &Statement<'_>) -> bool {
     matches!(
         statement.words[..],
-        ["set", "search_path" | "schema", ..] | ["set", "session", "search_path" | "schema", ..]
+        ["copy" | "load", ..] | ["alter" | "drop", "extension", ..]
     )
+}
+
+/// A custom parameter such as `app.user` stays defined, also if the body of a function sets it.
+fn may_define_a_parameter(sql: &str) -> bool {
+    let begins_with_custom_name = |rest: &str| {
+        let mut words = rest.split([' ', '\n', '=']);
+        let name = words.find(|word| !matches!(*word, "" | "local" | "session"));
+        name.is_some_and(|name| name.contains('.'))
+    };
+    sql.contains("set_config") || sql.split("set ").skip(1).any(begins_with_custom_name)
+}
+
+/// Whether the session has another search path than the default one at the end of the file.
+fn leaves_search_path(sql: &str, statements: &[Statement<'_>]) -> bool {
+    for statement in statements.iter().rev() {
+        let text = || {
+            sql[statement.offset..]
+                .split(';')
+                .next()
+                .unwrap_or_default()
+        };
+        match statement.words[..] {
+            ["reset", "search_path" | "all"] => return false,
+            ["set", "search_path" | "schema", ..] | ["set", "session", "search_path", ..] => {
+                let is_default = matches!(statement.words.last(), Some(&("public" | "default")));
+                return !is_default || text().contains(',');
+            }
+            ["select", "set_config" | "pg_catalog.set_config", "false"]
+                if text().contains("'search_path'") =>
+            {
+                return true;
+            }
+            _ => {}
+        }
+    }
+    false
 }
 
 /// A word of the file, which may also be inside a quote, such as the body of a `DO`.
@@ -169,6 +202,30 @@ mod tests {
         ] {
             let sql = format!("{before}create unique index concurrently on t (a);");
             assert_eq!(properties(&sql, false).fails_in_its_tool, fails, "{sql}");
+        }
+    }
+
+    #[test]
+    fn the_body_of_a_block_counts() {
+        assert!(properties("do $$ begin a; commit; end $$", false).fails_in_its_tool);
+        assert!(!properties("begin; do $$ a $$; commit", false).fails_in_its_tool);
+        assert!(properties("do $$ set local app.a=1 $$", false).needs_own_process);
+        assert!(!properties("update t set a=u.b from u", false).needs_own_process);
+    }
+
+    #[test]
+    fn only_the_last_search_path_counts() {
+        for (sql, is_left) in [
+            ("set search_path to \"app\", public; a", true),
+            (
+                "select pg_catalog.set_config('search_path', '', false)",
+                true,
+            ),
+            ("set search_path = app; reset search_path", false),
+            ("set search_path = public", false),
+            ("set local search_path = app", false),
+        ] {
+            assert_eq!(properties(sql, false).sets_search_path, is_left, "{sql}");
         }
     }
 

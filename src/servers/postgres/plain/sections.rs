@@ -1,7 +1,7 @@
 //! Removes the down section of a migration.
 //!
-//! The words of a marker also occur in ordinary comments. So a down marker is certain only in the
-//! exact form that its tool writes, together with that tool's up marker.
+//! The words of a marker also occur in ordinary comments. So a down marker is certain only after
+//! its up marker and some SQL. Any other is judged by the lines around it.
 
 use super::lexer::{self, Outline};
 
@@ -28,7 +28,7 @@ pub(super) struct UpSection {
 /// Returns the text of a line that is only a comment.
 pub(super) fn comment(line: &str) -> Option<&str> {
     let text = line.trim_start().strip_prefix("--")?;
-    Some(text.trim_matches(['-', ' ', '\t', '\r', '\n']))
+    Some(text.trim_matches(['-', ':', ' ', '\t', '\r', '\n']))
 }
 
 pub(super) fn up_section(file: &[u8]) -> UpSection {
@@ -42,32 +42,39 @@ pub(super) fn up_section(file: &[u8]) -> UpSection {
     }
 
     let source = Source::new(&text);
-    let mut is_up = true;
+    let mut down_marker = None;
     section.sql.clear();
     for (index, line) in file.split_inclusive(|byte| *byte == b'\n').enumerate() {
         match source.marker(index) {
-            Some(Marker::Up) => is_up = true,
-            Some(Marker::Down) => is_up = false,
-            Some(Marker::DoubtfulDown) if is_up => {
-                is_up = false;
-                section.doubtful_marker = Some(index + 1);
+            Some(Marker::Up) => down_marker = None,
+            Some(Marker::Down { is_certain }) if down_marker.is_none() => {
+                down_marker = Some((index + 1, is_certain));
             }
             _ => {}
         }
-        section.sql.extend(if is_up { line } else { b"\n" });
+
+        let Some((number, is_certain)) = down_marker else {
+            section.sql.extend(line);
+            continue;
+        };
+        section.sql.push(b'\n');
+        if !is_certain && source.lines[index].is_code {
+            section.doubtful_marker = Some(number);
+        }
     }
     section
 }
 
 enum Marker {
     Up,
-    Down,
-    DoubtfulDown,
+    Down { is_certain: bool },
 }
 
 struct Line<'a> {
     offset: usize,
     comment: Option<&'a str>,
+    /// Whether it is neither empty nor a comment.
+    is_code: bool,
 }
 
 struct Source<'a> {
@@ -81,7 +88,12 @@ impl<'a> Source<'a> {
         let mut offset = 0;
         for line in text.split_inclusive('\n') {
             let comment = comment(line);
-            lines.push(Line { offset, comment });
+            let is_code = comment.is_none() && !line.trim().is_empty();
+            lines.push(Line {
+                offset,
+                comment,
+                is_code,
+            });
             offset += line.len();
         }
         let outline = lexer::outline(text);
@@ -91,35 +103,40 @@ impl<'a> Source<'a> {
     fn marker(&self, index: usize) -> Option<Marker> {
         let text = self.lines[index].comment?;
         if text == DIVIDER {
-            return Some(Marker::Down);
+            return Some(Marker::Down { is_certain: true });
         }
         let (up, down) = WITH_OPTIONS
             .into_iter()
             .chain([IN_WORDS])
             .find(|(up, down)| text.starts_with(up) || text.starts_with(down))?;
-        if text.starts_with(up) {
-            return Some(Marker::Up);
-        }
-
         let is_up = |line: &Line<'_>| line.comment.is_some_and(|text| text.starts_with(up));
-        let up_index = self.lines.iter().position(is_up);
-        let is_certain = match up_index {
-            Some(up_index) if (up, down) == IN_WORDS => {
-                text == down && self.lines[up_index].comment == Some(up)
-            }
-            Some(_) => true,
-            None => false,
-        };
-        if is_certain {
-            return Some(Marker::Down);
+        let first_up = self.lines.iter().position(is_up);
+        if text.starts_with(up) {
+            return (first_up == Some(index) || is_exactly(text, up)).then_some(Marker::Up);
         }
 
-        let is_sentence = up_index.is_none() && text.trim_end_matches([':', ' ']) != down;
-        let precedes_up = up_index.is_some_and(|up_index| up_index > index);
-        let is_marker = !is_sentence
-            && !self.is_enclosed(index)
-            && (precedes_up || self.divides_statements(index) && !self.quotes_a_statement(index));
-        is_marker.then_some(Marker::DoubtfulDown)
+        let up_section = first_up.and_then(|first_up| self.lines.get(first_up..index));
+        let follows_up_section = up_section.is_some_and(|it| it.iter().any(|line| line.is_code));
+        let is_in_words = (up, down) == IN_WORDS;
+        let is_exact = is_exactly(text, down);
+
+        let is_marker = if first_up.is_some() && !is_in_words {
+            // These tools read lines, and know no quotes.
+            true
+        } else if self.is_enclosed(index) || first_up.is_none() && !is_exact {
+            false
+        } else if follows_up_section {
+            true
+        } else if self.follows_a_change(index) {
+            self.precedes_an_undo(index) || !self.quotes_a_statement(index)
+        } else if !is_in_words || first_up.is_some_and(|it| it > index) {
+            !self.quotes_a_statement(index)
+        } else {
+            // In the header of a file, the words usually begin an explanation.
+            is_exact && self.comments_from(index).count() == 1 && self.precedes_an_undo(index)
+        };
+        let is_certain = follows_up_section && is_exact;
+        is_marker.then_some(Marker::Down { is_certain })
     }
 
     fn is_enclosed(&self, index: usize) -> bool {
@@ -127,25 +144,51 @@ impl<'a> Source<'a> {
         self.outline.enclosed.iter().any(|it| it.contains(&offset))
     }
 
-    /// Whether there is something to undo before this line, and a statement after it.
-    fn divides_statements(&self, index: usize) -> bool {
+    fn follows_a_change(&self, index: usize) -> bool {
         let offset = self.lines[index].offset;
-        let statements = &self.outline.statements;
-        let (before, after) =
-            statements.split_at(statements.partition_point(|it| it.offset < offset));
-        let has_change = before
+        let mut before = self
+            .outline
+            .statements
             .iter()
-            .any(|it| !matches!(it.words[..], ["begin" | "start" | "set", ..]));
-        has_change && !after.is_empty()
+            .filter(|it| it.offset < offset);
+        before.any(|it| !matches!(it.words[0], "begin" | "start" | "set"))
     }
 
-    /// Whether the comment that begins in this line contains the down migration itself.
-    fn quotes_a_statement(&self, index: usize) -> bool {
-        self.lines[index..]
+    fn precedes_an_undo(&self, index: usize) -> bool {
+        let offset = self.lines[index].offset;
+        let mut after = self
+            .outline
+            .statements
             .iter()
-            .map_while(|line| line.comment)
-            .any(|text| text.ends_with(';'))
+            .filter(|it| it.offset > offset);
+        let next = after.find(|it| it.words[0] != "begin");
+        next.is_some_and(|it| {
+            matches!(it.words[0], "delete" | "revoke") || it.words.contains(&"drop")
+        })
     }
+
+    /// Whether the comments from this line on contain the down migration itself.
+    fn quotes_a_statement(&self, index: usize) -> bool {
+        self.comments_from(index)
+            .any(|text| text.contains(';') || text.starts_with("drop table "))
+    }
+
+    /// The comments from this line up to the next line of code.
+    fn comments_from(&self, index: usize) -> impl Iterator<Item = &str> {
+        let lines = self.lines[index..].iter().take_while(|line| !line.is_code);
+        lines
+            .filter_map(|line| line.comment)
+            .filter(|text| text.contains(char::is_alphabetic))
+    }
+}
+
+/// Whether a comment has nothing but `marker` and an option of its tool.
+fn is_exactly(comment: &str, marker: &str) -> bool {
+    let option = comment.strip_prefix(marker).map(str::trim);
+    matches!(
+        option,
+        Some("" | "notransaction" | "transaction:false" | "transaction:true")
+    )
 }
 
 #[cfg(test)]
@@ -171,6 +214,19 @@ mod tests {
             ),
             ("make;\n---- create above / drop below ----\nundo;", None),
             ("make;\n-- migrate:down\nundo;", Some(2)),
+            ("make;\n-- migrate:down transaction:false\nundo;", Some(2)),
+            (
+                "-- Up Migration:\nmake;\n-- Down Migration:\n-- a;\n-- up migration above\nundo;",
+                None,
+            ),
+            ("make;\n-- Down Migration\n-- DROP a;\nDROP undo;", Some(2)),
+            ("-- make\n-- Down Migration\nDROP undo;", Some(2)),
+            ("-- make\n-- +goose Down\nundo;", Some(2)),
+            (
+                "-- make\n-- migrate:up\n-- migrate:down is empty\nundo;",
+                Some(3),
+            ),
+            ("-- Down migration: below\n-- Up Migration\nmake;", None),
             ("make;\n-- Down Migration:\n-- careful\nundo;", Some(2)),
             (
                 "-- Up Migration\nmake;\n-- Down Migration of a\nundo;",
@@ -192,6 +248,10 @@ mod tests {
     fn a_comment_is_no_marker() {
         for file in [
             "-- Down migration:\n--   DROP TABLE t;\n\nmake;",
+            "-- Down migration:\n-- DROP TABLE t;\nDROP TABLE old;\n-- Up migration complete",
+            "-- Up migration\n-- adds t\n-- Down migration\n-- DROP TABLE t;\nmake;",
+            "BEGIN; make;\n-- Down migration:\n\n-- DROP TABLE t; -- loses data\nCOMMIT;",
+            "-- Up Migration\nmake;\n/*\n-- Down Migration\nundo;\n*/",
             "-- DOWN MIGRATION\n-- none\nmake;",
             "-- Up migration: adds t\n-- Down migration: drops t\nmake;",
             "BEGIN;\n-- Down migration:\n-- none\nmake;",

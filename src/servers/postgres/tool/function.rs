@@ -54,7 +54,14 @@ impl Tool {
             Err(panic) => format!("it panicked: {}", panic_message(&*panic)),
         };
         let text = format!("the migration tool `{}` failed\n{why}", self.name);
-        Err(ErrorKind::Migration.error(text))
+        let error = ErrorKind::Migration.error(text);
+        if why.contains("role ") && why.contains("already exists") {
+            return Err(error.help(
+                "roles belong to the whole server, and another template or run may have created \
+                 this one; create it only if it is missing",
+            ));
+        }
+        Err(error)
     }
 
     fn of_function<F: Send + Sync + 'static>(
@@ -169,12 +176,19 @@ impl MigrationTool<Command> for &Command {
         let own_variables: Vec<_> = self.get_envs().map(|(name, _)| name.to_owned()).collect();
         let run = move |url: &Url, is_existing: bool| {
             let mut options = options.clone();
-            if !is_existing {
+            let mut url = url.clone();
+            if is_existing {
+                // In its variable, a service would override `PGDATABASE`.
+                let service = std::env::var("PGSERVICE").unwrap_or_default();
+                if !service.is_empty() {
+                    url.query.insert(0, format!("service={service}"));
+                }
+            } else {
                 for name in postgres_variables().filter(|name| !own_variables.contains(name)) {
                     options = options.env_var(name, EnvValue::Remove);
                 }
             }
-            let output = crate::block_on(crate::run(connected(options, url)));
+            let output = crate::block_on(crate::run(connected(options, &url)));
             output.map(drop).map_err(|error| error.to_string())
         };
 
@@ -205,6 +219,9 @@ fn connected(mut options: StartOptions, url: &Url) -> StartOptions {
     if !url.host.parse().is_ok_and(is_in_test_network) {
         options = options.network(None);
     }
+    for (name, value) in url.libpq_variables() {
+        options = options.env_var(name, value);
+    }
     options
         .env_var("DATABASE_URL", url.complete())
         .env_var("PGHOST", url.host.as_str())
@@ -212,6 +229,5 @@ fn connected(mut options: StartOptions, url: &Url) -> StartOptions {
         .env_var("PGUSER", url.user.as_str())
         .env_var("PGPASSWORD", url.password.as_str())
         .env_var("PGDATABASE", url.database.as_str())
-        // A service would override these variables, and lead to another database.
         .env_var("PGSERVICE", EnvValue::Remove)
 }

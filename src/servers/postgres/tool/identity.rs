@@ -2,7 +2,8 @@
 //!
 //! Every function and closure has a type of its own, so its `TypeId` identifies it. But each file
 //! in `tests` is a crate, and compiles its own copy of a module such as `tests/common/mod.rs`. A
-//! function at the top level of such a module is identified by its file and its name instead.
+//! function at the top level of such a module is identified by its file and its name instead, unless
+//! the module refers to the rest of its crate.
 //!
 //! In doubt, two functions count as different, which only repeats their work.
 
@@ -19,12 +20,18 @@ pub(super) fn of_function<F: 'static>() -> Option<u64> {
         return None;
     }
     // The function may read its migrations from a relative path.
-    let directory = env::current_dir().ok();
+    let directory = env::current_dir().unwrap_or_default();
     let executable = env::current_exe().unwrap_or_default();
     let path = type_name::<F>();
 
     let dep_info = fs::read_to_string(executable.with_extension("d")).unwrap_or_default();
-    if let Some(definition) = definition(path, &executable, &dep_info) {
+    // The paths are relative to the root of the workspace.
+    let read = |file: &Path| {
+        directory
+            .ancestors()
+            .find_map(|it| fs::read_to_string(it.join(file)).ok())
+    };
+    if let Some(definition) = definition(path, &executable, &dep_info, read) {
         return Some(hash((directory, definition)));
     }
     // Separate doc tests all have this crate name, and so their types have equal ids.
@@ -34,7 +41,12 @@ pub(super) fn of_function<F: 'static>() -> Option<u64> {
 
 /// Returns the source file and the name of the function `path`, if it is at the top level of a
 /// module file of `executable`. `dep_info` is rustc's list of the sources of that executable.
-fn definition<'a>(path: &'a str, executable: &Path, dep_info: &str) -> Option<(PathBuf, &'a str)> {
+fn definition<'a>(
+    path: &'a str,
+    executable: &Path,
+    dep_info: &str,
+    read: impl Fn(&Path) -> Option<String>,
+) -> Option<(PathBuf, &'a str)> {
     let (crate_name, _hash) = executable.file_name()?.to_str()?.rsplit_once('-')?;
     let in_crate = path.strip_prefix(crate_name)?.strip_prefix("::")?;
     // Closures have no names, and generic arguments may differ between the crates.
@@ -48,11 +60,39 @@ fn definition<'a>(path: &'a str, executable: &Path, dep_info: &str) -> Option<(P
         .lines()
         .filter_map(|line| line.strip_suffix(':').map(Path::new))
         .collect();
-    let module = sources.first()?.with_file_name(module.replace("::", "/"));
-    let file = [module.join("mod.rs"), module.with_extension("rs")]
-        .into_iter()
-        .find(|file| sources[1..].contains(&file.as_path()))?;
-    Some((file, name))
+    let (root, others) = sources.split_first()?;
+    let file_of = |module: &str| {
+        let stem = root.with_file_name(module.replace("::", "/"));
+        let files = [stem.join("mod.rs"), stem.with_extension("rs")];
+        files
+            .into_iter()
+            .find(|file| others.contains(&file.as_path()))
+    };
+
+    let outermost = module.split("::").next()?;
+    let outermost_file = file_of(outermost)?;
+    for source in others {
+        let is_outermost = *source == outermost_file;
+        let is_inner = source.starts_with(root.with_file_name(outermost))
+            && source.extension() == Some("rs".as_ref());
+        if (is_outermost || is_inner) && leaves_module(&read(source)?, outermost, is_outermost) {
+            return None;
+        }
+    }
+    Some((file_of(module)?, name))
+}
+
+/// Whether a file of the top-level `module` may mean something else in another crate.
+fn leaves_module(code: &str, module: &str, is_outermost: bool) -> bool {
+    let code = code.replace(&format!("crate::{module}::"), "");
+    let parent = if is_outermost {
+        "super::"
+    } else {
+        "super::super::"
+    };
+    ["crate::", parent, "CARGO_CRATE_NAME", "module_path!"]
+        .iter()
+        .any(|text| code.contains(text))
 }
 
 #[cfg(test)]
@@ -78,7 +118,15 @@ mod tests {
     fn only_a_named_function_in_a_module_file_has_a_definition() {
         let dep_info = "deps/a-1f: tests/a.rs tests/common/mod.rs tests/common/db.rs\n\n\
                         tests/a.rs:\ntests/common/mod.rs:\ntests/common/db.rs:\n";
-        let find = |path| definition(path, Path::new("deps/a-1f"), dep_info);
+        let with_code = |path, code: &str| {
+            definition(path, Path::new("deps/a-1f"), dep_info, |_| {
+                Some(code.to_owned())
+            })
+        };
+        assert_eq!(with_code("a::common::migrate", "run(crate::FILES)"), None);
+        assert_eq!(with_code("a::common::db::migrate", "use super::*;"), None);
+
+        let find = |path| with_code(path, "use crate::common::db;");
         for (path, file) in [
             ("a::common::migrate", "tests/common/mod.rs"),
             ("a::common::db::migrate", "tests/common/db.rs"),

@@ -11,12 +11,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use serde::{Deserialize, Serialize};
+
 use super::function::Tool;
 use crate::Scope;
 use crate::servers::blocking;
-use crate::servers::error::{Error, ErrorKind, Result};
+use crate::servers::error::{Error, Result};
 use crate::servers::postgres::exchange;
 use crate::servers::url::Url;
+
+/// The result of work that may need the tool of a test.
+#[derive(Serialize, Deserialize)]
+pub(in crate::servers) enum Attempt<T> {
+    Done(T),
+    /// The test that ran the tool has ended too early.
+    Abandoned,
+}
 
 /// The offer of a test to run a tool once. Dropping it withdraws the offer.
 pub(in crate::servers) struct Offer {
@@ -77,19 +87,16 @@ fn serve(
         Ok(()) => exchange::reply(&stream, Ok(String::new())),
         // The end of its test may have killed the tool, so another test gets a turn.
         Err(_) if is_withdrawn.load(Ordering::SeqCst) => Ok(()),
-        Err(error) => exchange::reply(&stream, Err(error.to_string())),
+        Err(error) => exchange::reply(&stream, Err(error)),
     }
 }
 
 /// Asks the test that listens on `socket` to run its tool, and blocks until the tool has ended.
-/// Returns `None` if that test has ended first.
-pub(in crate::servers) fn ask_for_run(socket: &Path, url: &Url) -> Option<Result> {
-    let stream = UnixStream::connect(socket).ok()?;
+pub(in crate::servers) fn ask_for_run(socket: &Path, url: &Url) -> Result<Attempt<()>> {
     // The time limit of the shared function covers this wait.
-    let reply = exchange::ask(&stream, &url.complete(), None).ok()?;
-    Some(
-        reply
-            .map(drop)
-            .map_err(|why| ErrorKind::Migration.error(why)),
-    )
+    let ask = |stream| exchange::ask(&stream, &url.complete(), None);
+    match UnixStream::connect(socket).and_then(ask) {
+        Ok(reply) => reply.map(|_| Attempt::Done(())),
+        Err(_) => Ok(Attempt::Abandoned),
+    }
 }
