@@ -116,6 +116,9 @@ impl Postgres {
     /// # async fn test() -> peer::Result {
     /// let db = postgres().migrate_with(migrate).database().await?;
     ///
+    /// let closure = async |url: &str| -> peer::Result { migrate(url).await };
+    /// let db = postgres().migrate_with(closure).database().await?;
+    ///
     /// let mut sqlx = Command::new("sqlx");
     /// sqlx.args(["migrate", "run"]);
     /// let server = postgres().migrate_with(sqlx).start().await?;
@@ -132,7 +135,7 @@ impl Postgres {
     /// Several calls, and those of [`migrations`](Self::migrations), apply in their order. Together
     /// they may take ten minutes, which do not count for the `timetrap` of a test. An error or a
     /// panic fails all tests that need them. If the first test is killed, another begins again on a
-    /// new database.
+    /// new database. The run's server logs nothing about a template, so return the tool's error.
     ///
     /// # Which tests share the result
     /// | the tool | runs once for |

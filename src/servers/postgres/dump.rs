@@ -22,7 +22,7 @@ pub(super) fn on_failure(
 ) {
     // The original may still be on the server into which the user loads the dump.
     let copy = name.strip_prefix("peer_").unwrap_or(name);
-    let load_command = format!("createdb {copy} && psql -q {copy} -f");
+    let load_command = format!("createdb {copy} && psql -o /dev/null {copy} -f");
 
     crate::dump_on_failure(
         &format!("{copy}.sql"),

@@ -11,9 +11,9 @@ const DEFAULT_CTYPE: &str = if cfg!(target_os = "macos") {
     "C.UTF-8"
 };
 
-pub(super) const HELP: &str = "`locale` takes a language tag such as `en-US`, which needs \
-                               PostgreSQL 15 with ICU, or a UTF-8 locale from the server's \
-                               `locale -a`, such as `en_US.UTF-8`";
+pub(super) const HELP: &str = "give `locale` a language tag such as `en-US`, which needs \
+                               PostgreSQL 15 with ICU, or a UTF-8 locale that `locale -a` lists \
+                               on the server's machine";
 
 /// The names need no escaping in SQL.
 #[derive(Clone, Debug, Default, PartialEq, Hash, Serialize, Deserialize)]
@@ -76,19 +76,27 @@ impl Locale {
         }
     }
 
-    /// Returns SQL that fails for an unknown language. ICU itself would use its default order.
-    pub(super) fn check_statement(&self) -> String {
+    /// Returns SQL that selects the locale's name if its language is unknown. ICU itself would
+    /// silently use its default order.
+    pub(super) fn query_unknown(&self) -> String {
         let Self::Icu(name) = self else {
             return String::new();
         };
         let language = name.split('-').next().unwrap_or_default();
         format!(
-            "DO $$ BEGIN
-                IF NOT EXISTS (SELECT FROM pg_collation WHERE collname = lower('{language}-x-icu'))
-                THEN RAISE 'the server does not know the locale `{name}`'; END IF;
-            END $$;"
+            "SELECT '{name}' WHERE NOT EXISTS (
+                SELECT FROM pg_collation WHERE collname = lower('{language}-x-icu'))"
         )
     }
+}
+
+/// Takes the result of [`Locale::query_unknown`].
+pub(super) fn refuse_unknown(name: &str) -> Result {
+    if name.is_empty() {
+        return Ok(());
+    }
+    let text = format!("the server does not know the locale `{name}`");
+    Err(ErrorKind::InvalidInput.error(text).help(HELP))
 }
 
 #[cfg(test)]

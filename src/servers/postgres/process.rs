@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::admin::Admin;
 use super::initdb::{Data, Initial, initdb};
 use super::installation::Installation;
-use super::locale::Locale;
+use super::locale::{self, Locale};
 use super::psql::Psql;
 use super::session::Session;
 use crate::servers::error::{Error, Result};
@@ -94,11 +94,10 @@ impl Config {
         let (peer, mut psql) = self.start(&data, defaults, &Edits::default()).await?;
 
         let mut session = Session::open(psql.command())?;
+        locale::refuse_unknown(&session.run(locale.query_unknown())?)?;
         session.run(format!(
-            r"{}
-            ALTER ROLE postgres PASSWORD '{run_password}';
-            \setenv PGPASSWORD {run_password}",
-            locale.check_statement()
+            r"ALTER ROLE postgres PASSWORD '{run_password}';
+            \setenv PGPASSWORD {run_password}"
         ))?;
         psql.url.password = run_password;
         Ok((peer, psql, session))

@@ -58,7 +58,7 @@ async fn empty_template(server: Admin, locale: Locale) -> Result<Template> {
 
     let database = if locale != Locale::Default {
         // Only a copy of `template0` can have another locale.
-        server.sql(locale.check_statement()).await?;
+        locale::refuse_unknown(&server.sql(locale.query_unknown()).await?)?;
         copy("template0")
             .await
             .map_err(|it| it.help(locale::HELP))?
@@ -94,9 +94,10 @@ async fn template(
         server.sql(statement).await
     };
 
-    // An error that a tool or a second attempt has handled must not appear in reports.
+    // Reports would blame a test's failure on an error that a tool or a second attempt has handled,
+    // or on the end of a connection that the tool has left open.
     if !server.psql.is_existing {
-        alter("SET log_min_messages = log").await?;
+        alter("SET log_min_messages = panic").await?;
     }
     let before = server.sql(OTHER_DATABASES.to_owned()).await?;
     let Attempt::Done(applied) = steps::apply(steps, database.psql()).await? else {

@@ -37,7 +37,7 @@ async fn the_command_of_the_report_loads_the_rows() -> peer::Result {
     for load in commands {
         let mut shell = command("sh");
         shell
-            .args(["-c", &format!("{load} -c 'TABLE public.orders'")])
+            .args(["-c", &format!(r"{load} -c '\o' -c 'TABLE public.orders'")])
             .envs([("PGHOST", "127.0.0.1"), ("PGUSER", "postgres")])
             .env("PGPORT", server.port("db").to_string())
             .env("PGPASSWORD", server.password());

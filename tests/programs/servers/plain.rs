@@ -127,10 +127,12 @@ async fn a_folder_that_follows_its_tool_gets_no_line() {
 
 #[peer_test(timetrap = "off")]
 async fn a_report_has_the_hint_but_no_error_of_a_first_attempt() {
-    let files = [("1.sql", TABLE), ("2.sql", INDEX)];
+    let log = "DO $$ BEGIN RAISE LOG 'of the template'; END $$";
+    let files = [("1.sql", TABLE), ("2.sql", INDEX), ("3.sql", log)];
     let text = run_with(&files, "CREATE TABLE _sqlx_migrations (); SELECT 1")
         .failed()
         .text();
     runs::has_line(&text, &["`_sqlx_migrations`", "`migrate_with`"]);
     assert!(!text.contains("inside a transaction block"), "{text}");
+    assert!(!text.contains("of the template"), "{text}");
 }

@@ -25,8 +25,8 @@ use crate::{EnvValue, Failure, StartOptions};
     message = "`migrate_with` cannot run `{Self}`",
     label = "pass a function of the URL, or a `std::process::Command`",
     note = "write `async fn migrate(url: &str) -> peer::Result`, or the same without `async`",
-    note = "a closure needs the type of its parameter, as in `async move |url: &str| ..`, and must \
-            be `Fn + Send + Sync + 'static`"
+    note = "a closure needs its types, as in `async |url: &str| -> peer::Result {{ .. }}`, and \
+            must be `Fn + Send + Sync + 'static`"
 )]
 pub trait MigrationTool<Form> {
     #[doc(hidden)]
@@ -53,7 +53,7 @@ impl Tool {
             Ok(Err(why)) => why,
             Err(panic) => format!("it panicked: {}", panic_message(&*panic)),
         };
-        let text = format!("the migration tool `{}` failed\n{why}", self.name);
+        let text = format!("the migration tool `{}` failed: {why}", self.name);
         let error = ErrorKind::Migration.error(text);
         if why.contains("role ") && why.contains("already exists") {
             return Err(error.help(
